@@ -66,18 +66,12 @@ internal static partial class DurableFile
     /// </summary>
     /// <exception cref="NotSyncedException">It failed. Linux may never write this data, although it can still be read, and the
     /// next sync succeeds. So write it again before you trust it.</exception>
-    public static void Sync(SafeFileHandle file, string path)
-    {
-        const int Interrupted = 4;
-        while (FSync(file) != 0)
-        {
-            int error = Marshal.GetLastPInvokeError();
-            if (error != Interrupted)
-            {
-                throw new NotSyncedException(path, error);
-            }
-        }
-    }
+    public static void Sync(SafeFileHandle file, string path) => Check(FSync, file, path);
+
+    /// <summary>Waits only for the content and the size of a file. The time of its last change would cost another write, or a
+    /// whole transaction of the file system.</summary>
+    /// <inheritdoc cref="Sync(SafeFileHandle, string)"/>
+    public static void SyncContent(SafeFileHandle file, string path) => Check(FDataSync, file, path);
 
     /// <summary>Syncs a directory, so that new file names survive a power failure. (.NET cannot do this.)</summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string)"/>
@@ -101,11 +95,27 @@ internal static partial class DurableFile
         }
     }
 
+    private static void Check(Func<SafeFileHandle, int> sync, SafeFileHandle file, string path)
+    {
+        const int Interrupted = 4;
+        while (sync(file) != 0)
+        {
+            int error = Marshal.GetLastPInvokeError();
+            if (error != Interrupted)
+            {
+                throw new NotSyncedException(path, error);
+            }
+        }
+    }
+
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     private static partial int FSync(SafeFileHandle file);
+
+    [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
+    private static partial int FDataSync(SafeFileHandle file);
 
     [LibraryImport("libc", EntryPoint = "umask")]
     private static partial uint SetMask(uint mask);

@@ -120,7 +120,7 @@ internal sealed class JournalFile : IDisposable
             _length = end + ZerosAhead;
         }
 
-        DurableFile.Sync(_handle, _path);
+        DurableFile.SyncContent(_handle, _path);
         Size = end;
         foreach ((JournalEntry entry, int offset) in block.Entries)
         {
