@@ -18,6 +18,10 @@ internal sealed class Follower(string name, long term, VoterLog log, EntryConnec
     /// <summary>The system takes a message of this size at once, even if the other side does not read it.</summary>
     private const int ShortBytes = 16 << 10;
 
+    /// <summary>The voter hears of commits in steps of so many entries, and of the rest with the next heartbeat. No client waits
+    /// for it to apply them, and that is cheaper for many at once.</summary>
+    private const int EntriesAppliedTogether = 32;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan PauseBetweenCalls = TimeSpan.FromMilliseconds(200);
 
@@ -64,6 +68,7 @@ internal sealed class Follower(string name, long term, VoterLog log, EntryConnec
                 return;
             }
 
+            message.Committed -= message.Committed % EntriesAppliedTogether;
             _underWay = message;
             _sentAt = Environment.TickCount64;
         }
