@@ -155,7 +155,11 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         _bytesSinceSnapshot = 0;
         _entriesSinceSnapshot = 0;
         _jobsInSnapshot = jobs;
-        _writing = Task.Run(() =>
+
+        // It may take seconds, and the pool has only one thread for each core.
+        _writing = Task.Factory.StartNew(Write, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+        void Write()
         {
             try
             {
@@ -166,7 +170,7 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
             {
                 failed(error);
             }
-        });
+        }
     }
 
     /// <summary>Installs a snapshot from the leader, after writing it to disk and checking it.</summary>
