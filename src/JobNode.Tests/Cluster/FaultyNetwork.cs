@@ -22,8 +22,8 @@ internal sealed class FaultyNetwork(int seed)
     /// <summary>Calls to this path fail; null for none.</summary>
     public string? BrokenPath { get; set; }
 
-    /// <summary>Whether no new connections for log entries can be opened.</summary>
-    public bool RefusesEntries { get; set; }
+    /// <summary>Whether no new plain connections can be opened.</summary>
+    public bool RefusesPlainConnections { get; set; }
 
     /// <summary>The cluster port of a node that accepts calls and never answers; null for none.</summary>
     public int? Silent { get; set; }
@@ -40,7 +40,7 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>The connections of the node with this cluster port.</summary>
     public Wires Of(int from) => new(
-        inner => new Wire(this, from, inner), (port, inner) => new EntryLine(this, from, port, inner));
+        inner => new Wire(this, from, inner), (port, inner) => new PlainLine(this, from, port, inner));
 
     public void Cut(int port)
     {
@@ -239,8 +239,8 @@ internal sealed class FaultyNetwork(int seed)
         }
     }
 
-    /// <summary>A connection for new log entries. Its messages may be late, and it ends if one is lost.</summary>
-    private sealed class EntryLine : Stream
+    /// <summary>A plain connection. Its messages may be late, and it ends if one is lost.</summary>
+    private sealed class PlainLine : Stream
     {
         private readonly FaultyNetwork _network;
         private readonly int _from;
@@ -248,10 +248,10 @@ internal sealed class FaultyNetwork(int seed)
         private readonly Stream _inner;
         private readonly CancellationTokenSource _cut;
 
-        public EntryLine(FaultyNetwork network, int from, int to, Stream inner)
+        public PlainLine(FaultyNetwork network, int from, int to, Stream inner)
         {
             CancellationToken link = network._links.GetOrAdd((from, to), _ => new CancellationTokenSource()).Token;
-            if (network.RefusesEntries || link.IsCancellationRequested)
+            if (network.RefusesPlainConnections || link.IsCancellationRequested)
             {
                 throw new IOException("cut off");
             }
@@ -275,17 +275,27 @@ internal sealed class FaultyNetwork(int seed)
             set => throw new NotSupportedException();
         }
 
+        private int DelayMs =>
+            _from == _network.Silent || _to == _network.Silent ? Timeout.Infinite : (int)(_network.Next() * _network.DelayMs);
+
         public override int Read(byte[] buffer, int offset, int count)
         {
             int read = _inner.Read(buffer, offset, count);
-            bool isSilent = _from == _network.Silent || _to == _network.Silent;
-            int delay = isSilent ? Timeout.Infinite : (int)(_network.Next() * _network.DelayMs);
-            return _cut.Token.WaitHandle.WaitOne(delay) || (_network.Loss > 0 && _network.Next() < _network.Loss)
-                ? throw new IOException("an answer was lost")
-                : read;
+            _cut.Token.WaitHandle.WaitOne(DelayMs);
+            return UnlessLost(read);
+        }
+
+        public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+        {
+            int read = await _inner.ReadAsync(buffer, cancellationToken);
+            await Task.WhenAny(Task.Delay(DelayMs, _cut.Token)).WaitAsync(cancellationToken);
+            return UnlessLost(read);
         }
 
         public override void Write(byte[] buffer, int offset, int count) => _inner.Write(buffer, offset, count);
+
+        public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default) =>
+            _inner.WriteAsync(buffer, cancellationToken);
 
         public override void Flush() => _inner.Flush();
 
@@ -298,5 +308,10 @@ internal sealed class FaultyNetwork(int seed)
             _cut.Cancel();
             base.Dispose(disposing);
         }
+
+        private int UnlessLost(int read) =>
+            _cut.IsCancellationRequested || (_network.Loss > 0 && _network.Next() < _network.Loss)
+                ? throw new IOException("an answer was lost")
+                : read;
     }
 }

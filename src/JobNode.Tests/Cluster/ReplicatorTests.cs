@@ -40,13 +40,13 @@ public sealed class ReplicatorTests : IDisposable
         for (int loss = 0; loss < 2; loss++)
         {
             await UntilStreamsAsync(reachMajority: true);
-            cluster.Network.RefusesEntries = true;
+            cluster.Network.RefusesPlainConnections = true;
             cluster.Network.Cut(cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen.Port);
             cluster.Network.Heal();
             await cluster.EnqueueAsync(0);
             await UntilStreamsAsync(reachMajority: false);
             await cluster.EnqueueAsync(1);
-            cluster.Network.RefusesEntries = false;
+            cluster.Network.RefusesPlainConnections = false;
         }
 
         await UntilStreamsAsync(reachMajority: true);

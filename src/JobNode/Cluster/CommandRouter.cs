@@ -17,22 +17,28 @@ internal sealed class CommandRouter : IDisposable
 
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(20);
 
+    private readonly IRaftCluster _raft;
     private readonly LeaderFinder _leaders;
     private readonly Proposer _proposer;
     private readonly ClusterNetwork _network;
+    private readonly CommandConnector _connect;
     private readonly IHostApplicationLifetime _node;
     private readonly TimeProvider _time;
     private readonly ConcurrentDictionary<string, LeaderStream> _streams = new();
+
+    /// <summary>Held while a stream is looked up or opened, so that callers share it.</summary>
+    private readonly Lock _gate = new();
 
     public CommandRouter(
         IRaftCluster raft,
         LeaderFinder leaders,
         Proposer proposer,
         ClusterNetwork network,
+        CommandConnector connect,
         IHostApplicationLifetime node,
         TimeProvider time)
     {
-        (_leaders, _proposer, _network, _node, _time) = (leaders, proposer, network, node, time);
+        (_raft, _leaders, _proposer, _network, _connect, _node, _time) = (raft, leaders, proposer, network, connect, node, time);
 
         // A machine that vanishes does not close its connections. So when there is a new leader, close them here, to send pending
         // commands there at once.
@@ -115,14 +121,14 @@ internal sealed class CommandRouter : IDisposable
 
     private LeaderStream StreamTo(string leader)
     {
-        if (_streams.TryGetValue(leader, out LeaderStream? ended) && ended.HasEnded)
-        {
-            _streams.TryRemove(new(leader, ended));
-            ended.Dispose();
-        }
-
-        return _streams.GetOrAdd(leader, address => new LeaderStream(_network.ClientOf(address), _time));
+        using Lock.Scope gate = _gate.EnterScope();
+        return _streams.TryGetValue(leader, out LeaderStream? known) && !known.HasEnded ? known : _streams[leader] = Open(leader);
     }
+
+    /// <summary>A plain connection is faster, but does not notice a leader that is frozen. So it is only for voters, which hear
+    /// of the next leader from raft.</summary>
+    private LeaderStream Open(string leader) =>
+        new(_network.ClientOf(leader), _time, _raft.Leader is null ? null : token => _connect(leader, token));
 }
 
 /// <summary>No majority of the cluster answered in time.</summary>

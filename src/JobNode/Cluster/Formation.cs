@@ -56,7 +56,7 @@ internal sealed partial class Formation(
     /// </summary>
     public bool AwaitsAdmission => _voters.Count == 0 && !_isAdmitted;
 
-    private string Name => folder.VoterName!.Authority;
+    public string Name => folder.VoterName!.Authority;
 
     /// <summary>Whether <c>jobnode restore</c> or <c>recover</c> made the directory, and this node has not run since.</summary>
     private bool IsRestored => _voters.Count == 0 && jobs.Snapshot is { Term: 0 };

@@ -5,6 +5,10 @@ using JobNode.Protocol;
 
 namespace JobNode.Cluster;
 
+/// <summary>Opens a plain connection to the leader at this cluster address, for commands.</summary>
+/// <returns>Null if it cannot be reached, or is of a version that only takes them by gRPC.</returns>
+internal delegate Task<MessageLine?> CommandConnector(string leader, CancellationToken token);
+
 /// <summary>Sends commands to a leader on another node, in batches. The answers arrive in the same order.</summary>
 internal sealed class LeaderStream : IDisposable
 {
@@ -17,10 +21,13 @@ internal sealed class LeaderStream : IDisposable
     private readonly CancellationTokenSource _ended = new();
     private readonly TimeProvider _time;
 
-    public LeaderStream(Nodes.NodesClient leader, TimeProvider time)
+    /// <param name="leader">Gets the commands by gRPC, unless there is a plain connection.</param>
+    /// <param name="time">The steady clock of this node.</param>
+    /// <param name="connect">See <see cref="CommandConnector"/>.</param>
+    public LeaderStream(Nodes.NodesClient leader, TimeProvider time, Func<CancellationToken, Task<MessageLine?>>? connect = null)
     {
         _time = time;
-        _ = RunAsync(leader);
+        _ = RunAsync(leader, connect?.Invoke(_ended.Token));
     }
 
     public bool HasEnded => _ended.IsCancellationRequested;
@@ -46,17 +53,21 @@ internal sealed class LeaderStream : IDisposable
     /// <summary>Does not wait for the end of the call, because raft waits for this when there is a new leader.</summary>
     public void Dispose() => _ = _ended.CancelAsync();
 
-    private async Task RunAsync(Nodes.NodesClient leader)
+    private async Task RunAsync(Nodes.NodesClient leader, Task<MessageLine?>? connecting)
     {
         try
         {
-            using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _ended.Token);
-            Task[] both = [WriteAsync(call.RequestStream), ReadAsync(call.ResponseStream)];
-            await Task.WhenAny(both);
-            await _ended.CancelAsync();
-
-            // Whatever the reason, the remaining callers get an exception below.
-            await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            using MessageLine? line = connecting is null ? null : await connecting;
+            if (line is null)
+            {
+                using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _ended.Token);
+                await ExchangeAsync(call.RequestStream, call.ResponseStream);
+            }
+            else
+            {
+                var plain = new PlainStream<Proposals, Outcomes>(line, Outcomes.Parser);
+                await ExchangeAsync(plain, plain);
+            }
         }
         finally
         {
@@ -68,7 +79,17 @@ internal sealed class LeaderStream : IDisposable
         }
     }
 
-    private async Task WriteAsync(IClientStreamWriter<Proposals> stream)
+    private async Task ExchangeAsync(IAsyncStreamWriter<Proposals> proposals, IAsyncStreamReader<Outcomes> answers)
+    {
+        Task[] both = [WriteAsync(proposals), ReadAsync(answers)];
+        await Task.WhenAny(both);
+        await _ended.CancelAsync();
+
+        // Whatever the reason, the remaining callers get an exception.
+        await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async Task WriteAsync(IAsyncStreamWriter<Proposals> stream)
     {
         // What the leader knows about the time of a message comes from those before it.
         await stream.WriteAsync(new Proposals { SentSeconds = Transit.Now(_time) }, _ended.Token);

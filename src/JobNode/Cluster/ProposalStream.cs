@@ -20,11 +20,13 @@ internal static class ProposalStream
     public static async Task ServeAsync(
         Func<IReadOnlyList<Command>, CancellationToken, Task<IReadOnlyList<Outcome>>> proposeAsync,
         IAsyncStreamReader<Proposals> proposals,
-        IServerStreamWriter<Outcomes> answers,
+        IAsyncStreamWriter<Outcomes> answers,
         TimeProvider time,
         CancellationTokenSource ended)
     {
-        var underWay = Channel.CreateBounded<Task<IReadOnlyList<Outcome>>>(MessagesUnderWayMax);
+        // No thread is woken just to wait for the outcomes.
+        var underWay = Channel.CreateBounded<Task<IReadOnlyList<Outcome>>>(
+            new BoundedChannelOptions(MessagesUnderWayMax) { AllowSynchronousContinuations = true });
         var transit = new Transit(time);
         Task answering = AnswerAsync();
         try

@@ -83,10 +83,11 @@ internal static class NodeApp
             .AddSingleton<NodeLife>()
             .AddSingleton<IHostLifetime, NoSignals>()
             .AddSingleton(services => CreateNetwork(services, options))
-            .AddSingleton(wires ?? new Wires(calls => calls, (_, entries) => entries))
-            .AddSingleton<EntryCaller>()
-            .AddSingleton<EntryConnector>(services => services.GetRequiredService<EntryCaller>().Connect)
-            .AddSingleton<IConnectionListenerFactory, EntryPort>()
+            .AddSingleton(wires ?? new Wires(calls => calls, (_, plain) => plain))
+            .AddSingleton<PlainCaller>()
+            .AddSingleton<EntryConnector>(services => services.GetRequiredService<PlainCaller>().ConnectForEntries)
+            .AddSingleton<CommandConnector>(services => services.GetRequiredService<PlainCaller>().ConnectForCommandsAsync)
+            .AddSingleton<IConnectionListenerFactory, PlainPort>()
             .AddSingleton<IHttpMessageHandlerFactory>(services => services.GetRequiredService<ClusterNetwork>());
         AddCluster(builder, options, folder, self);
         AddApi(builder.Services, options);
@@ -375,5 +376,5 @@ internal static class NodeApp
 
 /// <summary>What tests put between nodes, to lose and delay messages.</summary>
 /// <param name="Calls">Wraps the handler of HTTP calls.</param>
-/// <param name="Entries">Wraps the connection to a port for new log entries.</param>
-internal sealed record Wires(Func<HttpMessageHandler, HttpMessageHandler> Calls, Func<int, Stream, Stream> Entries);
+/// <param name="Plain">Wraps a plain connection to a port.</param>
+internal sealed record Wires(Func<HttpMessageHandler, HttpMessageHandler> Calls, Func<int, Stream, Stream> Plain);

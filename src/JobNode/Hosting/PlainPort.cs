@@ -11,23 +11,29 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// The cluster port. Kestrel serves its HTTP connections. Those that begin with another byte are for new log entries: a thread
-/// reads, stores and answers them, because each change of threads would delay every new job.
+/// The cluster port. Kestrel serves its HTTP connections. Those that begin with another byte are plain ones between voters,
+/// because HTTP would delay every new job: new log entries come from the leader, and commands go there.
 /// </summary>
-internal sealed partial class EntryPort(
+internal sealed partial class PlainPort(
     NodeOptions options,
     Certificates certificates,
     JoinToken joinToken,
     Formation formation,
     VoterLog log,
+    Leadership leadership,
+    Proposer proposer,
+    TimeProvider time,
     IHostApplicationLifetime node,
-    ILogger<EntryPort> logger)
+    ILogger<PlainPort> logger)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector
 {
     /// <summary>The first byte. HTTP/2 begins with a letter, and TLS with 22.</summary>
     public const byte Mark = 0;
 
-    /// <summary>A voter has one leader, and perhaps some that do not know yet that they are none.</summary>
+    /// <summary>The receiver of commands. Version 0.8.0 takes it for the name of a voter, and ends the connection.</summary>
+    public const string Leader = "leader";
+
+    /// <summary>One for each other voter, and some whose end has not been noticed yet.</summary>
     private const int ConnectionsMax = 16;
     private const int GreetingBytesMax = 16 << 10;
     private static readonly TimeSpan GreetingTime = TimeSpan.FromSeconds(3);
@@ -58,7 +64,7 @@ internal sealed partial class EntryPort(
             return false;
         }
 
-        new Thread(() => Serve(socket)) { IsBackground = true, Name = "entries" }.Start();
+        new Thread(() => Serve(socket)) { IsBackground = true, Name = "plain" }.Start();
         return true;
     }
 
@@ -76,7 +82,7 @@ internal sealed partial class EntryPort(
         }
         catch (Exception error) when (error is AuthenticationException or SocketException || ClusterNetwork.EndsCall(error))
         {
-            // The leader connects again. If this node refuses its certificate, that is logged.
+            // The other voter connects again. If this node refuses its certificate, that is logged.
         }
         catch (Exception error)
         {
@@ -96,8 +102,10 @@ internal sealed partial class EntryPort(
             ? Secure(connection, options)
             : null;
         using var line = new MessageLine((Stream?)tls ?? connection);
-        EntriesGreeting greeting = line.Receive(EntriesGreeting.Parser, GreetingBytesMax);
-        if (!joinToken.Admits(greeting.JoinToken) || !formation.Accepts(greeting.Voter, greeting.History))
+        PlainGreeting greeting = line.Receive(PlainGreeting.Parser, GreetingBytesMax);
+        bool isForCommands = greeting.Receiver == Leader;
+        if (!joinToken.Admits(greeting.JoinToken)
+            || !formation.Accepts(isForCommands ? formation.Name : greeting.Receiver, greeting.History))
         {
             return;
         }
@@ -106,9 +114,31 @@ internal sealed partial class EntryPort(
         using ITimer? tokenCheck = joinToken.EndWith(greeting.JoinToken, socket.Dispose);
         using ITimer? certificateCheck = certificates.EndWith(tls?.RemoteCertificate, socket.Dispose);
         using CancellationTokenRegistration stop = node.ApplicationStopping.Register(socket.Dispose);
+        if (isForCommands)
+        {
+            AnswerCommandsAsync(line).GetAwaiter().GetResult();
+            return;
+        }
+
+        // This thread reads, stores and answers, because each change of threads takes time.
         while (true)
         {
             line.Send(new Stored { Index = log.Store(line.Receive(NewEntries.Parser)) });
+        }
+    }
+
+    private async Task AnswerCommandsAsync(MessageLine line)
+    {
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(leadership.Token, node.ApplicationStopping);
+        var stream = new PlainStream<Outcomes, Proposals>(line, Proposals.Parser);
+        await stream.WriteAsync(new Outcomes(), CancellationToken.None);
+        try
+        {
+            await ProposalStream.ServeAsync(proposer.ProposeAsync, stream, stream, time, ended);
+        }
+        catch (Exception end) when (end is LeaderLostException or OperationCanceledException)
+        {
+            // The other voter sends its commands to the next leader.
         }
     }
 
@@ -119,7 +149,7 @@ internal sealed partial class EntryPort(
         return secure;
     }
 
-    [LoggerMessage(1, LogLevel.Error, "A connection for new log entries has failed.")]
+    [LoggerMessage(1, LogLevel.Error, "A plain connection from another voter has failed.")]
     private partial void LogFailed(Exception error);
 
     /// <summary>Accepts connections, as Kestrel's own listener does.</summary>
@@ -127,11 +157,11 @@ internal sealed partial class EntryPort(
     {
         private const int Waiting = 512;
 
-        private readonly EntryPort _port;
+        private readonly PlainPort _port;
         private readonly Socket _socket;
         private readonly SocketConnectionContextFactory _connections;
 
-        public Listener(EntryPort port, EndPoint endpoint, ILogger logger)
+        public Listener(PlainPort port, EndPoint endpoint, ILogger logger)
         {
             const int DeferAccept = 9;
             _port = port;

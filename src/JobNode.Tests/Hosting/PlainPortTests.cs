@@ -1,22 +1,24 @@
 using System.Net.Sockets;
+using JobNode.Api;
 using JobNode.Cluster;
 using JobNode.Hosting;
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Hosting;
 
-/// <summary>New log entries travel over connections of their own, which are protected like all others between nodes.</summary>
-public sealed class EntryPortTests : IDisposable
+/// <summary>New log entries and commands travel over plain connections, which are protected like all others.</summary>
+public sealed class PlainPortTests : IDisposable
 {
     private readonly string _tokens = Path.GetTempFileName();
     private readonly CertificateFolder _certificates = new();
 
-    public EntryPortTests() => File.WriteAllText(_tokens, "first-secret-of-the-cluster\nsecond-secret-of-the-cluster\n");
+    public PlainPortTests() => File.WriteAllText(_tokens, "first-secret-of-the-cluster\nsecond-secret-of-the-cluster\n");
 
     [Fact]
-    public async Task Entries_travel_encrypted_if_the_nodes_have_certificates()
+    public async Task Entries_and_commands_travel_encrypted_if_the_nodes_have_certificates()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, node) => options with
         {
@@ -26,7 +28,8 @@ public sealed class EntryPortTests : IDisposable
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
         await UntilConnectedAsync(cluster);
-        await cluster.EnqueueAsync(leader);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Propose";
+        await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
 
         // A node with certificates does not understand a connection without.
         Assert.Null(await AskAsync(cluster, leader, "first-secret-of-the-cluster"));
@@ -43,6 +46,45 @@ public sealed class EntryPortTests : IDisposable
         Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", history: "another cluster"));
         Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "another-voter"));
         Assert.Equal(0, await AskAsync(cluster, 1, "first-secret-of-the-cluster"));
+
+        int leader = await cluster.WaitForLeaderAsync();
+        Assert.False(TakesCommands("another secret"));
+        Assert.False(TakesCommands("first-secret-of-the-cluster", history: "another cluster"));
+        Assert.True(TakesCommands("first-secret-of-the-cluster"));
+
+        bool TakesCommands(string token, string? history = null)
+        {
+            using MessageLine line = Connect(cluster, leader, token, history, PlainPort.Leader);
+            return Record.Exception(() => line.Receive(Outcomes.Parser)) is null;
+        }
+    }
+
+    [Fact]
+    public async Task Commands_go_by_gRPC_to_a_leader_that_takes_no_plain_connections()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        cluster.Network.RefusesPlainConnections = true;
+        await cluster.StartAsync();
+
+        string[] sent = await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
+        Assert.Equal(sent.Order(), (await cluster.PullAsync(0, 10)).Select(job => job.Id).Order());
+    }
+
+    [Fact]
+    public async Task A_command_for_a_leader_that_falls_silent_goes_to_the_next_one()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+        int leader = await cluster.WaitForLeaderAsync();
+        int follower = (leader + 1) % 3;
+        string first = await cluster.EnqueueAsync(follower);
+
+        cluster.Network.Silent = cluster.OptionsOf(leader).ClusterListen.Port;
+        using HttpResponseMessage answer = await cluster.Http.PutAsync(
+            cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));
+        string second = answer.Read(ApiJson.Default.EnqueuedJob).Id;
+        Assert.Equal([first, second], (await cluster.PullAsync(follower, 10)).Select(job => job.Id));
     }
 
     [Fact]
@@ -92,11 +134,11 @@ public sealed class EntryPortTests : IDisposable
     {
         HostPort place = cluster.OptionsOf(node).ClusterListen;
         var client = new TcpClient(place.Host, place.Port);
-        client.GetStream().WriteByte(EntryPort.Mark);
+        client.GetStream().WriteByte(PlainPort.Mark);
         var line = new MessageLine(client.GetStream());
-        line.Send(new EntriesGreeting
+        line.Send(new PlainGreeting
         {
-            Voter = voter ?? cluster.Get<DataFolder>(node).VoterName!.Authority,
+            Receiver = voter ?? cluster.Get<DataFolder>(node).VoterName!.Authority,
             History = history ?? cluster.Get<VoterLog>(node).History,
             JoinToken = token,
         });
