@@ -15,8 +15,8 @@ public sealed class HandoverTests
         await cluster.StartAsync();
         for (int round = 0; round < 6; round++)
         {
-            int before = await cluster.WaitForLeaderAsync();
             await cluster.UntilWellAsync();
+            int before = await cluster.WaitForLeaderAsync();
             string? wanted = round < 3 ? null : cluster.OptionsOf((before + 1) % 3).Listen.ToString();
 
             string detail = (await cluster.Http.PostAsync(

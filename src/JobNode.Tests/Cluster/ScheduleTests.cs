@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cluster;
 
@@ -6,6 +7,7 @@ namespace JobNode.Tests.Cluster;
 /// Tests three nodes under load, or five that write snapshots all the time, with a random series of faults. Afterwards, every
 /// node must have every accepted job exactly once. SEEDS=1000 runs that many schedules, SEED=7 runs a single one.
 /// </summary>
+[Collection(nameof(ManyClusters))]
 public sealed class ScheduleTests
 {
     private const int AtOnce = 12;

@@ -6,9 +6,12 @@ namespace JobNode.Tests.Deploy;
 /// <summary>Tests of the Debian package and the container image.</summary>
 public sealed class PackageTests
 {
+    private static readonly Lazy<Task> s_packages = new(() => Shell.RunAsync("bash scripts/deb.sh"));
+
     [MachineFact]
     public async Task The_commands_in_the_readme_install_jobnode_from_any_server_and_it_starts_and_leaves_nothing()
     {
+        await s_packages.Value;
         string output = await RunInCopyAsync("""
             cd /srv/release
             RELEASE=http://127.0.0.1:8000
@@ -59,6 +62,7 @@ public sealed class PackageTests
     [MachineFact]
     public async Task Whatever_systemctl_refuses_such_as_a_masked_service_both_packages_can_be_upgraded_and_removed()
     {
+        await s_packages.Value;
         string output = await RunInCopyAsync("""
             mkdir -p /run/systemd/system
             rm -f /usr/sbin/policy-rc.d
@@ -116,7 +120,6 @@ public sealed class PackageTests
 
     /// <summary>Runs a script as root in a temporary copy of this machine, with a release in <c>/srv/release</c>.</summary>
     private static Task<string> RunInCopyAsync(string script) => Shell.RunAsync($$"""
-        bash scripts/deb.sh
         unshare --mount --net --pid --fork --kill-child bash -euc '
             copy=$(mktemp -d)
             mount -t tmpfs tmpfs "$copy"
@@ -128,6 +131,8 @@ public sealed class PackageTests
             mkdir "$copy/tree/srv/release"
             cp README.md deploy/install.sh artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz "$copy/tree/srv/release/"
             (cd "$copy/tree/srv/release" && sha256sum * >SHA256SUMS)
+            # Otherwise, each installation indexes all manuals of the machine.
+            rm -f "$copy/tree/var/lib/man-db/auto-update"
             # Nothing can be downloaded here.
             env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot "$copy/tree" bash -euo pipefail
         ' <<"IN_COPY"

@@ -93,7 +93,7 @@ public sealed class ConnectionTests
     public async Task A_client_that_does_not_read_its_answers_is_cut_off()
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { SilenceMax = Silence });
+            1, adapt: (options, _) => options with { SilenceMax = Silence, AnswerBytesMax = 256 << 10 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         using var client = new TcpClient { ReceiveBufferSize = 4096 };

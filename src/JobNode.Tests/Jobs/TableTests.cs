@@ -33,7 +33,7 @@ public sealed class TableTests
                 }
 
                 Assert.Equal((model.Count, table.RecomputeDigest()), (table.Count, table.Digest));
-                Assert.All(model, item => Assert.Equal(item.Value, table.Find(item.Key)));
+                Assert.DoesNotContain(model, item => item.Value != table.Find(item.Key));
             }
         }
     }

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.RegularExpressions;
+using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -19,8 +20,8 @@ public sealed class PublishedBinaryTests
         string text = Encoding.Latin1.GetString(File.ReadAllBytes(s_path));
         Version[] needed =
         [
-            .. Regex.Matches(text, @"(?<=GLIBC_)\d+\.\d+", RegexOptions.None, TimeSpan.FromSeconds(30))
-                .Select(match => Version.Parse(match.Value)),
+            .. Regex.Matches(text, @"GLIBC_(?<version>\d+\.\d+)", RegexOptions.None, TimeSpan.FromSeconds(30))
+                .Select(match => Version.Parse(match.Groups["version"].Value)),
         ];
         Assert.Equal(new Version(2, 34), needed.Max());
     }
@@ -40,6 +41,16 @@ public sealed class PublishedBinaryTests
         using var http = new HttpClient();
         Assert.Contains("<script", await http.GetStringAsync($"http://{node.Api(0)}/"), StringComparison.Ordinal);
         Directory.Delete(folder, recursive: true);
+    }
+
+    /// <summary>On a busy machine, an idle thread can stop for seconds. Nobody should have to wait for it.</summary>
+    [BinaryFact]
+    public async Task Only_kernels_run_on_idle_threads()
+    {
+        await using var node = new PublishedCluster(1, "--threads 2");
+        await node.WaitUntilReadyAsync();
+        await ClusterUnderTest.UntilAsync(() => node.NameIdleThreads(0).Count >= 2, "two threads are idle ones");
+        Assert.Equal(["kernel", "kernel"], node.NameIdleThreads(0));
     }
 
     [BinaryFact]

@@ -79,6 +79,31 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public long[] MemoryMb() =>
         [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
 
+    /// <summary>The names of a node's threads in the scheduler class SCHED_IDLE.</summary>
+    public List<string> NameIdleThreads(int node)
+    {
+        const int Policy = 39;
+        const string Idle = "5";
+        var names = new List<string>();
+        foreach (string thread in Directory.GetDirectories($"/proc/{_nodes[node].Id}/task"))
+        {
+            try
+            {
+                if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
+                    && rest.Split(' ')[Policy] == Idle)
+                {
+                    names.Add(name);
+                }
+            }
+            catch (IOException)
+            {
+                // The thread has ended.
+            }
+        }
+
+        return names;
+    }
+
     /// <summary>The logs of the nodes, without their banners.</summary>
     public string[] ReadLog() =>
     [

@@ -192,42 +192,6 @@ public sealed class JobsInHandTests
         Assert.Equal(results.Values.Sum(job => (long)job.Iterations - 1), (long)pool.Work.Iterations);
     }
 
-    /// <summary>On a busy machine, an idle thread can stop for seconds. Nobody should have to wait for it.</summary>
-    [Fact]
-    public void Only_kernels_run_on_idle_threads()
-    {
-        const int Idle = 5;
-        using var pool = new HashPool(2, Kernel, NullLogger<HashPool>.Instance);
-        pool.Add([NewJob(1, Endless)]);
-        Assert.True(SpinWait.SpinUntil(() => pool.LanesBusy > 0, TimeSpan.FromMinutes(4)));
-
-        Assert.DoesNotContain(Idle, PoliciesOf("hash"));
-        Assert.Contains(Idle, PoliciesOf("kernel"));
-    }
-
-    /// <summary>Returns the scheduler classes of this process's threads with this name.</summary>
-    private static List<int> PoliciesOf(string name)
-    {
-        const int Policy = 39;
-        var policies = new List<int>();
-        foreach (string thread in Directory.GetDirectories("/proc/self/task"))
-        {
-            try
-            {
-                if (File.ReadAllText($"{thread}/comm").Trim() == name)
-                {
-                    policies.Add(int.Parse(File.ReadAllText($"{thread}/stat").Split(')')[1].Split(' ')[Policy]));
-                }
-            }
-            catch (IOException)
-            {
-                // The thread has ended.
-            }
-        }
-
-        return policies;
-    }
-
     [Fact]
     public void Kernel_calls_that_are_too_short_to_show_the_speed_count_only_as_iterations()
     {

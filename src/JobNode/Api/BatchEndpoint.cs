@@ -20,9 +20,6 @@ internal static class BatchEndpoint
 {
     private const int LineBytesMax = 16 << 20;
 
-    /// <summary>How many bytes of answers may wait for the client: those to 700,000 jobs.</summary>
-    private const int AnswerBytesMax = 32 << 20;
-
     /// <summary>Enough to fill a log entry. More would make others wait for this batch.</summary>
     private const int JobsTogetherMax = 128;
 
@@ -72,7 +69,8 @@ internal static class BatchEndpoint
             Proof = proof,
         };
         int jobs = 0;
-        var answers = new Pipe(new PipeOptions(pauseWriterThreshold: AnswerBytesMax, resumeWriterThreshold: AnswerBytesMax / 2));
+        var answers = new Pipe(new PipeOptions(
+            pauseWriterThreshold: options.AnswerBytesMax, resumeWriterThreshold: options.AnswerBytesMax / 2));
         long sent = 0;
         Task sending = SendAnswersAsync();
         bool hasAnswers = false;

@@ -19,6 +19,9 @@ internal sealed unsafe partial class IdleThread : IDisposable
     /// <summary>Nobody notices a thread that needs a core for so short a time.</summary>
     private static readonly TimeSpan InPlaceMax = TimeSpan.FromMilliseconds(0.4);
 
+    /// <summary>Only the test process sets this. Beside busy programs, it would wait minutes for a second of hashing.</summary>
+    private static readonly bool KeepsPriority = AppContext.TryGetSwitch("JobNode.HashAtNormalPriority", out bool isOn) && isOn;
+
     private readonly Action _work;
     private readonly Thread _thread;
     private readonly int _begin = CreateEvent();
@@ -68,7 +71,7 @@ internal sealed unsafe partial class IdleThread : IDisposable
     private void Repeat()
     {
         int priority = 0;
-        Error = SetScheduler(0, SchedIdle, &priority) == 0 ? 0 : Marshal.GetLastPInvokeError();
+        Error = KeepsPriority || SetScheduler(0, SchedIdle, &priority) == 0 ? 0 : Marshal.GetLastPInvokeError();
         Signal(_end);
         for (Wait(_begin); !_isStopping; Wait(_begin))
         {

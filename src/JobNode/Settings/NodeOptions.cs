@@ -56,6 +56,9 @@ internal sealed record NodeOptions
     /// change this, and what follows.</summary>
     public TimeSpan SilenceMax { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>How many bytes of answers may wait for a client that still sends: those to 700,000 jobs.</summary>
+    public int AnswerBytesMax { get; init; } = 32 << 20;
+
     /// <summary>Log entries after which the node writes a snapshot, however small they are.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;
 
