@@ -45,12 +45,12 @@ public sealed class PublishedBinaryTests
 
     /// <summary>On a busy machine, an idle thread can stop for seconds. Nobody should have to wait for it.</summary>
     [BinaryFact]
-    public async Task Only_kernels_run_on_idle_threads()
+    public async Task Only_kernels_run_on_idle_threads_and_no_signal_waits_for_them()
     {
         await using var node = new PublishedCluster(1, "--threads 2");
         await node.WaitUntilReadyAsync();
-        await ClusterUnderTest.UntilAsync(() => node.NameIdleThreads(0).Count >= 2, "two threads are idle ones");
-        Assert.Equal(["kernel", "kernel"], node.NameIdleThreads(0));
+        await ClusterUnderTest.UntilAsync(() => node.FindIdleThreads(0).Count >= 2, "two threads are idle ones");
+        Assert.Equal([("kernel", false), ("kernel", false)], node.FindIdleThreads(0));
     }
 
     [BinaryFact]

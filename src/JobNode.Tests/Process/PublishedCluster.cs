@@ -79,20 +79,20 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public long[] MemoryMb() =>
         [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
 
-    /// <summary>The names of a node's threads in the scheduler class SCHED_IDLE.</summary>
-    public List<string> NameIdleThreads(int node)
+    /// <summary>A node's threads in the scheduler class SCHED_IDLE, and whether they take signals.</summary>
+    public List<(string Name, bool TakesSignals)> FindIdleThreads(int node)
     {
-        const int Policy = 39;
+        const int BlockedSignals = 30, Policy = 39;
         const string Idle = "5";
-        var names = new List<string>();
+        var threads = new List<(string, bool)>();
         foreach (string thread in Directory.GetDirectories($"/proc/{_nodes[node].Id}/task"))
         {
             try
             {
                 if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
-                    && rest.Split(' ')[Policy] == Idle)
+                    && rest.Split(' ') is var fields && fields[Policy] == Idle)
                 {
-                    names.Add(name);
+                    threads.Add((name, fields[BlockedSignals] == "0"));
                 }
             }
             catch (IOException)
@@ -101,7 +101,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
             }
         }
 
-        return names;
+        return threads;
     }
 
     /// <summary>The logs of the nodes, without their banners.</summary>

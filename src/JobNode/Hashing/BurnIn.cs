@@ -75,20 +75,15 @@ internal static partial class BurnIn
 
     private static TestedCore Test(int core, ChainLanes lanes, TimeSpan time, CancellationTokenSource stop)
     {
-        int error = 0;
-        int active = 0;
-        using var idle = new IdleThread(() =>
-        {
-            error = active == 0 ? StayOn(core) : 0;
-            lanes.Advance(active, Steps);
-        });
-        idle.Run(TimeSpan.MaxValue);
+        int error = StayOn(core);
         if (error != 0)
         {
             stop.Cancel();
             throw new IOException($"cannot use core {core}: {Marshal.GetPInvokeErrorMessage(error)}");
         }
 
+        using var idle = new IdleThread();
+        int active = 0;
         long begin = Stopwatch.GetTimestamp();
         var tested = new TestedCore(core, 0, 0);
         do
@@ -100,7 +95,7 @@ internal static partial class BurnIn
                 lanes.Load(lane, StartOf(lane).Bytes);
             }
 
-            idle.Run(TimeSpan.MaxValue);
+            lanes.Advance(active, Steps, idle);
             int wrong = Enumerable.Range(0, active).Count(lane => Store(lanes, lane) != EndOf(lane));
             tested = tested with { Chains = tested.Chains + active, Wrong = tested.Wrong + wrong };
             if (wrong > 0)

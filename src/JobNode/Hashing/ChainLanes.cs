@@ -45,14 +45,14 @@ internal sealed class ChainLanes(LanePlan plan, KernelFault? fault)
     public void Move(int from, int to) => Lane(from).CopyTo(Lane(to));
 
     /// <summary>Advances lanes 0 to <paramref name="active"/>-1. Other lanes do not change.</summary>
-    public void Advance(int active, ulong steps)
+    public void Advance(int active, ulong steps, IdleThread? idle = null)
     {
         Span<ulong> chains = _chains.AsSpan(0, active * DigestWords);
         while (!chains.IsEmpty)
         {
             LaneKernel kernel = plan.First(chains.Length / DigestWords);
             int words = Math.Min(kernel.Lanes * DigestWords, chains.Length);
-            kernel.Advance(chains[..words], steps);
+            kernel.Advance(chains[..words], steps, idle);
             chains = chains[words..];
         }
     }

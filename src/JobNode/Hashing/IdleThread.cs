@@ -1,59 +1,57 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Repeats some work in a thread of the scheduler class SCHED_IDLE, which only runs on cores that nothing else needs. So the API
-/// and heartbeats stay fast on a fully loaded machine.
+/// Calls kernels in a thread of the scheduler class SCHED_IDLE, which only runs on cores that nothing else needs. So the API and
+/// heartbeats stay fast on a fully loaded machine.
 /// </summary>
 /// <remarks>
-/// On a busy machine, such a thread may not run for many seconds. Everybody who waits for it then waits as long: for a lock that
-/// it holds, and for a garbage collection while it runs managed code. So the work should only call a kernel, and the thread
-/// itself uses no locks.
+/// On a busy machine, such a thread may not run for many seconds, so .NET must not know it. A garbage collection that finds it in
+/// managed code sends it signals faster than it can handle them, and the whole node stands still until the machine is idle
+/// (dotnet/runtime#121623). So the thread is written in C, and only the native binary has it. Elsewhere, the caller hashes.
 /// </remarks>
 internal sealed unsafe partial class IdleThread : IDisposable
 {
-    private const int SchedIdle = 5;
+    private const string Library = "jobnode-idle-thread";
 
     /// <summary>Nobody notices a thread that needs a core for so short a time.</summary>
     private static readonly TimeSpan InPlaceMax = TimeSpan.FromMilliseconds(0.4);
 
-    /// <summary>Only the test process sets this. Beside busy programs, it would wait minutes for a second of hashing.</summary>
-    private static readonly bool KeepsPriority = AppContext.TryGetSwitch("JobNode.HashAtNormalPriority", out bool isOn) && isOn;
-
-    private readonly Action _work;
-    private readonly Thread _thread;
-    private readonly int _begin = CreateEvent();
-    private readonly int _end = CreateEvent();
-    private volatile bool _isStopping;
+    private readonly nint _thread;
     private long _endedAt;
 
-    public IdleThread(Action work)
+    /// <summary>Starts the thread. It may use the same cores as the caller.</summary>
+    public IdleThread()
     {
-        _work = work;
-        _thread = new Thread(Repeat) { Name = "kernel", IsBackground = true };
-        _thread.Start();
-        Wait(_end);
+        if (!RuntimeFeature.IsDynamicCodeCompiled)
+        {
+            _thread = Start(out int error);
+            Error = _thread != 0
+                ? error
+                : throw new IOException("jobnode cannot start its hash threads: " + Marshal.GetPInvokeErrorMessage(error));
+        }
     }
 
     /// <summary>Why the thread has normal priority, as an error number, or 0.</summary>
-    public int Error { get; private set; }
+    public int Error { get; }
 
-    /// <summary>Does the work once, and returns when it is done.</summary>
-    /// <param name="expected">How long it should take. The caller itself does what is shorter than two switches between threads
-    /// are worth. But even if thousands of short jobs come in a row, it does so at most half of the time: only after a pause that
-    /// was as long.</param>
-    public void Run(TimeSpan expected)
+    /// <summary>Whether the caller itself does work that is shorter than two switches between threads are worth. Even if
+    /// thousands of short jobs come in a row, it does so at most half of the time: only after a pause that was as long.</summary>
+    public static bool IsDoneInPlace(TimeSpan expected, TimeSpan pause) => expected <= InPlaceMax && expected <= pause;
+
+    /// <summary>Makes a call that should take this long, and returns when it is done.</summary>
+    public void Run(KernelCall call, TimeSpan expected)
     {
-        if (expected <= InPlaceMax && expected <= Stopwatch.GetElapsedTime(_endedAt))
+        if (_thread == 0 || IsDoneInPlace(expected, Stopwatch.GetElapsedTime(_endedAt)))
         {
-            _work();
+            call.Run();
         }
         else
         {
-            Signal(_begin);
-            Wait(_end);
+            Run(_thread, &call);
         }
 
         _endedAt = Stopwatch.GetTimestamp();
@@ -61,56 +59,31 @@ internal sealed unsafe partial class IdleThread : IDisposable
 
     public void Dispose()
     {
-        _isStopping = true;
-        Signal(_begin);
-        _thread.Join();
-        _ = Close(_begin);
-        _ = Close(_end);
-    }
-
-    private void Repeat()
-    {
-        int priority = 0;
-        Error = KeepsPriority || SetScheduler(0, SchedIdle, &priority) == 0 ? 0 : Marshal.GetLastPInvokeError();
-        Signal(_end);
-        for (Wait(_begin); !_isStopping; Wait(_begin))
+        if (_thread != 0)
         {
-            _work();
-            Signal(_end);
+            Stop(_thread);
         }
     }
 
-    private static int CreateEvent() => EventFd(0, 0) is >= 0 and int file
-        ? file
-        : throw new IOException("jobnode cannot start its hash threads: " + Marshal.GetLastPInvokeErrorMessage());
+    [LibraryImport(Library, EntryPoint = "jobnode_idle_start")]
+    private static partial nint Start(out int error);
 
-    private static void Signal(int file)
-    {
-        ulong one = 1;
-        _ = Write(file, &one, sizeof(ulong));
-    }
+    [LibraryImport(Library, EntryPoint = "jobnode_idle_run")]
+    private static partial void Run(nint thread, KernelCall* call);
 
-    private static void Wait(int file)
-    {
-        ulong count;
-        while (Read(file, &count, sizeof(ulong)) < 0)
-        {
-            // A signal interrupted it.
-        }
-    }
+    [LibraryImport(Library, EntryPoint = "jobnode_idle_stop")]
+    private static partial void Stop(nint thread);
+}
 
-    [LibraryImport("libc", EntryPoint = "sched_setscheduler", SetLastError = true)]
-    private static partial int SetScheduler(int thread, int policy, int* priority);
+/// <summary>The code of a <see cref="LaneKernel"/> with its arguments, as idle-thread.c reads them.</summary>
+[StructLayout(LayoutKind.Sequential)]
+internal unsafe struct KernelCall
+{
+    public delegate* unmanaged<ulong*, ulong*, ulong*, ulong, void> Code;
+    public ulong* State;
+    public ulong* Scratch;
+    public ulong* Constants;
+    public ulong Steps;
 
-    [LibraryImport("libc", EntryPoint = "eventfd", SetLastError = true)]
-    private static partial int EventFd(uint count, int flags);
-
-    [LibraryImport("libc", EntryPoint = "read")]
-    private static partial nint Read(int file, void* buffer, nuint count);
-
-    [LibraryImport("libc", EntryPoint = "write")]
-    private static partial nint Write(int file, void* buffer, nuint count);
-
-    [LibraryImport("libc", EntryPoint = "close")]
-    private static partial int Close(int file);
+    public readonly void Run() => Code(State, Scratch, Constants, Steps);
 }

@@ -6,10 +6,8 @@ namespace JobNode.Hashing;
 
 /// <summary>Code that advances a fixed number of chains in parallel, each in a lane of the vector registers.</summary>
 /// <remarks>
-/// Managed kernels are called as if they were native code. A garbage collection waits for threads that run managed code, but
-/// a thread in SCHED_IDLE may not get to run for a while: on two cores with two other busy programs, collections took up to
-/// 1,400 ms. Called this way, they take 0.2 ms, and 8 ms at most. This is safe because the kernels use no objects and call
-/// nothing, and both calling conventions are the same on Linux x64.
+/// Managed kernels are called as if they were native code, even by a thread that .NET does not know (<see cref="IdleThread"/>).
+/// This is safe because the kernels use no objects and call nothing, and both calling conventions are the same on Linux.
 /// </remarks>
 internal sealed unsafe class LaneKernel
 {
@@ -51,9 +49,9 @@ internal sealed unsafe class LaneKernel
     /// <summary>The speed of one core with all lanes busy.</summary>
     public double IterationsPerSecond => Lanes / SecondsPerStep;
 
-    /// <summary>Advances up to <see cref="Lanes"/> chains of eight words each.</summary>
+    /// <summary>Advances up to <see cref="Lanes"/> chains of eight words each, on an idle thread if there is one.</summary>
     [SkipLocalsInit]
-    public void Advance(Span<ulong> chains, ulong steps)
+    public void Advance(Span<ulong> chains, ulong steps, IdleThread? idle = null)
     {
         byte* room = stackalloc byte[RoomBytes];
         ulong* state = Align(room);
@@ -71,7 +69,15 @@ internal sealed unsafe class LaneKernel
 
         fixed (ulong* constants = RoundConstants)
         {
-            _code(state, scratch, constants, steps);
+            var call = new KernelCall { Code = _code, State = state, Scratch = scratch, Constants = constants, Steps = steps };
+            if (idle is null)
+            {
+                call.Run();
+            }
+            else
+            {
+                idle.Run(call, TimeSpan.FromSeconds(steps * SecondsPerStep));
+            }
         }
 
         for (int i = 0; i < chains.Length; i += DigestWords)

@@ -53,9 +53,8 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
 
     private void Run(int thread, ChainLanes kernel, Lanes lanes)
     {
-        ulong steps = 0;
         long turnAt = 0;
-        using var idle = new IdleThread(() => kernel.Advance(lanes.Active, steps));
+        using var idle = new IdleThread();
         if (idle.Error != 0)
         {
             LogNotIdle(_logger, idle.Error);
@@ -82,9 +81,9 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
                 }
             }
 
-            steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
+            ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
             long before = Stopwatch.GetTimestamp();
-            idle.Run(TimeSpan.FromSeconds(kernel.ExpectedSeconds(lanes.Active, steps)));
+            kernel.Advance(lanes.Active, steps, idle);
             lanes.Advanced(steps, Stopwatch.GetElapsedTime(before));
         }
     }

@@ -1,0 +1,82 @@
+// A thread that only calls kernels, and that .NET does not know. IdleThread.cs says why.
+
+#define _GNU_SOURCE
+#include <errno.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <signal.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+// The same as KernelCall in C#.
+struct call {
+    void (*code)(uint64_t *state, uint64_t *scratch, uint64_t *constants, uint64_t steps);
+    uint64_t *state, *scratch, *constants;
+    uint64_t steps;
+};
+
+struct idle {
+    pthread_t thread;
+    sem_t begin, end;
+    const struct call *call;  // NULL ends the thread
+};
+
+static void wait_for(sem_t *event) {
+    while (sem_wait(event) != 0) {
+        // A signal interrupted it.
+    }
+}
+
+static void *repeat(void *own) {
+    struct idle *idle = own;
+
+    // A signal for the process must go to a thread that gets to run.
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, NULL);
+    pthread_setname_np(pthread_self(), "kernel");
+    for (;;) {
+        sem_post(&idle->end);
+        wait_for(&idle->begin);
+        const struct call *call = idle->call;
+        if (call == NULL) {
+            return NULL;
+        }
+
+        call->code(call->state, call->scratch, call->constants, call->steps);
+    }
+}
+
+// Returns NULL if there is no thread. The error says why, or else why the thread has normal priority; 0 if all is well.
+struct idle *jobnode_idle_start(int *error) {
+    struct idle *idle = malloc(sizeof *idle);
+    if (idle == NULL) {
+        *error = ENOMEM;
+        return NULL;
+    }
+
+    sem_init(&idle->begin, 0, 0);
+    sem_init(&idle->end, 0, 0);
+    *error = pthread_create(&idle->thread, NULL, repeat, idle);
+    if (*error != 0) {
+        free(idle);
+        return NULL;
+    }
+
+    wait_for(&idle->end);
+    *error = pthread_setschedparam(idle->thread, SCHED_IDLE, &(struct sched_param){0});
+    return idle;
+}
+
+void jobnode_idle_run(struct idle *idle, const struct call *call) {
+    idle->call = call;
+    sem_post(&idle->begin);
+    wait_for(&idle->end);
+}
+
+void jobnode_idle_stop(struct idle *idle) {
+    idle->call = NULL;
+    sem_post(&idle->begin);
+    pthread_join(idle->thread, NULL);
+    free(idle);
+}
