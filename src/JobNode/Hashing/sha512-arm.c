@@ -1,5 +1,5 @@
 // SHA-512 with the instructions of Armv8.2 (FEAT_SHA512), for which .NET has no intrinsics. ArmSha512.cs calls this code, and
-// ArmSha512.targets compiles it, for 64-bit Arm only.
+// C.targets compiles it, for 64-bit Arm only.
 #include <arm_neon.h>
 #include <asm/hwcap.h>
 #include <stddef.h>
