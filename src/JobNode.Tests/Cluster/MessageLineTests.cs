@@ -25,11 +25,12 @@ public sealed class MessageLineTests
         connection.Position = 0;
         foreach (NewEntries message in messages)
         {
-            Assert.Equal(message, await line.ReceiveAsync(NewEntries.Parser, default));
+            Assert.Equal(message, await line.ReceiveAsync(NewEntries.Parser, MessageLine.BytesMax, default));
             Assert.Equal(message, line.Receive(NewEntries.Parser));
         }
 
-        await Assert.ThrowsAnyAsync<IOException>(() => line.ReceiveAsync(NewEntries.Parser, default).AsTask());
+        await Assert.ThrowsAnyAsync<IOException>(
+            () => line.ReceiveAsync(NewEntries.Parser, MessageLine.BytesMax, default).AsTask());
 
         NewEntries Create(int bytes) => new() { Entries = { ByteString.CopyFrom(random.GetItems("abc"u8, bytes)) } };
     }

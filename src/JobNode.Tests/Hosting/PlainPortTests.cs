@@ -60,6 +60,24 @@ public sealed class PlainPortTests : IDisposable
     }
 
     [Fact]
+    public async Task The_leader_takes_no_longer_messages_than_by_gRPC()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+        using MessageLine line = Connect(cluster, await cluster.WaitForLeaderAsync(), "", voter: PlainPort.Leader);
+        line.Receive(Outcomes.Parser);
+
+        var tooLong = new Proposals { Commands = { new Command { Release = new string('x', ClusterNetwork.RequestBytesMax) } } };
+        await Task.Run(() => Assert.ThrowsAny<IOException>(() =>
+        {
+            line.Send(tooLong);
+            line.Receive(Outcomes.Parser);
+        }));
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
     public async Task Commands_go_by_gRPC_to_a_leader_that_takes_no_plain_connections()
     {
         await using var cluster = new ClusterUnderTest(3);

@@ -21,6 +21,10 @@ internal sealed class ClusterNetwork(
     /// have got its address.</summary>
     public const string ToHeader = "X-Jobnode-To";
 
+    /// <summary>The longest message that a node may send to the leader. Workers of earlier versions send all their jobs in
+    /// one.</summary>
+    public const int RequestBytesMax = 64 << 20;
+
     private readonly ConcurrentDictionary<string, GrpcChannel> _channels = new();
 
     /// <summary>When each voter, by <see cref="VoterName"/>, last answered a raft message.</summary>

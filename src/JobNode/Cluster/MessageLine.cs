@@ -9,9 +9,10 @@ namespace JobNode.Cluster;
 /// </summary>
 internal sealed class MessageLine(Stream connection) : IDisposable
 {
+    public const int BytesMax = 1 << 30;
+
     private const int LengthBytes = 4;
     private const int KeptBytes = 64 << 10;
-    private const int BytesMax = 1 << 30;
 
     private readonly byte[] _sent = new byte[KeptBytes];
     private readonly byte[] _received = new byte[KeptBytes];
@@ -34,11 +35,11 @@ internal sealed class MessageLine(Stream connection) : IDisposable
     }
 
     /// <inheritdoc cref="Receive"/>
-    public async ValueTask<T> ReceiveAsync<T>(MessageParser<T> parser, CancellationToken token)
+    public async ValueTask<T> ReceiveAsync<T>(MessageParser<T> parser, int bytesMax, CancellationToken token)
         where T : IMessage<T>
     {
         await _incoming.ReadExactlyAsync(_received, 0, LengthBytes, token);
-        Memory<byte> message = MakeRoom(BytesMax);
+        Memory<byte> message = MakeRoom(bytesMax);
         await _incoming.ReadExactlyAsync(message, token);
         return parser.ParseFrom(message.Span);
     }

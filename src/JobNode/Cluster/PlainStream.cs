@@ -4,7 +4,8 @@ using Grpc.Core;
 namespace JobNode.Cluster;
 
 /// <summary>Lets a plain connection take the place of a stream of gRPC.</summary>
-internal sealed class PlainStream<TSent, TReceived>(MessageLine line, MessageParser<TReceived> parser)
+internal sealed class PlainStream<TSent, TReceived>(
+    MessageLine line, MessageParser<TReceived> parser, int bytesMax = MessageLine.BytesMax)
     : IAsyncStreamWriter<TSent>, IAsyncStreamReader<TReceived>
     where TSent : IMessage
     where TReceived : IMessage<TReceived>
@@ -21,7 +22,7 @@ internal sealed class PlainStream<TSent, TReceived>(MessageLine line, MessagePar
     /// <exception cref="IOException">The connection has ended.</exception>
     public async Task<bool> MoveNext(CancellationToken cancellationToken)
     {
-        Current = await line.ReceiveAsync(parser, cancellationToken);
+        Current = await line.ReceiveAsync(parser, bytesMax, cancellationToken);
         return true;
     }
 }

@@ -278,9 +278,7 @@ internal static class NodeApp
             {
                 // Otherwise gRPC's catch-all route matches any path with two segments, which hides 404 and 405 answers.
                 grpc.IgnoreUnknownServices = true;
-
-                // Workers of earlier versions send all of their jobs in one message.
-                grpc.MaxReceiveMessageSize = 64 << 20;
+                grpc.MaxReceiveMessageSize = ClusterNetwork.RequestBytesMax;
             });
     }
 

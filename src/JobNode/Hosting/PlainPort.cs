@@ -130,7 +130,7 @@ internal sealed partial class PlainPort(
     private async Task AnswerCommandsAsync(MessageLine line)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(leadership.Token, node.ApplicationStopping);
-        var stream = new PlainStream<Outcomes, Proposals>(line, Proposals.Parser);
+        var stream = new PlainStream<Outcomes, Proposals>(line, Proposals.Parser, ClusterNetwork.RequestBytesMax);
         await stream.WriteAsync(new Outcomes(), CancellationToken.None);
         try
         {
