@@ -182,6 +182,9 @@ internal static class ClusterEndpoints
 
         // Snapshots are written synchronously, by a thread of their own.
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
-        return Results.Stream(stream => Task.Run(() => state.Write(stream)), "application/octet-stream", "jobnode.backup");
+        return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
+
+        Task WriteAsync(Stream stream) => Task.Factory.StartNew(
+            () => state.Write(stream), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
     }
 }

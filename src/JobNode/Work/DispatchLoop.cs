@@ -258,10 +258,11 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    /// <summary>Computes the piece in the background, because that may take a second.</summary>
+    /// <summary>Computes the piece on a thread of its own, because that may take a second.</summary>
     private async Task JudgeAsync(Dispute dispute)
     {
-        Digest512 truth = await Task.Run(dispute.Piece.Recompute);
+        Digest512 truth = await Task.Factory.StartNew(
+            dispute.Piece.Recompute, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         Tell(dispatcher => dispatcher.Judge(dispute, truth));
     }
 
