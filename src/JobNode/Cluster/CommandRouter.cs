@@ -22,7 +22,8 @@ internal sealed class CommandRouter : IDisposable
     private readonly Proposer _proposer;
     private readonly ClusterNetwork _network;
     private readonly CommandConnector _connect;
-    private readonly IHostApplicationLifetime _node;
+    private readonly NodeAddress _self;
+    private readonly Deadlines _deadlines;
     private readonly TimeProvider _time;
     private readonly ConcurrentDictionary<string, LeaderStream> _streams = new();
 
@@ -35,10 +36,12 @@ internal sealed class CommandRouter : IDisposable
         Proposer proposer,
         ClusterNetwork network,
         CommandConnector connect,
+        NodeAddress self,
         IHostApplicationLifetime node,
         TimeProvider time)
     {
-        (_raft, _leaders, _proposer, _network, _connect, _node, _time) = (raft, leaders, proposer, network, connect, node, time);
+        (_raft, _leaders, _proposer, _network, _connect, _self, _time) = (raft, leaders, proposer, network, connect, self, time);
+        _deadlines = new Deadlines(Patience, time, node.ApplicationStopping);
 
         // A machine that vanishes does not close its connections. So when there is a new leader, close them here, to send pending
         // commands there at once.
@@ -55,32 +58,38 @@ internal sealed class CommandRouter : IDisposable
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token)
     {
-        using var impatience = CancellationTokenSource.CreateLinkedTokenSource(token, _node.ApplicationStopping);
-        impatience.CancelAfter(Patience);
+        long began = _time.GetTimestamp();
+        CancellationToken deadline = _deadlines.For(began);
+        string? leader = _leaders.Current;
+        bool isPull = (command.Pull ?? command.Lease?.Pull) is not null;
+
+        // A pull must end with its client, or it may take results. Other commands end soon anyway, if there is a leader.
+        using CancellationTokenSource? either = isPull || leader is null
+            ? CancellationTokenSource.CreateLinkedTokenSource(token, deadline)
+            : null;
+        CancellationToken end = either?.Token ?? deadline;
         bool mayBeLogged = false;
         bool isUnderWay = false;
-        bool isCopy = false;
-        long began = _time.GetTimestamp();
         try
         {
-            while (true)
+            for (bool isCopy = false; ; (leader, isCopy) = (null, true))
             {
-                string leader = await _leaders.FindAsync(impatience.Token);
-                Command aged = Age(command, _time.GetElapsedTime(began), isCopy);
+                leader ??= await _leaders.FindAsync(end);
+                token.ThrowIfCancellationRequested();
+                Command aged = isPull ? Age(command, _time.GetElapsedTime(began), isCopy) : command;
                 try
                 {
                     isUnderWay = true;
-                    return _leaders.IsSelf
-                        ? (await _proposer.ProposeAsync([aged], impatience.Token))[0]
-                        : await StreamTo(leader).SendAsync(aged, impatience.Token);
+                    return leader == _self.Cluster
+                        ? (await _proposer.ProposeAsync([aged], end))[0]
+                        : await StreamTo(leader).SendAsync(aged, end);
                 }
                 catch (LeaderLostException lost)
                 {
                     isUnderWay = false;
-                    isCopy = true;
                     mayBeLogged |= lost.MayBeLogged;
                     _leaders.Forget(leader);
-                    await Task.Delay(PauseBetweenTries, impatience.Token);
+                    await Task.Delay(PauseBetweenTries, end);
                 }
             }
         }
@@ -101,11 +110,6 @@ internal sealed class CommandRouter : IDisposable
     /// <summary>Returns a pull that has become older, for <see cref="KeyRule"/>.</summary>
     private static Command Age(Command command, TimeSpan time, bool isCopy)
     {
-        if (command.Pull is null && command.Lease is null)
-        {
-            return command;
-        }
-
         // An earlier copy may still be on its way.
         command = command.Clone();
         KeyRule.Age(command, time);

@@ -35,9 +35,17 @@ internal sealed class LeaderStream : IDisposable
     /// <param name="command">Only for this stream, which changes it.</param>
     /// <param name="token">Ends the wait, but not the command.</param>
     /// <exception cref="LeaderLostException">The stream ended before the answer arrived.</exception>
-    public async Task<Outcome> SendAsync(Command command, CancellationToken token)
+    public Task<Outcome> SendAsync(Command command, CancellationToken token)
     {
         var waiter = new Waiter(command, _time.GetTimestamp());
+        return _waiting.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendLaterAsync(waiter, token);
+    }
+
+    /// <summary>Does not wait for the end of the call, because raft waits for this when there is a new leader.</summary>
+    public void Dispose() => _ = _ended.CancelAsync();
+
+    private async Task<Outcome> SendLaterAsync(Waiter waiter, CancellationToken token)
+    {
         try
         {
             await _waiting.Writer.WriteAsync(waiter, token);
@@ -47,11 +55,8 @@ internal sealed class LeaderStream : IDisposable
             throw new LeaderLostException(mayBeLogged: false);
         }
 
-        return await waiter.Outcome.Task.WaitAsync(token);
+        return await waiter.Task.WaitAsync(token);
     }
-
-    /// <summary>Does not wait for the end of the call, because raft waits for this when there is a new leader.</summary>
-    public void Dispose() => _ = _ended.CancelAsync();
 
     private async Task RunAsync(Nodes.NodesClient leader, Task<MessageLine?>? connecting)
     {
@@ -115,7 +120,7 @@ internal sealed class LeaderStream : IDisposable
             _answered.TrySetResult();
             foreach (Outcome outcome in message.Outcomes_)
             {
-                (await _sent.Reader.ReadAsync(_ended.Token)).Outcome.TrySetResult(outcome);
+                (await _sent.Reader.ReadAsync(_ended.Token)).TrySetResult(outcome);
             }
         }
     }
@@ -124,13 +129,15 @@ internal sealed class LeaderStream : IDisposable
     {
         await foreach (Waiter waiter in waiters.ReadAllAsync())
         {
-            waiter.Outcome.TrySetException(new LeaderLostException(mayBeLogged));
+            waiter.TrySetException(new LeaderLostException(mayBeLogged));
         }
     }
 
-    private sealed record Waiter(Command Command, long Since)
+    private sealed class Waiter(Command command, long since)
+        : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
-        public TaskCompletionSource<Outcome> Outcome { get; } =
-            new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public Command Command => command;
+
+        public long Since => since;
     }
 }
