@@ -120,6 +120,7 @@ internal sealed class JobTables
             job = job with { KeySlot = Keys.Add(new KeyRecord(key, KeyRecord.FingerprintOf(job), job.Id)) + 1 };
         }
 
+        job = job with { Place = QueueOf(job).Next };
         int slot = Jobs.Add(job);
         Sent.Add(slot);
         Weight += job.Weight;
@@ -129,7 +130,7 @@ internal sealed class JobTables
         }
 
         Labels.Add(slot, job.Id, name, batchKey, batch);
-        Jobs.Replace(slot, job with { Place = Join(slot, job) });
+        Join(slot, job);
     }
 
     /// <summary>Restores a job from a snapshot. Returns false if its place is invalid.</summary>

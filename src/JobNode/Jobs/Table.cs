@@ -66,7 +66,7 @@ internal sealed class Table<T>
     public static ref readonly T At(T[][] chunks, int slot) => ref chunks[slot >> _shift][slot & (ChunkSlots - 1)];
 
     /// <summary>Returns the item's slot, or -1.</summary>
-    public int Find(UInt128 key) => _index.Find(key);
+    public int Find(UInt128 key) => Count == 0 ? -1 : _index.Find(key);
 
     /// <summary>Finds an item like <see cref="Find"/>, but looks first beside the slot found last: after it if the step is 1, or
     /// before it if that is -1. Items that belong together mostly have the same order in their tables, and then this avoids a
