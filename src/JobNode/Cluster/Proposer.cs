@@ -17,6 +17,10 @@ internal sealed class Proposer(
 {
     private const int CommandsPerEntryMax = 4_096;
 
+    /// <summary>An entry costs the voters as much as ten commands. So while calls are waiting for a thread, the next entry goes
+    /// to the end of that queue a few times, and their commands join it.</summary>
+    private const int TurnsToJoinMax = 8;
+
     private readonly Lock _gate = new();
     private readonly Queue<Proposal> _waiting = new();
 
@@ -110,6 +114,10 @@ internal sealed class Proposer(
         while (TakeWaiting())
         {
             await ReplicateAsync();
+            for (int turn = 0; turn < TurnsToJoinMax && Waiting > 0 && ThreadPool.PendingWorkItemCount > 0; turn++)
+            {
+                await Task.Yield();
+            }
         }
     }
 
