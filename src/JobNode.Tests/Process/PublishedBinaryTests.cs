@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Cluster;
@@ -49,8 +50,37 @@ public sealed class PublishedBinaryTests
     {
         await using var node = new PublishedCluster(1, "--threads 2");
         await node.WaitUntilReadyAsync();
-        await ClusterUnderTest.UntilAsync(() => node.FindIdleThreads(0).Count >= 2, "two threads are idle ones");
-        Assert.Equal([("kernel", false), ("kernel", false)], node.FindIdleThreads(0));
+        await ClusterUnderTest.UntilAsync(
+            () => node.FindThreads(0, SchedulerPolicy.Idle).Count >= 2, "two threads are idle ones");
+        Assert.Equal([("kernel", false), ("kernel", false)], node.FindThreads(0, SchedulerPolicy.Idle));
+    }
+
+    [BinaryFact]
+    public async Task Only_while_calls_pour_in_do_their_threads_interrupt_nobody()
+    {
+        await using var node = new PublishedCluster(1);
+        await node.WaitUntilReadyAsync();
+        Assert.Empty(FindYielding());
+
+        // Calls that do not wait for each other are quick enough on a busy machine, too.
+        using var client = new TcpClient();
+        await client.ConnectAsync(node.Api(0));
+        Task reading = client.GetStream().CopyToAsync(Stream.Null);
+        byte[] calls = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", 1_000)));
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                await client.GetStream().WriteAsync(calls);
+                return FindYielding() is [".NET Sockets", ".NET TP Worker"];
+            },
+            () => $"the threads of sockets and of the pool yield, not: {string.Join(", ", FindYielding())}");
+
+        client.Dispose();
+        await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ClusterUnderTest.UntilAsync(() => FindYielding() is [], "all threads are normal again");
+
+        string[] FindYielding() =>
+            [.. node.FindThreads(0, SchedulerPolicy.Batch).Select(thread => thread.Name).Distinct().Order()];
     }
 
     [BinaryFact]

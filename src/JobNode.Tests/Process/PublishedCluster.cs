@@ -79,18 +79,17 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public long[] MemoryMb() =>
         [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
 
-    /// <summary>A node's threads in the scheduler class SCHED_IDLE, and whether they take signals.</summary>
-    public List<(string Name, bool TakesSignals)> FindIdleThreads(int node)
+    /// <summary>A node's threads with this policy of the scheduler, and whether they take signals.</summary>
+    public List<(string Name, bool TakesSignals)> FindThreads(int node, SchedulerPolicy policy)
     {
         const int BlockedSignals = 30, Policy = 39;
-        const string Idle = "5";
         var threads = new List<(string, bool)>();
         foreach (string thread in Directory.GetDirectories($"/proc/{_nodes[node].Id}/task"))
         {
             try
             {
                 if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
-                    && rest.Split(' ') is var fields && fields[Policy] == Idle)
+                    && rest.Split(' ') is var fields && fields[Policy] == $"{policy:d}")
                 {
                     threads.Add((name, fields[BlockedSignals] == "0"));
                 }
@@ -125,4 +124,11 @@ internal sealed class PublishedCluster : IAsyncDisposable
 
     private static Process Start(string command) =>
         Process.Start(new ProcessStartInfo("bash", ["-c", command]) { UseShellExecute = false })!;
+}
+
+/// <summary>SCHED_BATCH and SCHED_IDLE, with their numbers in Linux.</summary>
+internal enum SchedulerPolicy
+{
+    Batch = 3,
+    Idle = 5,
 }

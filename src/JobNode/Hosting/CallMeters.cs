@@ -11,6 +11,9 @@ internal static class CallMeters
 {
     private static readonly ConcurrentDictionary<(string Route, string Method, int Code), StrongBox<long>> Calls = new();
 
+    /// <summary>How many calls this process has answered.</summary>
+    public static long Answered => Calls.Sum(calls => calls.Value.Value);
+
     public static void AddTo(Meter meter)
     {
         meter.CreateObservableCounter(

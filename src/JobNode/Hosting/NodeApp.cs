@@ -305,6 +305,7 @@ internal static class NodeApp
             .AddSingleton<JobWaiters>()
             .AddSingleton<LeaderCalls>()
             .AddSingleton<StatusView>()
+            .AddHosted<CallScheduling>()
             .AddHosted<EventLog>()
             .AddHosted<LogbookKeeper>()
             .AddOpenApi(ApiDescription.Configure);
