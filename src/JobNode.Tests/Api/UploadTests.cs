@@ -19,6 +19,8 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [InlineData(112)]
     [InlineData(128)]
     [InlineData(129)]
+    [InlineData(65_536)]
+    [InlineData(65_537)]
     [InlineData(1_000_000)]
     public async Task A_raw_body_and_a_form_give_the_digest_of_the_data(int length)
     {

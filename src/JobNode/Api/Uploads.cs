@@ -24,6 +24,8 @@ internal static class Uploads
     /// <summary>Each needs memory of its own.</summary>
     private const int EncodingsMax = 4;
 
+    private static readonly StreamPipeReaderOptions InPieces = new(bufferSize: PieceBytes, leaveOpen: true);
+
     public static bool IsForm(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
 
@@ -86,19 +88,17 @@ internal static class Uploads
                 throw new ProblemException(Problems.BodyTooLarge(options.BodyBytesMax));
             }
 
-            if (!request.MayBeFields())
+            if (request.MayBeFields())
             {
-                return (await HashAsync(request.Body, http, options), "");
+                if (await UrlEncodedFields.TryHashAsync(http, fields, options) is { } data)
+                {
+                    return (data, "");
+                }
+
+                _ = fields.Iterations ?? throw new ProblemException(Problems.IterationsMissing());
             }
 
-            if (await UrlEncodedFields.TryHashAsync(http, fields, options) is { } data)
-            {
-                return (data, "");
-            }
-
-            return fields.Iterations is null
-                ? throw new ProblemException(Problems.IterationsMissing())
-                : (await HashAsync(request.BodyReader.AsStream(), http, options), "");
+            return (await HashAsync(request.BodyReader, options.BodyBytesMax, http, options.SilenceMax, http.RequestAborted), "");
         }
 
         (Digest512, string)? found = null;
@@ -168,40 +168,45 @@ internal static class Uploads
         return body;
     }
 
-    public static ValueTask<Digest512> HashAsync(Stream body, HttpContext http, NodeOptions options) =>
-        HashAsync(body, options.BodyBytesMax, http.RequestAborted, http, options.SilenceMax);
-
-    /// <summary>Reads a body to its end. If it belongs to a call, that ends if its client is silent for too long.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    /// <summary>Reads a file to its end. If it belongs to a call, that ends if its client is silent for too long.</summary>
     public static async ValueTask<Digest512> HashAsync(
-        Stream body, long bytesMax, CancellationToken token, HttpContext? http = null, TimeSpan silenceMax = default)
+        Stream file, long bytesMax, CancellationToken token, HttpContext? http = null, TimeSpan silenceMax = default)
     {
-        var hasher = new BodyHasher();
-        long left = bytesMax;
-        byte[] piece = ArrayPool<byte>.Shared.Rent(PieceBytes);
+        var reader = PipeReader.Create(file, InPieces);
         try
         {
-            while (true)
-            {
-                ValueTask<int> read = body.ReadAsync(piece, token);
-                int got = await (http is null ? read : read.OrCutAsync(http, silenceMax));
-                if (got == 0)
-                {
-                    return hasher.Finish();
-                }
-
-                left -= got;
-                if (left < 0)
-                {
-                    throw new ProblemException(Problems.BodyTooLarge(bytesMax));
-                }
-
-                hasher.Append(piece.AsSpan(0, got));
-            }
+            return await HashAsync(reader, bytesMax, http, silenceMax, token);
         }
         finally
         {
-            ArrayPool<byte>.Shared.Return(piece);
+            await reader.CompleteAsync();
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private static async ValueTask<Digest512> HashAsync(
+        PipeReader body, long bytesMax, HttpContext? http, TimeSpan silenceMax, CancellationToken token)
+    {
+        var hasher = new BodyHasher();
+        for (long left = bytesMax; ;)
+        {
+            ValueTask<ReadResult> reading = body.ReadAsync(token);
+            ReadResult read = await (http is null ? reading : reading.OrCutAsync(http, silenceMax));
+
+            // Kestrel receives more while this piece is hashed, but not if its whole buffer is in use.
+            ReadOnlySequence<byte> piece = read.Buffer.Length > PieceBytes ? read.Buffer.Slice(0, PieceBytes) : read.Buffer;
+            bool isLast = read.IsCompleted && read.Buffer.Length <= PieceBytes;
+            left -= piece.Length;
+            foreach (ReadOnlyMemory<byte> bytes in piece)
+            {
+                hasher.Append(bytes.Span);
+            }
+
+            body.AdvanceTo(piece.End);
+            if (left < 0 || isLast)
+            {
+                return left < 0 ? throw new ProblemException(Problems.BodyTooLarge(bytesMax)) : hasher.Finish();
+            }
         }
     }
 
@@ -232,13 +237,11 @@ internal static class Uploads
 
     /// <summary>Waits for the client to send or to read more, and aborts the call if it stalls. Kestrel's own limit is on the
     /// average rate since the call began.</summary>
-    public static async ValueTask<T> OrCutAsync<T>(this ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax)
-    {
-        if (transfer.IsCompleted)
-        {
-            return await transfer;
-        }
+    public static ValueTask<T> OrCutAsync<T>(this ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax) =>
+        transfer.IsCompleted ? transfer : CutIfSilentAsync(transfer, http, silenceMax);
 
+    private static async ValueTask<T> CutIfSilentAsync<T>(ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax)
+    {
         await using var silence = new Timer(
             static http => ((HttpContext)http!).Abort(), http, silenceMax, Timeout.InfiniteTimeSpan);
         return await transfer;
@@ -283,6 +286,9 @@ internal sealed record FormPart(string Name, string? File, Stream Body)
     }
 
     /// <returns>Null if this is a field for a file in a web page, and no file was chosen.</returns>
-    public async Task<Digest512?> HashAsync(HttpContext http, NodeOptions options) =>
-        await Uploads.HashAsync(Body, http, options) is var digest && File is "" && digest == _nothing ? null : digest;
+    public async Task<Digest512?> HashAsync(HttpContext http, NodeOptions options)
+    {
+        Digest512 digest = await Uploads.HashAsync(Body, options.BodyBytesMax, http.RequestAborted, http, options.SilenceMax);
+        return File is "" && digest == _nothing ? null : digest;
+    }
 }
