@@ -203,14 +203,18 @@ public sealed class TokenTests : IDisposable
     [Fact]
     public void Clients_are_identified_by_the_name_of_their_token_or_by_their_address()
     {
-        Assert.Equal(Caller.Of("shop", mayOvertake: false), Caller.Of("shop", mayOvertake: false));
-        Assert.NotEqual(Caller.Of("shop", mayOvertake: false), Caller.Of("lab", mayOvertake: false));
+        Assert.Equal(Of("10.0.0.1", token: "shop"), Of("10.0.0.2", token: "shop"));
+        Assert.NotEqual(Of("10.0.0.1", token: "shop"), Of("10.0.0.1", token: "lab"));
         Assert.Equal(Of("::ffff:10.0.0.1"), Of("10.0.0.1"));
         Assert.NotEqual(Of("10.0.0.2"), Of("10.0.0.1"));
         Assert.Equal(Of("2001:db8::1"), Of("2001:db8::2"));
         Assert.NotEqual(Of("2001:db8:0:1::1"), Of("2001:db8::1"));
 
-        static Caller Of(string address) => Caller.Of(IPAddress.Parse(address));
+        static int Of(string address, string? token = null)
+        {
+            Caller caller = Caller.Of(IPAddress.Parse(address));
+            return (token is null ? caller : caller.With(new TokenFile.Token([], [], token, token))).Client;
+        }
     }
 
     [Theory]
@@ -227,7 +231,7 @@ public sealed class TokenTests : IDisposable
 
         await new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
 
-        Assert.Equal(name, EventLog.NameCaller(http));
+        Assert.Equal(name, Caller.Of(http).Name);
     }
 
     [Theory]

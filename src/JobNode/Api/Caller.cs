@@ -2,34 +2,55 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using JobNode.Cluster;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using Microsoft.AspNetCore.Http.Features;
+using JobNode.Settings;
 
 namespace JobNode.Api;
 
-/// <summary>The client that makes a call. All clients get equal shares of the cluster.</summary>
+/// <summary>
+/// The client that makes a call. All clients get equal shares of the cluster. Each connection has one by its address, as a
+/// feature; a call replaces it if it has a token, or another node has passed it on.
+/// </summary>
 /// <param name="Client">A number derived from the token's name, or from the address if there are no tokens.</param>
-/// <param name="MayOvertake">Whether its priorities also apply against the jobs of other clients.</param>
-internal sealed record Caller(int Client, bool MayOvertake)
+/// <param name="Name">The name of its token, or its address, for people.</param>
+internal sealed record Caller(int Client, string Name)
 {
-    public static Caller Of(string name, bool mayOvertake) => new(
-        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.ClientsMax,
-        mayOvertake);
+    /// <summary>Whether its priorities also apply against the jobs of other clients.</summary>
+    public bool MayOvertake { get; init; }
+
+    /// <summary>Whether calls for many jobs only change its own.</summary>
+    public bool OwnsOnly { get; init; }
+
+    /// <summary>Whether another node has received, checked and forwarded the call.</summary>
+    public bool IsPassedOn { get; init; }
+
+    public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
 
     public static Caller Of(IPAddress? address)
     {
+        address ??= IPAddress.None;
+
         // A machine can choose any IPv6 address within its /64 network.
-        byte[] bytes = (address ?? IPAddress.None).MapToIPv6().GetAddressBytes();
-        return Of(Convert.ToHexString(address is { IsIPv4MappedToIPv6: false, AddressFamily: AddressFamily.InterNetworkV6 }
-            ? bytes[..8]
-            : bytes), mayOvertake: false);
+        byte[] bytes = address.MapToIPv6().GetAddressBytes();
+        bool isNetwork = address is { IsIPv4MappedToIPv6: false, AddressFamily: AddressFamily.InterNetworkV6 };
+        return new(NumberOf(Convert.ToHexString(isNetwork ? bytes[..8] : bytes)), Refusals.NameOf(address));
     }
 
-    /// <summary>Says who makes this call, for people who read it later.</summary>
-    public static ClientName NameOf(HttpContext http) =>
-        new() { Client = (uint)http.Features.GetRequiredFeature<Caller>().Client, Name = EventLog.NameCaller(http) };
+    public Caller With(TokenFile.Token token) => this with
+    {
+        Client = NumberOf(token.Name),
+        Name = token.NameInLog,
+        MayOvertake = token.Has("priority"),
+        OwnsOnly = !token.Has("admin"),
+    };
+
+    public ClientName ToClientName() => new() { Client = (uint)Client, Name = Name };
+
+    private static int NumberOf(string name) =>
+        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.ClientsMax;
 }
 
 /// <summary>A scope. It may have to be that of a token, even if callers without one have it.</summary>

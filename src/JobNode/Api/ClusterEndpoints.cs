@@ -75,7 +75,7 @@ internal static class ClusterEndpoints
         }
 
         condition.IsLeaving = isForGood;
-        life.End($"{EventLog.NameCaller(http)} drained this node{(condition.IsLeaving ? " for good" : "")}");
+        life.End($"{Caller.Of(http).Name} drained this node{(condition.IsLeaving ? " for good" : "")}");
         return Answer($"{self.Api} is handing over its work and will then stop.");
     }
 

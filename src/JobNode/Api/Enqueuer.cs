@@ -4,7 +4,6 @@ using JobNode.Cluster;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api;
 
@@ -32,9 +31,9 @@ internal sealed class Enqueuer(CommandRouter cluster, Roster roster, NodeOptions
             await roster.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         }
 
-        Caller caller = http.Features.GetRequiredFeature<Caller>();
+        Caller caller = Caller.Of(http);
         job.Client = (uint)caller.Client;
-        job.ClientName = EventLog.NameCaller(http);
+        job.ClientName = caller.Name;
         job.Overtakes = caller.MayOvertake && job.Priority > 0;
         job.ClientJobsMax = (uint)(options.ClientJobsMax ?? Math.Max(1, options.JobsMax / 2));
         Outcome outcome = await cluster.SendAsync(

@@ -1,6 +1,5 @@
 using JobNode.Cluster;
 using JobNode.Protocol;
-using Microsoft.AspNetCore.Http.Features.Authentication;
 
 namespace JobNode.Api;
 
@@ -42,14 +41,7 @@ internal sealed partial class EventLog(
 
     /// <summary>Logs what the caller did, such as "removed 10.0.0.4:5000", and the id of the node that it was about.</summary>
     public void Add(HttpContext http, string deed, string node = "") =>
-        Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{NameCaller(http)} {deed}"));
-
-    /// <summary>The name of the caller's token, or its address if there are no tokens.</summary>
-    public static string NameCaller(HttpContext http) =>
-        http.Features.Get<IHttpAuthenticationFeature>()?.User?.Identity?.Name
-            ?? (LeaderCalls.IsPassedOn(http) && http.Request.Headers[LeaderCalls.CallerHeader].ToString() is { Length: > 0 } name
-                ? Uri.UnescapeDataString(name) : null)
-            ?? (http.Connection.RemoteIpAddress is { } address ? Refusals.NameOf(address) : "somebody");
+        Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {deed}"));
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {

@@ -71,9 +71,9 @@ internal static class JobEndpoints
         string? batch,
         [FromHeader(Name = KeyHeader)] string? key,
         string? proof,
-        Enqueuer cluster,
-        Admission admission,
-        NodeOptions options)
+        [FromServices] Enqueuer cluster,
+        [FromServices] Admission admission,
+        [FromServices] NodeOptions options)
     {
         var fields = new JobFields
         {

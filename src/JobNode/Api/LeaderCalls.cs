@@ -16,7 +16,7 @@ internal sealed class LeaderCalls(
     public const string Prefix = "/api";
 
     /// <summary>The header of a forwarded call that names the caller, for the log of events.</summary>
-    public const string CallerHeader = "Jobnode-Caller";
+    private const string CallerHeader = "Jobnode-Caller";
 
     /// <summary>The answer to a forwarded call if this node is not the leader.</summary>
     private const int DoesNotLead = StatusCodes.Status421MisdirectedRequest;
@@ -24,13 +24,12 @@ internal sealed class LeaderCalls(
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>True for a call that another node has received, checked and forwarded.</summary>
-    public static bool IsPassedOn(HttpContext http) => http.Features.Get<PassedOn>() is not null;
-
     /// <summary>Serves the API on the cluster port, with the same checks.</summary>
     public static void AcceptPassedOn(HttpContext http, PathString rest)
     {
-        http.Features.Set(new PassedOn());
+        Caller node = Caller.Of(http);
+        string name = http.Request.Headers[CallerHeader].ToString();
+        http.Features.Set(node with { IsPassedOn = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
         http.Request.Path = rest;
     }
 
@@ -59,7 +58,7 @@ internal sealed class LeaderCalls(
                     continue;
                 }
 
-                if (IsPassedOn(http))
+                if (Caller.Of(http).IsPassedOn)
                 {
                     return Results.StatusCode(DoesNotLead);
                 }
@@ -105,7 +104,7 @@ internal sealed class LeaderCalls(
             request.Headers.TryAddWithoutValidation(header, (IEnumerable<string?>)http.Request.Headers[header]);
         }
 
-        request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(EventLog.NameCaller(http)));
+        request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
         try
         {
             using HttpResponseMessage response = await network.Calls.SendAsync(
@@ -132,6 +131,4 @@ internal sealed class LeaderCalls(
             return false;
         }
     }
-
-    private sealed class PassedOn;
 }

@@ -2,7 +2,6 @@ using JobNode.Cluster;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Work;
-using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api;
 
@@ -59,17 +58,16 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
     /// <param name="done">Says what was done: "cancelled".</param>
     private async Task<IResult> ChangeAsync(HttpContext http, Selection selection, string? dryRun, Change change, string done)
     {
-        Caller caller = http.Features.GetRequiredFeature<Caller>();
-        bool ownsOnly = http.User.Identity is { IsAuthenticated: true } && !http.User.IsInRole("admin");
+        Caller caller = Caller.Of(http);
         if (selection.IsEmpty)
         {
             return Problems.PageInvalid("Say which jobs, with \"client\", \"batch\", \"search\" (a part of the name) or "
                 + "\"state\": state=pending selects all unfinished ones.");
         }
 
-        if (ownsOnly && string.IsNullOrEmpty(selection.Client))
+        if (caller.OwnsOnly && string.IsNullOrEmpty(selection.Client))
         {
-            selection = selection with { Client = EventLog.NameCaller(http) };
+            selection = selection with { Client = caller.Name };
         }
 
         JobReader reader = await selection.OpenAsync(jobs, desk, order: null, http.RequestAborted);
@@ -79,7 +77,7 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
         }
 
         reader = reader with { Filter = reader.Filter with { State = JobState.Pending } };
-        if (RefuseClients(reader.Filter.Clients ?? [], ownsOnly ? caller.Client : null) is { } problem)
+        if (RefuseClients(reader.Filter.Clients ?? [], caller.OwnsOnly ? caller.Client : null) is { } problem)
         {
             return problem;
         }

@@ -62,7 +62,7 @@ internal static class ResultEndpoints
             _ = roster.Report ?? throw new UndecidedException(mayHaveHappened: false);
         }
 
-        ClientName client = Caller.NameOf(http);
+        ClientName client = Caller.Of(http).ToClientName();
         long looked = watch.ElapsedMilliseconds;
         ulong known = 0;
         while (true)
@@ -161,7 +161,7 @@ internal static class ResultEndpoints
         var command = new Acknowledgement
         {
             Key = (Query.Key(key, "ack") is var own && own == 0 ? NewKey() : own).ToBytes(),
-            Client = Caller.NameOf(http),
+            Client = Caller.Of(http).ToClientName(),
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
             Problems.AckInvalid($"'{Query.Quote(id ?? "")}' is not the id of a job, {Example}."))));

@@ -43,9 +43,6 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
         bool isReserve = false;
-
-        // For all calls of this connection, because it costs a hash.
-        connection.Items[typeof(Caller)] = Caller.Of(address);
         lock (_gate)
         {
             int own = _byAddress.GetValueOrDefault(address);

@@ -9,6 +9,7 @@ using JobNode.Hashing;
 using JobNode.Settings;
 using JobNode.Work;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Net.Http.Headers;
 
@@ -49,12 +50,14 @@ internal static class NodeApp
             Ports.Listen(kestrel, options.Listen, port =>
             {
                 new ConnectionLimits(options.ConnectionsMax, logger).UseOn(port);
+                AddFeatures(port);
                 certificates.UseOnApiPort(port);
             });
             Ports.Listen(kestrel, options.ClusterListen, port =>
             {
                 port.Protocols = HttpProtocols.Http2;
                 new ConnectionLimits(max: null, logger).UseOn(port);
+                AddFeatures(port);
                 certificates.UseOnClusterPort(port);
             });
         });
@@ -106,14 +109,7 @@ internal static class NodeApp
             return System.Diagnostics.Activity.Current is { } trace ? TraceStatusAsync(trace, http, next) : next(http);
         });
         app.Use(ConnectionLimits.CheckAsync);
-        app.UseWhen(
-            http => http.Connection.LocalPort != clusterPort,
-            api => api.Use(CallMeters.CountAsync).Use((http, next) =>
-            {
-                // All services of the API live as long as the node, so a call needs no scope of its own.
-                http.RequestServices = app.Services;
-                return next(http);
-            }));
+        app.Use((http, next) => http.Connection.LocalPort == clusterPort ? next(http) : CallMeters.CountAsync(http, next));
         app.Use(ProblemException.AnswerAsync);
         app.UseWhen(
             http => http.Request.Path.StartsWithSegments(RaftPath, StringComparison.Ordinal),
@@ -156,6 +152,16 @@ internal static class NodeApp
 
     private const string RaftPath = "/cluster-consensus";
     private const string GrpcPath = "/jobnode.Nodes";
+
+    /// <summary>Gives a connection what is the same for all its calls.</summary>
+    private static void AddFeatures(ListenOptions port) => port.Use(next => connection =>
+    {
+        // All services live as long as the node, so a call needs no scope of its own.
+        connection.Features.Set<IServiceProvidersFeature>(
+            new ServiceProvidersFeature { RequestServices = port.ApplicationServices });
+        connection.Features.Set(Caller.Of((connection.RemoteEndPoint as IPEndPoint)?.Address));
+        return next(connection);
+    });
 
     /// <summary>The framework itself only traces what was asked.</summary>
     private static async Task TraceStatusAsync(System.Diagnostics.Activity trace, HttpContext http, RequestDelegate next)

@@ -1,12 +1,10 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using System.Security.Principal;
 using JobNode.Api;
 using JobNode.Cluster;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Authorization;
-using Microsoft.AspNetCore.Connections.Features;
 
 namespace JobNode.Hosting;
 
@@ -42,28 +40,32 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
         && options.AllowedHosts.Contains(page.Host, StringComparer.OrdinalIgnoreCase);
 
     /// <summary>Middleware of the API port.</summary>
-    public async Task CheckAsync(HttpContext http, RequestDelegate next)
+    public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         // Without an endpoint there is nothing to protect, and the answer is 404.
         EndpointMetadataCollection? endpoint = http.GetEndpoint()?.Metadata;
         if (endpoint is null || endpoint.GetMetadata<IAllowAnonymous>() is not null)
         {
-            await next(http);
-            return;
+            return next(http);
         }
 
         RequiredScope? scope = endpoint.GetMetadata<RequiredScope>();
-        Problem? problem = _file is null
-            ? await RefuseStrangerAsync(http, scope?.Name)
-            : RefuseToken(http, scope, _file.Current);
-        if (problem is not null)
+        if (_file is not null)
         {
-            await problem.ExecuteAsync(http);
-            return;
+            return RefuseToken(http, scope, _file.Current)?.ExecuteAsync(http) ?? ServeWhileValidAsync(http, next, _file);
         }
 
-        await using ITimer? check = _file?.EndWithToken(ShownBy(http), http.Abort, time);
-        await next(http);
+        bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
+        if (Caller.Of(http).IsPassedOn)
+        {
+            // The node that received the call has checked it. But if the cluster port is open, other machines can call it, too.
+            return needsAdmin && options is { ClusterTls: null, JoinTokenFile: null } ? ServeNodeAsync(http, next) : next(http);
+        }
+
+        Problem? problem = RefuseStrangePage(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
+            "Without API tokens, only programs on a node's own machine may do this. Run jobnode there, or start the nodes "
+            + "with --api-token-file, and send a token with the scope admin."));
+        return problem?.ExecuteAsync(http) ?? next(http);
     }
 
     /// <summary>Says who calls and what they may do, so that the dashboard offers nothing else.</summary>
@@ -79,7 +81,7 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
         string[] scopes = _file is not null ? _file.Current.Find(shown)?.Scopes ?? []
             : IsLocal(http) ? ["admin"]
             : ["enqueue", "cancel", "pull"];
-        return new CallerView(EventLog.NameCaller(http), [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(deed =>
+        return new CallerView(Caller.Of(http).Name, [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(deed =>
             scopes.Contains("admin")
             || scopes.Contains(deed)
             || (deed == "cancel" && shown.Length > 0 && scopes.Contains("enqueue")))]);
@@ -88,11 +90,6 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
     private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
 
-    private static Caller CallerByAddress(HttpContext http) =>
-        http.Features.Get<IConnectionItemsFeature>()?.Items.TryGetValue(typeof(Caller), out object? known) == true
-            ? (Caller)known!
-            : Caller.Of(http.Connection.RemoteIpAddress);
-
     /// <returns>The token of the call, or an empty string.</returns>
     private static string ShownBy(HttpContext http)
     {
@@ -100,29 +97,19 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
         return header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : "";
     }
 
-    private async ValueTask<Problem?> RefuseStrangerAsync(HttpContext http, string? scope)
+    private async Task ServeWhileValidAsync(HttpContext http, RequestDelegate next, WatchedFiles<TokenFile> file)
+    {
+        await using ITimer check = file.EndWithToken(ShownBy(http), http.Abort, time);
+        await next(http);
+    }
+
+    private async Task ServeNodeAsync(HttpContext http, RequestDelegate next)
     {
         IPAddress? remote = http.Connection.RemoteIpAddress;
-        http.Features.Set(CallerByAddress(http));
-        bool isLocal = IsLocal(http);
-        if (LeaderCalls.IsPassedOn(http))
-        {
-            // The node that received the call has checked it. But if the cluster port is open, other machines can call it, too.
-            return scope != "admin"
-                || isLocal
-                || options is { ClusterTls: not null } or { JoinTokenFile: not null }
-                || await IsOfNodeAsync(remote)
-                ? null
-                : Problems.Forbidden(
-                    $"The leader does not know {Refusals.NameOf(remote)} as the address of a node: make this call on the "
-                    + $"leader's own machine, {Refusals.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with "
-                    + "--join-token-file.");
-        }
-
-        return RefuseStrangePage(http.Request)
-            ?? (scope != "admin" || isLocal ? null : Problems.Forbidden(
-                "Without API tokens, only programs on a node's own machine may do this. Run jobnode there, or start the nodes "
-                + "with --api-token-file, and send a token with the scope admin."));
+        await (await IsOfNodeAsync(remote) ? next(http) : Problems.Forbidden(
+            $"The leader does not know {Refusals.NameOf(remote)} as the address of a node: make this call on the leader's own "
+            + $"machine, {Refusals.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with --join-token-file.")
+            .ExecuteAsync(http));
     }
 
     /// <summary>Whether a node of this cluster has this address. Only the leader knows.</summary>
@@ -154,7 +141,7 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
     private Problem? RefuseStrangePage(HttpRequest request)
     {
         string host = request.Host.Host;
-        if (host.Length > 0 && !_hosts.Contains(host) && !IPAddress.TryParse(host.Trim('[', ']'), out _))
+        if (host.Length > 0 && !_hosts.Contains(host) && !IPAddress.IsValid(host.AsSpan().Trim("[]")))
         {
             return Problems.Forbidden(
                 $"This node does not accept calls for the host name {host}: use its address, or start it with --allow-host "
@@ -175,10 +162,11 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
         bool isShown = shown.Length > 0;
         string? scope = required?.Name;
         TokenFile.Token? token = tokens.Find(shown);
+        Caller caller = Caller.Of(http);
         if (!isShown && token is not null && required?.OfToken != true && (scope is null || token.Has(scope)))
         {
-            http.Features.Set(CallerByAddress(http) with { MayOvertake = token.Has("priority") });
-            return LeaderCalls.IsPassedOn(http) ? null : RefuseStrangePage(http.Request);
+            http.Features.Set(caller with { MayOvertake = token.Has("priority") });
+            return caller.IsPassedOn ? null : RefuseStrangePage(http.Request);
         }
 
         if (!isShown || token is null)
@@ -190,8 +178,7 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
                     + "or the variable JOBNODE_TOKEN.");
         }
 
-        http.Features.Set(Caller.Of(token.Name, token.Has("priority")));
-        http.User = new GenericPrincipal(new GenericIdentity(token.NameInLog), token.Scopes);
+        http.Features.Set(caller.With(token));
         if (scope is null || token.Has(scope))
         {
             return null;

@@ -13,15 +13,19 @@ internal static class OldSpellings
     /// <summary>What earlier versions may have made of this key, beginning with the way in which it is written: up to 0.4,
     /// quotation marks counted. Leaders of version 0.5 only look at the last one.</summary>
     /// <inheritdoc cref="Query.Key"/>
-    public static IEnumerable<ByteString> OfKey(string? text, string use, int part = 0)
+    public static ByteString[] OfKey(string? text, string use, int part = 0)
     {
-        string plain = Query.Unquote(text) ?? "";
+        if (Query.Unquote(text) is not { Length: > 0 } plain)
+        {
+            return [];
+        }
+
         string other = text == plain ? $"\"{plain}\"" : plain;
-        UInt128[] keys = plain.Length == 0 ? [] : [Query.HashKey(text!, use, part), Query.HashKey(other, use, part)];
+        UInt128[] keys = [Query.HashKey(text!, use, part), Query.HashKey(other, use, part)];
 
         // As version 0.1 did.
-        UInt128[] first = plain.Length == 0 || part > 0 ? [] : [Query.Hash($"{use}:{other}"), Query.Hash($"{use}:{text}")];
-        return keys.Concat(first).Select(key => key.ToBytes());
+        UInt128[] first = part > 0 ? [] : [Query.Hash($"{use}:{other}"), Query.Hash($"{use}:{text}")];
+        return [.. keys.Concat(first).Select(key => key.ToBytes())];
     }
 
     /// <summary>The keys that this batch may have; the last one is that of new jobs, and zero stands for all jobs. Up to 0.4,
@@ -37,7 +41,7 @@ internal static class OldSpellings
 
     public static void AddTo(Pull pull, string? key, string? batch, Roster roster)
     {
-        ByteString[] keys = [.. OfKey(key, "pull")];
+        ByteString[] keys = OfKey(key, "pull");
         pull.Key = KeyFor(roster, pull.Key, keys);
 
         // Version 0.5 made a second pull if the name of the batch was not in its usual form.
