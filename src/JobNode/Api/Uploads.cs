@@ -97,6 +97,11 @@ internal static class Uploads
 
                 _ = fields.Iterations ?? throw new ProblemException(Problems.IterationsMissing());
             }
+            else if (request.Headers.ContentEncoding.Count > 0)
+            {
+                // The request's own reader would decode it in small pieces.
+                return (await HashAsync(request.Body, options.BodyBytesMax, http.RequestAborted, http, options.SilenceMax), "");
+            }
 
             return (await HashAsync(request.BodyReader, options.BodyBytesMax, http, options.SilenceMax, http.RequestAborted), "");
         }
