@@ -22,6 +22,13 @@ internal static class KernelFiles
         WithLimit("Avx2Kernels", "AVX2",
             new KernelWriter("Advance4", new KernelSet(new Avx2Backend(), KernelOrder.Plain)),
             new KernelWriter(
+                "Advance5Short",
+                new KernelSet(new Avx2Backend(), KernelOrder.ShortBesideRegisters),
+                new KernelSet(new ScalarBackend(), KernelOrder.ShortBesideVectors))
+            {
+                IsShort = true,
+            },
+            new KernelWriter(
                 "Advance5",
                 new KernelSet(new Avx2Backend(), KernelOrder.BesideRegisters),
                 new KernelSet(new ScalarBackend(), KernelOrder.BesideVectors))),

@@ -34,6 +34,14 @@ internal sealed record KernelOrder(
     public static readonly KernelOrder BesideRegisters =
         new(0.5082, 0.1284, 0.0963, 0.3043, 0.3699, 0.3894, 0.6796, 0.4942, 0.9230, 0.9931, 0);
 
+    /// <summary>Best for the chain in general registers on Zen 3, in short code.</summary>
+    public static readonly KernelOrder ShortBesideVectors =
+        new(0.8179, 0.1040, 0.1674, 0.2032, 0.5502, 0.4331, 0.3051, 0.4469, 0.5625, 0.8502, 0.1944);
+
+    /// <summary>Best for the vectors beside it.</summary>
+    public static readonly KernelOrder ShortBesideRegisters =
+        new(0.8383, 0.2185, 0.1003, 0.2370, 0.4535, 0.5970, 0.3811, 0.6587, 0.6607, 0.6283, 0);
+
     /// <summary>Best for two sets of eight lanes with a chain in general registers beside them.</summary>
     public static readonly KernelOrder InterleavedBesideRegisters =
         new(0, 0.1007, 0.0328, 0.5172, 0.5829, 0.3051, 0.7453, 0.8179, 0.8586, 0.8581, 0.3525);

@@ -16,13 +16,11 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     private const int Ahead = 5;
 
     /// <summary>
-    /// The first rounds are unrolled, with constants folded. Then there is a loop of six times eight rounds, then the rest. With
-    /// sixteen rounds in the loop, two vectors and a chain in general registers could take twice as long, probably because the
-    /// code did not fit into the processor's cache of decoded instructions.
+    /// The first rounds are unrolled, with constants folded. Then there is a loop of eight rounds, then the rest. With sixteen
+    /// rounds in the loop, two vectors and a chain in general registers could take twice as long, probably because the code did
+    /// not fit into the processor's cache of decoded instructions.
     /// </summary>
-    private const int Peeled = 27;
-    private const int LoopTurns = 6;
-    private const int LoopEnd = Peeled + (LoopTurns * ScheduleRows.Rounds);
+    private const int LoopEnd = 75;
 
     private readonly ScheduleRows _rows = new(Lanes(sets));
 
@@ -32,11 +30,18 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
             new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), new ScheduleRows(Lanes(sets)), Ahead)),
     ];
 
+    /// <summary>Whether the loop begins while constants could still be folded: half the code, for a little more work.</summary>
+    public bool IsShort { get; init; }
+
     /// <summary>The first set.</summary>
     public KernelSet Widest => sets[0];
 
     /// <summary>The statements of one step, with the loop unrolled. Available after the kernel has been written.</summary>
     public IReadOnlyList<string> Step { get; private set; } = [];
+
+    private int Peeled => IsShort ? 11 : 27;
+
+    private int LoopTurns => (LoopEnd - Peeled) / ScheduleRows.Rounds;
 
     public string Write()
     {
@@ -66,7 +71,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     {
         IEnumerable<string> widths = sets.CountBy(set => set.Backend.Lanes).Select(width => $"{width.Value} x {width.Key}");
         text.Append(KernelFiles.Head(
-            method, $"{Lanes(sets)} chains: {string.Join(" and ", widths)}."));
+            method, $"{Lanes(sets)} chains: {string.Join(" and ", widths)}{(IsShort ? ", in short code" : "")}."));
         foreach (IGrouping<string, LaneSet> alike in _sets.GroupBy(set => set.Type))
         {
             foreach (string[] names in alike.SelectMany(set => set.Locals).Order(StringComparer.Ordinal).Chunk(16))
@@ -82,6 +87,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
         Append(text, 3, [$"{constant} = constants[t];"]);
         Append(text, 2, ["}", ""]);
         Append(text, 2, _sets.SelectMany(set => set.Enter()));
+        Append(text, 2, IsShort ? _sets.SelectMany(set => set.StorePadding()) : []);
     }
 
     private static int Lanes(IEnumerable<KernelSet> sets) => sets.Sum(set => set.Backend.Lanes);

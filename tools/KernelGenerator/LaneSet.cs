@@ -50,6 +50,10 @@ internal sealed class LaneSet(
     public IEnumerable<string> Enter() => Enumerable.Range(0, 8)
         .Select(word => Store(word, backend.Load("state", First + word)) + ";");
 
+    /// <summary>Puts the constant words of the message into the schedule, for a loop that begins before their last use.</summary>
+    public IEnumerable<string> StorePadding() => Enumerable.Range(8, 8)
+        .Select(word => Store(word, backend.Value(Word(word))) + ";");
+
     /// <summary>Copies the chain values back from the schedule.</summary>
     public IEnumerable<string> Leave() => Enumerable.Range(0, 8)
         .Select(word => backend.Store("state", First + word, Load(word)) + ";");
@@ -122,7 +126,7 @@ internal sealed class LaneSet(
         return local;
     }
 
-    private Operand Word(int t) => _knownWords[t] ?? Load(t);
+    private Operand Word(int t) => (IsInLoop ? null : _knownWords[t]) ?? Load(t);
 
     private string Load(int word) => backend.Load("scratch", rows.Register(word, firstLane, backend.Lanes));
 

@@ -168,6 +168,18 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Equal(4, kernel.CreateLanes().Lanes);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Of_kernels_with_the_same_lanes_only_the_fastest_is_used(bool isFirst)
+    {
+        var fast = new LaneKernel(5, 4, &Avx2Kernels.Advance5Short);
+        var slow = new LaneKernel(5, 4, &AdvanceFiveSlowly);
+        ChainKernel kernel = ChainKernel.Create(null, [new("avx2", isFirst ? [fast, slow] : [slow, fast])], []);
+        Assert.Empty(kernel.Warnings);
+        Assert.Same(fast, Assert.Single(kernel.Best.Kernels));
+    }
+
     private static void WaitForTimer(ulong* state, ulong* scratch, ulong* constants, ulong timer) =>
         Read((int)timer, scratch, timer == 0 ? 0u : sizeof(ulong));
 

@@ -80,12 +80,8 @@ internal sealed class ChainKernel
                 continue;
             }
 
-            foreach (LaneKernel kernel in path.Kernels)
-            {
-                kernel.Measure();
-            }
-
-            usable.Add(IsWidestSlow(path.Kernels) ? path with { Kernels = [.. path.Kernels.SkipLast(1)] } : path);
+            LaneKernel[] kernels = [.. path.Kernels.GroupBy(kernel => kernel.Lanes).Select(alike => FindFastest([.. alike]))];
+            usable.Add(path with { Kernels = IsWidestSlow(kernels) ? kernels[..^1] : kernels });
         }
 
         return usable.Count > 0
@@ -95,13 +91,25 @@ internal sealed class ChainKernel
                 + (warnings.Count > 0 ? string.Join("; ", warnings) : "the processor does not support it") + ".");
     }
 
+    /// <summary>Measures kernels with the same lanes. They take turns, because other programs may slow down any.</summary>
+    private static LaneKernel FindFastest(LaneKernel[] alike)
+    {
+        const int Turns = 5;
+        for (int turn = 0; turn < (alike.Length > 1 ? Turns : 1); turn++)
+        {
+            Array.ForEach(alike, kernel => kernel.Measure());
+        }
+
+        return alike.MinBy(kernel => kernel.SecondsPerStep)!;
+    }
+
     /// <summary>Whether the widest kernel is much slower than the next one, as where its code does not fit into the processor's
     /// caches. Other programs may interrupt either, so it gets several chances.</summary>
-    private static bool IsWidestSlow(IReadOnlyList<LaneKernel> kernels)
+    private static bool IsWidestSlow(LaneKernel[] kernels)
     {
         const int Chances = 10;
         const double MuchSlower = 0.8;
-        for (int chance = 0; kernels.Count > 1 && chance < Chances; chance++)
+        for (int chance = 0; kernels.Length > 1 && chance < Chances; chance++)
         {
             if (kernels[^1].IterationsPerSecond > MuchSlower * kernels[^2].IterationsPerSecond)
             {
@@ -112,7 +120,7 @@ internal sealed class ChainKernel
             kernels[^1].Measure();
         }
 
-        return kernels.Count > 1;
+        return kernels.Length > 1;
     }
 
     private static unsafe List<KernelPath> FindPaths(List<string> warnings)
@@ -130,7 +138,11 @@ internal sealed class ChainKernel
         List<KernelPath> paths =
         [
             new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)),
-            new("avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4), new LaneKernel(5, 4, &Avx2Kernels.Advance5))
+            new(
+                "avx2",
+                new LaneKernel(4, 4, &Avx2Kernels.Advance4),
+                new LaneKernel(5, 4, &Avx2Kernels.Advance5),
+                new LaneKernel(5, 4, &Avx2Kernels.Advance5Short))
             {
                 Limit = new LaneKernel(4, 4, &Avx2Kernels.Limit),
             },

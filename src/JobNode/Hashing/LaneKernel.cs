@@ -90,11 +90,11 @@ internal sealed unsafe class LaneKernel
         }
     }
 
-    /// <summary>Sets <see cref="SecondsPerStep"/> to the best of four rounds. Takes about two milliseconds.</summary>
+    /// <summary>Sets <see cref="SecondsPerStep"/> to the best time so far, after four more rounds. Takes about 2 ms.</summary>
     public void Measure()
     {
         Span<ulong> chains = new ulong[Lanes * DigestWords];
-        SecondsPerStep = double.PositiveInfinity;
+        SecondsPerStep = SecondsPerStep > 0 ? SecondsPerStep : double.PositiveInfinity;
         ulong steps = 1;
         for (int round = 0; round < 4;)
         {
