@@ -11,9 +11,9 @@ public sealed class AllocationTests
 
     /// <summary>The bytes are what a call took when this was last changed. Lower them if it takes less now.</summary>
     [BinaryTheory]
-    [InlineData("PUT", "/enqueue?iterations=1", 4_520)]
-    [InlineData("POST", "/pullCompleted?top=1", 4_230)]
-    [InlineData("GET", "/jobs/ID", 3_730)]
+    [InlineData("PUT", "/enqueue?iterations=1", 4_240)]
+    [InlineData("POST", "/pullCompleted?top=1", 4_050)]
+    [InlineData("GET", "/jobs/ID", 3_680)]
     public async Task A_call_takes_no_more_memory_than_before(string method, string path, int bytes)
     {
         await using var cluster = new PublishedCluster(1);
