@@ -305,8 +305,7 @@ internal sealed class Journal : IDisposable
 
         try
         {
-            bool hasWritten = !_writing.IsEmpty;
-            if (hasWritten)
+            if (!_writing.IsEmpty)
             {
                 if (_files.Last.Size > _bytesPerFile)
                 {
@@ -316,14 +315,13 @@ internal sealed class Journal : IDisposable
                 Write(_writing);
                 _writing.Clear();
                 _isCommittedWritten = false;
+                ConfirmLastBlock();
             }
 
-            bool isNextWaiting;
             lock (_gate)
             {
                 Volatile.Write(ref _synced, place);
                 _waiting.Release(place);
-                isNextWaiting = !_filling.IsEmpty;
             }
 
             if (withCommitted && !_isCommittedWritten)
@@ -331,14 +329,7 @@ internal sealed class Journal : IDisposable
                 _isCommittedWritten = true;
                 Write(CommittedBlock());
                 _committedWrittenAt = Stopwatch.GetTimestamp();
-                hasWritten = true;
-            }
-
-            if (hasWritten && !isNextWaiting && WriteTime < NodeCondition.SlowWrite)
-            {
-                // If the power does not fail, it is there when the journal is opened again, and confirms the last block. On a
-                // slow disk, the next entry would wait for it.
-                _files.Last.WriteAfterEnd(CommittedBlock());
+                ConfirmLastBlock();
             }
         }
         catch (Exception error)
@@ -347,6 +338,21 @@ internal sealed class Journal : IDisposable
             Fail(error);
             throw new LogFailedException(error);
         }
+    }
+
+    /// <summary>Writes a small block after the last one, unless the next is already waiting. If the power does not fail, it is
+    /// there when the journal is opened again. On a slow disk, the next entry would wait for it.</summary>
+    private void ConfirmLastBlock()
+    {
+        lock (_gate)
+        {
+            if (!_filling.IsEmpty || WriteTime >= NodeCondition.SlowWrite)
+            {
+                return;
+            }
+        }
+
+        _files.Last.WriteAfterEnd(CommittedBlock());
     }
 
     /// <summary>Returns the first block of a new file, with the current owner and vote.</summary>
