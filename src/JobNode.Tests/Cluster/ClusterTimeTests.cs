@@ -39,7 +39,14 @@ public sealed class ClusterTimeTests
         EntryClock clock = cluster.Get<EntryClock>(0);
         clock.Note(now.AddHours(10).ToUnixTimeMilliseconds());
         await LeaseAsync(cluster);
-        clock.Note(now.AddHours(11).ToUnixTimeMilliseconds());
+        long laterMs = now.AddHours(11).ToUnixTimeMilliseconds();
+        while (clock.NowMs < laterMs)
+        {
+            // An entry that is already on its way takes the clock back.
+            clock.Note(laterMs);
+            await UntilAppliedAsync(cluster);
+        }
+
         await CorrectAsync(cluster, now);
         long endMs = cluster.JobsOf(0).Read(tables => tables.Pulls.NextEnd!.Value.EndMs);
         Assert.InRange(DateTimeOffset.FromUnixTimeMilliseconds(endMs), now.AddHours(1.5), now.AddHours(1.6));
@@ -52,8 +59,11 @@ public sealed class ClusterTimeTests
         await cluster.Get<Proposer>(0).ProposeAsync([new Command { Lease = lease }], CancellationToken.None);
 
         // The outcome is there before the clock has noted the entry.
-        await cluster.Get<LogApplier>(0).WaitAsync(cluster.Get<VoterLog>(0).LastIndex, CancellationToken.None);
+        await UntilAppliedAsync(cluster);
     }
+
+    private static Task UntilAppliedAsync(ClusterUnderTest cluster) =>
+        cluster.Get<LogApplier>(0).WaitAsync(cluster.Get<VoterLog>(0).LastIndex, CancellationToken.None);
 
     private static async Task CorrectAsync(ClusterUnderTest cluster, DateTimeOffset now)
     {
