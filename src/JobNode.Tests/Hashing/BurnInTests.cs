@@ -24,6 +24,13 @@ public sealed class BurnInTests
     }
 
     [Fact]
+    public async Task A_cancellation_does_not_wait_for_the_end_of_a_chain()
+    {
+        TestedCore[] cores = await BurnIn.RunAsync(ChainKernel.Create(null), TimeSpan.FromDays(1), new(canceled: true));
+        Assert.All(cores, core => Assert.True(core is { Chains: 0, Wrong: 0 }));
+    }
+
+    [Fact]
     public async Task A_wrong_result_ends_the_test_and_names_the_core()
     {
         ChainKernel broken = ChainKernel.Create("scalar", new KernelFault(1));

@@ -45,7 +45,7 @@ internal static class LockVerb
         }
 
         byte[] secret = await ReadSecretAsync(parsed.GetRequiredValue<string>("FILE"), cancellation);
-        using var lanes = new OwnLanes(OwnLanes.CreateKernel());
+        var lanes = new OwnLanes(OwnLanes.CreateKernel());
         string? path = parsed.GetValue<string>("--place");
         PlaceFile? place = path is null ? null : new PlaceFile(path, parsed);
         int copies = parsed.GetValue<bool>("--twice") ? 2 : 1;
@@ -160,7 +160,10 @@ internal static class LockVerb
 
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
         byte[] secret = new byte[TimeLock.SecretBytesMax + 1];
-        int length = await content.ReadAtLeastAsync(secret, secret.Length, throwOnEndOfStream: false, cancellation);
+
+        // A read from a pipe ignores the token.
+        int length = await content.ReadAtLeastAsync(secret, secret.Length, throwOnEndOfStream: false, cancellation)
+            .AsTask().WaitAsync(cancellation);
         return length switch
         {
             0 => throw new CliFailure(ExitCode.Usage, "there is no secret: the file or standard input is empty."),

@@ -2,22 +2,22 @@ using System.Diagnostics;
 using JobNode.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Protocol;
-using JobNode.Work;
-using Microsoft.Extensions.Logging.Abstractions;
 using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary>Computes chains on all lanes of this machine, as a node does, but for a command.</summary>
-internal sealed class OwnLanes(ChainKernel kernel) : IDisposable
+/// <summary>Computes chains on all lanes of this machine for a foreground command. Unlike a node's hash threads, these run at
+/// normal priority, because somebody is waiting for them.</summary>
+internal sealed class OwnLanes(ChainKernel kernel)
 {
-    /// <summary>Time between two looks at the progress.</summary>
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
-    private readonly HashPool _pool = new(Environment.ProcessorCount, kernel, NullLogger<HashPool>.Instance);
+    /// <summary>Processor time of a kernel call, and so the latency of a cancellation.</summary>
+    private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
+
     private readonly ChainLanes _one = kernel.CreateLanes();
     private readonly Stopwatch _watch = Stopwatch.StartNew();
+    private ulong _iterations;
 
     /// <summary>The number of chains that are computed at the same time.</summary>
     public int Count => _one.Lanes * Environment.ProcessorCount;
@@ -29,57 +29,32 @@ internal sealed class OwnLanes(ChainKernel kernel) : IDisposable
     public double ChainIterationsPerSecond => _one.ChainIterationsPerSecond;
 
     /// <summary>Iterations of all chains so far.</summary>
-    public ulong Iterations => _pool.Work.Iterations;
+    public ulong Iterations => Volatile.Read(ref _iterations);
 
     /// <param name="isa">The only kernels to use; null for the fastest.</param>
     public static ChainKernel CreateKernel(string? isa = null) =>
         ChainKernel.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
 
-    /// <summary>Computes the end of each part. They share the lanes equally, so that all end at about the same time. Before each
-    /// look, about ten times a second, they are updated to how far they are.</summary>
-    public async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Action look, CancellationToken cancellation)
+    /// <summary>Computes the end of each part.</summary>
+    /// <param name="parts">Updated to how far they are before each report.</param>
+    /// <param name="report">Called about ten times a second, and at the end, also after a cancellation.</param>
+    /// <param name="cancellation">Stops the threads within a time slice.</param>
+    public async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Action report, CancellationToken cancellation)
     {
-        Job[] jobs =
-        [
-            .. parts.Index().Where(part => part.Item.Done < part.Item.Iterations).Select(part => new Job
-            {
-                Id = new JobId((UInt128)part.Index).ToBytes(),
-                Digest = part.Item.Digest.ToBytes(),
-                Done = part.Item.Done,
-                Iterations = part.Item.Iterations,
-            }),
-        ];
-        _pool.Add(jobs);
-        Task<FromWorker>? news = null;
-        for (int left = jobs.Length; left > 0;)
+        var queue = new RunQueue([.. parts]);
+        Task threads = Task.WhenAll(Enumerable.Range(0, queue.Threads).Select(_ => Task.Factory.StartNew(
+            () => Compute(queue, cancellation), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+        for (bool isOver = false; !isOver;)
         {
-            news ??= _pool.TakeFinishedAsync(cancellation);
-            if (await Task.WhenAny(news, Task.Delay(Pause, cancellation)) == news)
-            {
-                FromWorker message = await news;
-                Update(message.Finished);
-                _pool.Settle(message.Finished.Select(job => job.Id));
-                left -= message.Finished.Count;
-                news = null;
-            }
-
-            Update(_pool.Show());
-            look();
+            isOver = await Task.WhenAny(threads, Task.Delay(ReportInterval, CancellationToken.None)) == threads;
+            queue.CopyTo(parts);
+            report();
         }
 
+        await threads;
+        cancellation.ThrowIfCancellationRequested();
         return [.. parts.Select(part => part.Digest)];
-
-        void Update(IEnumerable<Job> progress)
-        {
-            foreach (Job job in progress)
-            {
-                ref ChainPart part = ref parts[(int)JobId.From(job.Id).Value];
-                part = part with { Digest = Digest512.From(job.Digest.Span), Done = job.Done };
-            }
-        }
     }
-
-    public void Dispose() => _pool.Dispose();
 
     /// <summary>Updates a progress bar whose values are iterations. Its own estimate would end at 99 hours, and take what was
     /// done before a stop for the work of a moment.</summary>
@@ -88,5 +63,97 @@ internal sealed class OwnLanes(ChainKernel kernel) : IDisposable
         progress.Value = done;
         double seconds = (progress.MaxValue - done) / (Iterations / _watch.Elapsed.TotalSeconds);
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{what}, {Figures.Duration(seconds)} left" : what);
+    }
+
+    private void Compute(RunQueue queue, CancellationToken cancellation)
+    {
+        ChainLanes lanes = kernel.CreateLanes();
+        List<(int Index, ChainPart Part)> running = [];
+        while (queue.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
+        {
+            if (running.Count == 0)
+            {
+                Thread.Sleep(TimeSlice);
+                continue;
+            }
+
+            ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(running.Count, 1));
+            for (int lane = 0; lane < running.Count; lane++)
+            {
+                (Digest512 digest, ulong done, ulong iterations) = running[lane].Part;
+                lanes.Load(lane, digest.Bytes);
+                steps = Math.Min(steps, iterations - done);
+            }
+
+            lanes.Advance(running.Count, steps);
+            Interlocked.Add(ref _iterations, steps * (ulong)running.Count);
+            for (int lane = 0; lane < running.Count; lane++)
+            {
+                (int index, ChainPart part) = running[lane];
+                Digest512 digest = default;
+                lanes.Store(lane, digest.Bytes);
+                running[lane] = (index, part with { Digest = digest, Done = part.Done + steps });
+            }
+        }
+    }
+
+    /// <summary>Schedules parts round-robin, so that parts of equal length end together and no lane idles before that, even if
+    /// some cores are slower.</summary>
+    private sealed class RunQueue
+    {
+        /// <summary>Guards all fields. Nothing is called under it.</summary>
+        private readonly Lock _lock = new();
+        private readonly ChainPart[] _parts;
+        private readonly Queue<int> _runnable;
+        private int _unfinished;
+
+        public RunQueue(ChainPart[] parts)
+        {
+            _parts = parts;
+            _runnable = new(Enumerable.Range(0, parts.Length).Where(index => parts[index].Done < parts[index].Iterations));
+            _unfinished = _runnable.Count;
+            Threads = Math.Min(_unfinished, Environment.ProcessorCount);
+        }
+
+        public int Threads { get; }
+
+        /// <summary>Stores the progress of a thread's parts, and replaces them with its next ones, which may be none.</summary>
+        /// <returns>False once all parts are finished.</returns>
+        public bool Exchange(List<(int Index, ChainPart Part)> running, int lanes)
+        {
+            lock (_lock)
+            {
+                foreach ((int index, ChainPart part) in running)
+                {
+                    _parts[index] = part;
+                    if (part.Done < part.Iterations)
+                    {
+                        _runnable.Enqueue(index);
+                    }
+                    else
+                    {
+                        _unfinished--;
+                    }
+                }
+
+                // Use all threads before sharing one, because a chain alone in its thread is fastest.
+                int share = Math.Min(lanes, (_unfinished + Threads - 1) / Threads);
+                running.Clear();
+                while (running.Count < share && _runnable.TryDequeue(out int next))
+                {
+                    running.Add((next, _parts[next]));
+                }
+
+                return _unfinished > 0;
+            }
+        }
+
+        public void CopyTo(ChainPart[] parts)
+        {
+            lock (_lock)
+            {
+                _parts.CopyTo(parts, 0);
+            }
+        }
     }
 }

@@ -27,14 +27,14 @@ internal static class UnlockVerb
     {
         string path = parsed.GetRequiredValue<string>("FILE");
         var place = new PlaceFile($"{path}.place", parsed);
-        var locked = TimeLock.Parse(TextFile.Read(path));
+        var locked = TimeLock.Parse(await Task.Run(() => TextFile.Read(path), cancellation).WaitAsync(cancellation));
         LockOpening opening = place.Read() is not { } saved
             ? new LockOpening(locked)
             : LockOpening.Parse(saved, locked) ?? throw new CliFailure(
                 $"{path}.place is damaged, or from the work on another lock. Move it away to open {path} from the beginning.");
         place.Begin($"{opening}", "Copy the lock to a directory where you may write, and open it there.");
 
-        using var lanes = new OwnLanes(OwnLanes.CreateKernel());
+        var lanes = new OwnLanes(OwnLanes.CreateKernel());
         double work = (double)locked.Chains * locked.Iterations;
         double seconds = Math.Min(SecondsMax, (1 - opening.Progress) * work / lanes.ChainIterationsPerSecond);
         await parsed.Error.WriteLineAsync(

@@ -31,7 +31,7 @@ internal static class VerifyVerb
     {
         string file = parsed.GetRequiredValue<string>("FILE");
         string? proof = parsed.GetValue<string>("--proof-file") is { } saved
-            ? string.Concat(TextFile.Read(saved).Trim().ReplaceLineEndings("\n").Split('\n').Select(line => $"{line.Trim()}\n"))
+            ? await Task.Run(() => ReadProofFile(saved), cancellation).WaitAsync(cancellation)
             : null;
         VerifiedFile claim;
         if (parsed.GetValue<string?>("ID") is { } id)
@@ -45,8 +45,10 @@ internal static class VerifyVerb
         }
 
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        Digest512 first = await Uploads.HashAsync(content, long.MaxValue, cancellation);
-        using var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")));
+
+        // A read from a pipe ignores the token.
+        Digest512 first = await Uploads.HashAsync(content, long.MaxValue, cancellation).AsTask().WaitAsync(cancellation);
+        var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")));
         VerifiedFile verified = await parsed.WithProgressAsync(
             file,
             claim.Iterations,
@@ -83,6 +85,9 @@ internal static class VerifyVerb
             ? new VerifiedFile(file, null, iterations, result, null, false)
             : throw new CliFailure(ExitCode.Usage, "--result must have 128 hex digits, as 'jobnode wait' prints it.");
     }
+
+    private static string ReadProofFile(string path) =>
+        string.Concat(TextFile.Read(path).Trim().ReplaceLineEndings("\n").Split('\n').Select(line => $"{line.Trim()}\n"));
 
     /// <returns>Null if the job has none, or the node is too old to know.</returns>
     private static async Task<string?> ReadProofAsync(string id, ApiClient client, CancellationToken cancellation)

@@ -14,6 +14,9 @@ internal sealed record TestedCore(int Core, long Chains, long Wrong);
 internal static partial class BurnIn
 {
     private const ulong Steps = 500_000;
+
+    /// <summary>Steps between two checks for cancellation: a few milliseconds. Divides <see cref="Steps"/>.</summary>
+    private const ulong StepsPerCall = 10_000;
     private const int MaskWords = 128;   // for 8,192 cores
     private const int WordBits = 64;
 
@@ -56,13 +59,14 @@ internal static partial class BurnIn
         + "050a75fc0e92b70bf16cf0c3fe182f8e312bdee74f607e7de767420235f39288",
     ];
 
-    /// <summary>Computes until the time is over or a core has miscalculated, but at least once on each core.</summary>
+    /// <summary>Computes until the time is over or a core has miscalculated, but at least once on each core. A
+    /// cancellation abandons the chains in progress.</summary>
     /// <exception cref="IOException">The system does not let this process choose its core.</exception>
     public static async Task<TestedCore[]> RunAsync(ChainKernel kernel, TimeSpan time, CancellationToken cancellation)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         return await Task.WhenAll(FindCores().Select(core => Task.Factory.StartNew(
-            () => Test(core, kernel.CreateLanes(), time, stop),
+            () => Test(core, kernel.CreateLanes(), time, stop, cancellation),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default)));
@@ -73,7 +77,8 @@ internal static partial class BurnIn
 
     public static Digest512 EndOf(int lane) => Digest512.From(Convert.FromHexString(_ends[lane]));
 
-    private static TestedCore Test(int core, ChainLanes lanes, TimeSpan time, CancellationTokenSource stop)
+    private static TestedCore Test(
+        int core, ChainLanes lanes, TimeSpan time, CancellationTokenSource stop, CancellationToken cancellation)
     {
         int error = StayOn(core);
         if (error != 0)
@@ -82,7 +87,6 @@ internal static partial class BurnIn
             throw new IOException($"cannot use core {core}: {Marshal.GetPInvokeErrorMessage(error)}");
         }
 
-        using var idle = new IdleThread();
         int active = 0;
         long begin = Stopwatch.GetTimestamp();
         var tested = new TestedCore(core, 0, 0);
@@ -95,7 +99,16 @@ internal static partial class BurnIn
                 lanes.Load(lane, StartOf(lane).Bytes);
             }
 
-            lanes.Advance(active, Steps, idle);
+            for (ulong done = 0; done < Steps; done += StepsPerCall)
+            {
+                if (cancellation.IsCancellationRequested)
+                {
+                    return tested;
+                }
+
+                lanes.Advance(active, StepsPerCall);
+            }
+
             int wrong = Enumerable.Range(0, active).Count(lane => Store(lanes, lane) != EndOf(lane));
             tested = tested with { Chains = tested.Chains + active, Wrong = tested.Wrong + wrong };
             if (wrong > 0)

@@ -1,0 +1,57 @@
+using JobNode.Cli;
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>Tests the commands that compute on this machine. Only the native binary can have SCHED_IDLE threads.</summary>
+public sealed class ForegroundTests
+{
+    /// <summary>Without job control, bash makes background commands ignore SIGINT.</summary>
+    private const string Prelude = """
+        set -m
+        jobnode=$PWD/artifacts/jobnode
+        cd "$(mktemp -d)"
+        trap 'rm -r "$PWD"' EXIT
+        echo secret >file
+        """;
+
+    [BinaryTheory]
+    [InlineData("burnin --for 1h")]
+    [InlineData("lock --for 30d file")]
+    [InlineData("verify file --iterations 1e15 --result $(printf %0128d 0)")]
+    public async Task They_hash_at_normal_priority_until_they_are_interrupted(string command)
+    {
+        // Fields 14 and 41 of stat are the user time in ticks of 10 ms, and the scheduling policy.
+        string output = await Shell.RunAsync($"""
+            {Prelude}
+            "$jobnode" {command} >log 2>&1 &
+            until [ "$(cut -d' ' -f14 /proc/$!/stat)" -ge 100 ]; do sleep 0.1; done
+            sed 's/(.*)/name/' /proc/$!/task/*/stat 2>log | cut -d' ' -f41 | sort -u
+            kill -INT $!
+            wait $! || echo $?
+            """);
+        Assert.Equal($"0\n{ExitCode.Interrupted}\n", output);
+    }
+
+    [BinaryTheory]
+    [InlineData("lock --for 1s")]
+    [InlineData("unlock -")]
+    [InlineData("verify - --iterations 1 --result $(printf %0128d 0)")]
+    [InlineData("verify file --iterations 1 --proof-file -")]
+    public async Task They_can_be_interrupted_while_they_wait_for_standard_input(string command)
+    {
+        // The pipe never ends, because the command itself has it open for writing. It is empty once the command has read.
+        string output = await Shell.RunAsync($"""
+            {Prelude}
+            mkfifo pipe
+            exec 3<>pipe
+            echo >&3
+            "$jobnode" {command} <&3 >log 2>&1 &
+            while read -t 0 -u 3; do sleep 0.1; done
+            kill -INT $!
+            wait $! || echo $?
+            """);
+        Assert.Equal($"{ExitCode.Interrupted}\n", output);
+    }
+}
