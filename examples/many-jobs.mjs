@@ -4,12 +4,9 @@ import { Cluster } from "../clients/javascript/jobnode.mjs";
 
 const hash = data => createHash("sha512").update(data).digest();
 const cluster = new Cluster(process.argv[2]);
-const expected = new Map();
-for (let number = 0; number < 1000; number++) {
-  const text = `job ${number}`;
-  const job = await cluster.enqueue(text, 2, { name: text, batch: "more jobs" });
-  expected.set(job, hash(hash(text)).toString("hex"));
-}
+const texts = Array.from({ length: 1000 }, (_, number) => `job ${number}`);
+const jobs = await cluster.enqueueMany(texts.map(text => [text, text]), 2, { batch: "more jobs" });
+const expected = new Map(jobs.map((job, number) => [job, hash(hash(texts[number])).toString("hex")]));
 
 for await (const { id, name, result } of cluster.results(expected.size, { batch: "more jobs" })) {
   if (expected.get(id) !== result) throw new Error(`${name} is wrong, or was delivered twice`);

@@ -39,6 +39,13 @@ export class Refused extends Error {
   readonly kind: string;
 }
 
+/** `enqueueMany` stopped before its end, because of `cause`. */
+export class EnqueueError extends Error {
+  /** An entry for each job up to there: its id, or null if the cluster has not acknowledged it. */
+  readonly ids: (string | null)[];
+  readonly cause: Error;
+}
+
 /** Of any size: a file: URL, what fs.promises.open or fs.createReadStream returns, a Blob, or any other stream. */
 export type Data =
   | string | ArrayBufferLike | ArrayBufferView | URLSearchParams | Blob | FormData | URL | ReadableStream
@@ -51,6 +58,12 @@ export class Cluster {
     iterations: number | string,
     options?: { name?: string | null; batch?: string | null; priority?: number; key?: string },
   ): Promise<string>;
+  /** Returns the ids in the order of the jobs. The first failure throws an EnqueueError. */
+  enqueueMany(
+    jobs: Iterable<Data | readonly [name: string, data: Data]> | AsyncIterable<Data | readonly [name: string, data: Data]>,
+    iterations: number | string,
+    options?: { batch?: string | null; priority?: number; key?: string },
+  ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
   pull(top?: number, options?: { batch?: string; lease?: number; wait?: number; key?: string }): Promise<Result[]>;
   ack(ids: string | string[]): Promise<string[]>;

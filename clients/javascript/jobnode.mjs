@@ -18,6 +18,29 @@ export class Refused extends Error {
   }
 }
 
+/**
+ * `enqueueMany` stopped before its end, because of `cause`. `ids` has an entry for each job up to there: its id, or null if the
+ * cluster has not acknowledged it.
+ */
+export class EnqueueError extends Error {
+  /** @param {Error} cause @param {(string | null)[]} ids */
+  constructor(cause, ids) {
+    super(`Stopped after ${ids.filter(id => id).length} jobs: ${cause.message}`, { cause });
+    this.name = "EnqueueError";
+    this.ids = ids;
+  }
+}
+
+/** @param {number} status @param {{ type?: string, detail?: string }} [problem] */
+const refusalOf = (status, problem) =>
+  new Refused(status, problem?.type?.split("/").at(-1) ?? "unknown", problem?.detail ?? `The node answered ${status}.`);
+
+// `enqueueMany` puts jobs up to the first size into a form, and sends the form once it reaches either of the other limits.
+// The idempotency keys of the jobs depend on these: after a change, a repeated call would create jobs again.
+const SMALL_BYTES = 1 << 20;
+const FORM_BYTES = 8 << 20;
+const FORM_JOBS = 500;
+
 /** A host, perhaps a port, and perhaps a path. */
 const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(\/.*)?$/i;
 
@@ -34,6 +57,9 @@ function urlOf(node, scheme) {
 
 const sleep = ms => new Promise(done => setTimeout(done, ms));
 const time = seconds => `${Math.round(1000 * seconds)}ms`;
+
+/** @param {string} text */
+const utf8 = text => new TextEncoder().encode(text);
 
 const isNode = Boolean(globalThis.process?.versions?.node);
 
@@ -163,6 +189,51 @@ async function* readFile(file) {
   }
 }
 
+/**
+ * Returns the bytes of a job that fits into a form, or undefined for a large one, and for a stream, whose size is unknown.
+ * @param {import("./jobnode.mjs").Data} data
+ * @returns {Promise<Uint8Array | undefined>}
+ */
+async function readSmall(data) {
+  if (isNode && data?.protocol === "file:") {
+    const { readFileSync, statSync } = await load("fs");
+    // Asynchronous calls would take longer than the read itself.
+    const stats = statSync(data);
+    return stats.isFile() && stats.size <= SMALL_BYTES ? readFileSync(data) : undefined;
+  }
+  if (data instanceof Blob) return data.size <= SMALL_BYTES ? new Uint8Array(await data.arrayBuffer()) : undefined;
+  const bytes = typeof data === "string" ? utf8(data)
+    : ArrayBuffer.isView(data) ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
+    : data instanceof ArrayBuffer ? new Uint8Array(data) : undefined;
+  // A copy, because a generator may use its buffer again.
+  return bytes?.length <= SMALL_BYTES ? bytes.slice() : undefined;
+}
+
+/** The file name of a File or a file: URL. @param {import("./jobnode.mjs").Data} data @returns {string} */
+const nameOf = data => data?.protocol === "file:" ? decodeURIComponent(data.pathname.split("/").at(-1)) : data?.name ?? "";
+
+/**
+ * Returns the body of a call with jobs as multipart/form-data. FormData is slower, and loses a job without name and data.
+ * @param {{ name: string, content: Uint8Array }[]} jobs
+ * @param {string} boundary
+ */
+function formOf(jobs, boundary) {
+  const parts = jobs.flatMap(({ name, content }, index) => {
+    // RFC 8187.
+    const encoded = Array.from(utf8(name), byte => `%${byte.toString(16).padStart(2, "0")}`).join("");
+    const header = `Content-Disposition: form-data; name="data"${name ? `; filename*=UTF-8''${encoded}` : ""}`;
+    return [utf8(`${index > 0 ? "\r\n" : ""}--${boundary}\r\n${header}\r\n\r\n`), content];
+  }).concat(utf8(`\r\n--${boundary}--\r\n`));
+  if (!isNode) {
+    const body = new Blob(parts);
+    return { size: body.size, body };
+  }
+  // Few large writes are faster than many small ones, and each renews the timeout.
+  const size = 1 << 22, bytes = Buffer.concat(parts);
+  const blocks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
+  return { size, blocks: () => blocks };
+}
+
 export class Cluster {
   /** The addresses that the program named. */
   #named;
@@ -225,6 +296,68 @@ export class Cluster {
     const blob = data instanceof Blob ? data : await new Response(data).blob();
     const isLarge = isNode && blob.size > 1 << 22;
     return call(isLarge ? { size: 1 << 22, blocks: () => blob.stream() } : { size: blob.size, body: blob });
+  }
+
+  /**
+   * Sends many jobs, and returns their ids in the same order. Small ones go together in multipart forms, whose files a node
+   * hashes in SIMD lanes. That is much faster than `enqueue` in a loop, except for streams and open files.
+   *
+   * Each job is data as for `enqueue`, or a pair of a name and data. A File or file: URL without a name gets that of its file.
+   * The first failure throws an EnqueueError. Sending the same jobs again with the same `key` creates only the missing ones.
+   */
+  async enqueueMany(jobs, iterations, { batch, priority = 0, key } = {}) {
+    if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
+      throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
+    }
+    // What a request contains, and its idempotency key, depend only on the jobs up to its last one. So a second run that gets
+    // further first repeats the same requests.
+    const prefix = key || await newKey();
+    /** @type {(string | null)[]} */
+    const ids = [];
+    /** @type {{ index: number, name: string, content: Uint8Array }[]} */
+    let form = [];
+    let formBytes = 0;
+    const sendOne = async (index, name, data) => {
+      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, key: `${prefix}-${index}` });
+    };
+    // Each job is answered by its id or a problem. A last problem may stand for all remaining jobs.
+    const findRefusal = answers => {
+      for (const [part, { index }] of form.entries()) ids[index] = answers[part]?.id ?? ids[index];
+      const problem = answers.find(answer => !answer.id);
+      return problem && refusalOf(problem.status, problem);
+    };
+    const flush = async () => {
+      const boundary = await newKey();
+      try {
+        await this.#call("POST", "/jobs", { iterations, batch: batch ?? "", priority }, {
+          key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRefusal,
+          ...formOf(form, boundary),
+        });
+      } catch (error) {
+        if (error.status !== 413) throw error;
+        // A proxy may limit the size of a request.
+        for (const { index, name, content } of form) await sendOne(index, name, content);
+      }
+      [form, formBytes] = [[], 0];
+    };
+    try {
+      for await (const job of jobs) {
+        const index = ids.push(null) - 1;
+        const [name, data] = Array.isArray(job) ? job : [nameOf(job), job];
+        const content = await readSmall(data);
+        if (!content) {
+          await sendOne(index, name, data);
+          continue;
+        }
+        form.push({ index, name, content });
+        formBytes += content.length;
+        if (formBytes >= FORM_BYTES || form.length === FORM_JOBS) await flush();
+      }
+      if (form.length > 0) await flush();
+    } catch (error) {
+      throw new EnqueueError(error, ids);
+    }
+    return ids;
   }
 
   /**
@@ -311,17 +444,21 @@ export class Cluster {
     return found;
   }
 
-  /** Repeats a call until the patience ends, or at the time `limit`. */
-  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, ...body } = {}) {
+  /**
+   * Repeats a call until the patience ends, or at the time `limit`. `findRefusal` gets the JSON of a successful answer. If it
+   * returns a Refused, that counts as the answer.
+   */
+  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, findRefusal, ...body } = {}) {
     if (Date.now() >= this.#askForOthersAt) {
       // Ask again regularly: nodes come and go, and a cluster that has just started may not know all of its nodes yet.
       this.#askForOthersAt = Date.now() + (this.#nodes.length > 1 ? 60000 : 1000);
       await this.#status(limit);
     }
     const headers = new Headers(this.#headers);
+    headers.set("Accept", "application/json");
     if (type) headers.set("Content-Type", type);
     // fetch takes only Latin-1, but nodes read UTF-8.
-    if (key) headers.set("Idempotency-Key", String.fromCharCode(...new TextEncoder().encode(await key)));
+    if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
     for (let end, node; ;) {
       const { answer, json, error } = await (query.wait ? waits : calls).run(() => {
         const now = Date.now();
@@ -331,11 +468,10 @@ export class Cluster {
         const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.max(100, limit - now));
         return send(`${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
       }).catch(error => ({ error }));
-      if (answer?.ok) return json;
-      const failure = error ?? new Refused(
-        answer.status, json?.type?.split("/").at(-1) ?? "unknown", json?.detail ?? `The node answered ${answer.status}.`);
+      const failure = error ?? (answer.ok ? findRefusal?.(json) : refusalOf(answer.status, json));
+      if (!failure) return json;
       // 501: the cluster has a node of an earlier version.
-      if (answer && answer.status !== 429 && (answer.status < 500 || answer.status === 501)) throw failure;
+      if (answer && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
       if (Date.now() > end) {
         throw end === limit ? new DOMException(`No answer in time: ${failure.message}`, "TimeoutError") : failure;
       }

@@ -33,12 +33,20 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, Union
 
-__all__ = ["Cluster", "Job", "Refused", "Result"]
+__all__ = ["Cluster", "Data", "EnqueueError", "Job", "Refused", "Result"]
+
+Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
+
+# `enqueue_many` puts jobs up to the first size into a form, and sends the form once it reaches either of the other limits.
+# The idempotency keys of the jobs depend on these: after a change, a repeated call would create jobs again.
+_SMALL_BYTES = 1 << 20
+_FORM_BYTES = 8 << 20
+_FORM_JOBS = 500
 
 _log = logging.getLogger("jobnode")
 
@@ -61,6 +69,20 @@ class Refused(Exception):
     def __reduce__(self) -> tuple[Any, ...]:
         """Otherwise, a pool of processes would break when one of them is refused a call."""
         return type(self), (self.status, self.kind, str(self))
+
+
+class EnqueueError(Exception):
+    """`enqueue_many` stopped before its end, because of `__cause__`.
+
+    `ids` has an entry for each job up to there: its id, or None if the cluster has not acknowledged it.
+    """
+
+    def __init__(self, message: str, ids: list[str | None]) -> None:
+        super().__init__(message)
+        self.ids = ids
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (str(self), self.ids)
 
 
 @dataclass(frozen=True)
@@ -126,8 +148,8 @@ class Cluster:
         return {**vars(self), "_ask_for_others_at": 0.0}
 
     def enqueue(
-        self, data: bytes | bytearray | memoryview | str | os.PathLike[str] | IO[Any] | Iterator[bytes], iterations: int | str,
-        *, name: str | None = "", batch: str | None = "", priority: int = 0, key: str | None = None,
+        self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
+        key: str | None = None,
     ) -> str:
         """Sends a job and returns its id. Sending it again with the same `key`, even after a restart, creates no second job.
 
@@ -137,6 +159,26 @@ class Cluster:
         with contextlib.ExitStack() as files:
             answer = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
         return str(answer["id"])
+
+    def enqueue_many(
+        self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
+        batch: str | None = "", priority: int = 0, key: str | None = None,
+    ) -> list[str]:
+        """Sends many jobs, and returns their ids in the same order. Much faster than `enqueue` in a loop.
+
+        Each job is data as for `enqueue`, or a pair of a name and data. A path without a name gets that of its file.
+        The first failure raises EnqueueError. Sending the same jobs again with the same `key` creates only the missing ones.
+        """
+        if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
+            raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
+        upload = _BulkUpload(self, {"iterations": iterations, "batch": batch or "", "priority": priority}, key)
+        try:
+            for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
+                upload.add(*(job if isinstance(job, tuple) else (_name_of(job), job)))
+            upload.flush()
+        except Exception as error:
+            raise EnqueueError(f"Stopped after {sum(map(bool, upload.ids))} jobs: {error}", upload.ids) from error
+        return [job for job in upload.ids if job]
 
     def pull(
         self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None
@@ -232,15 +274,21 @@ class Cluster:
     def _call(
         self, method: str, path: str, query: dict[str, Any], body: IO[bytes] | None = None, key: str | None = None, *,
         media_type: str = "application/octet-stream", wait: float = 0, limit: float = math.inf,
+        read: Callable[[Any], Any] = lambda answer: answer,
     ) -> Any:
-        """Repeats the call until the patience ends, or at `limit` (of the monotonic clock)."""
+        """Repeats the call until the patience ends, or at `limit` (of the monotonic clock).
+
+        `read` gets the JSON of a successful answer. If it raises Refused, that counts as the answer.
+        """
         now = time.monotonic()
         if now >= self._ask_for_others_at:
             # Ask again regularly: nodes come and go, and a cluster that has just started may not know all of its nodes yet.
             self._ask_for_others_at = now + (60 if len(self._nodes) > 1 else 1)
             self._status(limit)
         end = min(limit, now + wait + self._patience)
-        headers = {"Content-Type": media_type} if body else {}
+        headers = {"Accept": "application/json"}
+        if body:
+            headers["Content-Type"] = media_type
         start = body.tell() if body else 0
         if isinstance(body, io.BytesIO):
             # Files are sent without, because they may grow.
@@ -264,13 +312,13 @@ class Cluster:
                 # Of a stream, each block has a time-out of its own, so that a slow upload does not fail.
                 timeout = min(30 + wait, max(0.1, limit - time.monotonic()))
                 with _opener(self._ca, _is_near(node)).open(request, timeout=timeout) as answer:
-                    return json.load(answer)
-            except urllib.error.HTTPError as refusal:
-                error = _explain(refusal)
+                    return read(json.load(answer))
+            except (urllib.error.HTTPError, Refused) as refusal:
+                error = refusal if isinstance(refusal, Refused) else _explain(refusal)
                 # 501: the cluster has a node of an earlier version.
-                if (refusal.code != 429 and refusal.code < 500) or refusal.code == 501:
+                if (error.status != 429 and error.status < 500) or error.status == 501:
                     raise error from None
-                pause = _seconds(refusal.headers.get("Retry-After"))
+                pause = _seconds(None if isinstance(refusal, Refused) else refusal.headers.get("Retry-After"))
                 answered = True
             except _NO_ANSWER as problem:
                 error = problem
@@ -294,6 +342,72 @@ class Cluster:
         nodes = [*others, failed]
         balancers = [node for node in nodes if node in self._named and node not in self._own]
         self._nodes = list(dict.fromkeys([*balancers, *nodes])) if answered or failed not in balancers else nodes
+
+
+class _BulkUpload:
+    """Sends small jobs together in multipart forms, whose files a node hashes in SIMD lanes, and large ones singly.
+
+    What a request contains, and its idempotency key, depend only on the jobs up to its last one. So a second run that gets
+    further first repeats the same requests.
+    """
+
+    def __init__(self, cluster: Cluster, settings: dict[str, Any], key: str | None) -> None:
+        self.ids: list[str | None] = []
+        self._cluster = cluster
+        self._settings = settings
+        self._key = key or str(uuid.uuid4())
+        # The index, name and data of each job in the next form.
+        self._form: list[tuple[int, str, bytes]] = []
+        self._form_bytes = 0
+
+    def add(self, name: str, data: Data) -> None:
+        index = len(self.ids)
+        self.ids.append(None)
+        with contextlib.ExitStack() as files:
+            stream = _stream(data, files)
+            start = stream.tell()
+            content = stream.read(_SMALL_BYTES + 1)
+            if len(content) > _SMALL_BYTES:
+                stream.seek(start)
+                self._send_one(index, name, stream)
+                return
+        self._form.append((index, name, content))
+        self._form_bytes += len(content)
+        if self._form_bytes >= _FORM_BYTES or len(self._form) == _FORM_JOBS:
+            self.flush()
+
+    def flush(self) -> None:
+        if not self._form:
+            return
+        boundary = uuid.uuid4().hex
+        parts: list[bytes] = []
+        for _, name, content in self._form:
+            # RFC 8187. An empty file name would mean that no file was chosen.
+            file = f"; filename*=UTF-8''{urllib.parse.quote(name, safe='')}" if name else ""
+            parts += f'--{boundary}\r\nContent-Disposition: form-data; name="data"{file}\r\n\r\n'.encode(), content, b"\r\n"
+        body = io.BytesIO(b"".join([*parts, f"--{boundary}--\r\n".encode()]))
+        try:
+            self._cluster._call(
+                "POST", "/jobs", self._settings, body, f"{self._key}-form-{self._form[0][0]}",
+                media_type=f"multipart/form-data; boundary={boundary}", read=self._read_ids)
+        except Refused as refusal:
+            if refusal.status != 413:
+                raise
+            # A proxy may limit the size of a request.
+            for job in self._form:
+                self._send_one(*job)
+        self._form, self._form_bytes = [], 0
+
+    def _send_one(self, index: int, name: str, data: Data) -> None:
+        self.ids[index] = self._cluster.enqueue(data, name=name, key=f"{self._key}-{index}", **self._settings)
+
+    def _read_ids(self, answers: list[dict[str, Any]]) -> None:
+        """Each job is answered by its id or a problem. A last problem may stand for all remaining jobs."""
+        for (index, _, _), answer in zip(self._form, answers):
+            self.ids[index] = answer.get("id", self.ids[index])
+        for answer in answers:
+            if "id" not in answer:
+                raise _refusal(answer["status"], answer)
 
 
 class _Held:
@@ -451,10 +565,18 @@ def _seconds(retry_after: str | None) -> float:
 
 def _explain(refusal: urllib.error.HTTPError) -> Refused:
     try:
-        problem = json.load(refusal)
-        return Refused(refusal.code, problem["type"].rsplit("/", 1)[-1], problem["detail"])
+        return _refusal(refusal.code, json.load(refusal))
     except (*_NO_ANSWER, LookupError, TypeError):
         return Refused(refusal.code, "unknown", f"The node answered {refusal.code}.")
+
+
+def _refusal(status: int, problem: dict[str, Any]) -> Refused:
+    return Refused(status, problem["type"].rsplit("/", 1)[-1], problem["detail"])
+
+
+def _name_of(data: Data) -> str:
+    """The file name of a path, which need not be valid UTF-8."""
+    return os.fsencode(Path(data).name).decode(errors="replace") if isinstance(data, os.PathLike) else ""
 
 
 def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
