@@ -88,6 +88,52 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
+    public async Task A_lookup_that_fails_is_repeated()
+    {
+        Make("a", 64 << 10);
+        int tries = 0;
+        await using FakeNode node = await FakeNode.StartAsync(
+            _ => ++tries == 1 ? null : "{\"id\":\"known\",\"state\":\"pending\",\"iterations\":3}");
+        Assert.Equal("known\n", (await node.RunAsync($"enqueue {PathOf("a")} --iterations 3")).Output);
+    }
+
+    [Fact]
+    public async Task In_a_folder_of_new_files_the_lookups_end()
+    {
+        for (int i = 0; i < 300; i++)
+        {
+            Make($"{i}", 64 << 10);
+        }
+
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            http.Response.StatusCode = http.Request.Method == "GET" ? 404 : 200;
+            return Accept(http);
+        });
+        Assert.Equal(0, (await node.RunAsync($"enqueue {_folder} --iterations 3")).Code);
+        Assert.Equal(300, node.Calls.Count(call => call.StartsWith("PUT", StringComparison.Ordinal)));
+        Assert.InRange(node.Calls.Count - 300, 16, 200);
+    }
+
+    [Fact]
+    public async Task With_wait_each_file_gets_its_own_result_whether_that_is_ready_or_not()
+    {
+        for (int i = 10; i < 50; i++)
+        {
+            Make($"{i}", i);
+        }
+
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            string id = http.Request.Method == "PUT" ? $"{http.Request.ContentLength}" : http.Request.Path.Value![^2..];
+            string result = id != "30" || http.Request.Query.ContainsKey("wait") ? $"\"r{id}\"" : "null";
+            return $"{{\"id\":\"{id}\",\"state\":\"pending\",\"iterations\":3,\"result\":{result}}}";
+        });
+        CliRun run = await node.RunAsync($"enqueue {_folder} --iterations 3 --wait");
+        Assert.Equal(string.Concat(Enumerable.Range(10, 40).Select(i => $"r{i}  {PathOf($"{i}")}\n")), run.Output);
+    }
+
+    [Fact]
     public async Task Nothing_is_sent_when_a_file_is_missing()
     {
         Make("a", 10);

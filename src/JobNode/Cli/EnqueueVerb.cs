@@ -17,11 +17,18 @@ namespace JobNode.Cli;
 /// </remarks>
 internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 {
-    /// <summary>Parallel uploads: enough to hide the latency of the cluster and its disks.</summary>
-    private const int InFlightMax = 4;
+    /// <summary>Files up to this size are read once, and kept in memory while they are in flight.</summary>
+    private const long SmallBytesMax = 1 << 20;
 
     /// <summary>Files of at least this size are looked up by their key before they are sent.</summary>
     private const long LookUpFromBytes = 64 << 10;
+
+    /// <summary>After so many new files, small ones are sent without a lookup, until the cluster already has one. The lookup only
+    /// saves bandwidth: an upload finds the existing job, too.</summary>
+    private const int NewInARowMax = 16;
+
+    /// <summary>Concurrent reads of results: enough to hide the round trips.</summary>
+    private const int ReadsMax = 16;
 
     /// <summary>
     /// How much of a pipe is read before it is sent, because nodes disconnect clients that are silent for long. What fits can
@@ -47,7 +54,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>How many files with the same content have been found.</summary>
     private readonly ConcurrentDictionary<Digest512, int> _copies = new();
 
+    private readonly UploadWindow _window = new(TimeProvider.System);
+
     private int _refusals;
+
+    /// <summary>A heuristic, so a lost update does no harm.</summary>
+    private volatile int _newInARow;
 
     public static Verb Create() => new Verb(
         "enqueue",
@@ -98,12 +110,18 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
 
         SentFile[] done = [.. sent.OfType<SentFile>()];
+        bool waits = parsed.GetValue<bool>("--wait");
+        if (waits && end is null && done.Length > 1)
+        {
+            await ReadResultsAsync(done, cancellation);
+        }
+
         foreach (SentFile file in done)
         {
-            string? result = null;
+            string? result = file.Result;
             try
             {
-                if (parsed.GetValue<bool>("--wait") && end is null)
+                if (waits && end is null && result is null)
                 {
                     result = (await JobVerbs.WaitAsync(parsed, client, file.Id, null, cancellation)).Result;
                 }
@@ -159,20 +177,24 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 
     private Task<bool> SendAsync(List<string> files, SentFile?[] sent, CancellationToken cancellation)
     {
-        // A file is read twice: once for its key and length, once to send it.
-        long bytes = 2 * files.Where(File.Exists).Sum(file => new FileInfo(file).Length);
+        // Each byte counts twice: when it is hashed for the key, and when it is sent.
+        long[] lengths = [.. files.Select(file => new FileInfo(file) is { Exists: true } found ? found.Length : 0)];
+        long bytes = 2 * lengths.Sum();
         return parsed.WithProgressAsync(Figures.Count(files.Count, "file"), Math.Max(1, bytes), async progress =>
         {
             await Parallel.ForEachAsync(
                 files.Index(),
-                new ParallelOptions { MaxDegreeOfParallelism = InFlightMax, CancellationToken = cancellation },
+                new ParallelOptions { MaxDegreeOfParallelism = UploadWindow.Max, CancellationToken = cancellation },
                 async (file, stop) =>
                 {
                     try
                     {
-                        sent[file.Index] = NamedFiles.IsStream(file.Item)
-                            ? await SendStreamAsync(file.Item, stop)
-                            : await SendFileAsync(file.Item, progress, stop);
+                        bool isStream = NamedFiles.IsStream(file.Item);
+                        using UploadWindow.Slot slot = await _window.EnterAsync(
+                            file.Index, isStream ? ReadAheadBytes : lengths[file.Index], stop);
+                        sent[file.Index] = isStream
+                            ? await SendStreamAsync(file.Item, slot, stop)
+                            : await SendFileAsync(file.Item, slot, progress, stop);
                     }
                     catch (Exception error) when (error is IOException or UnauthorizedAccessException)
                     {
@@ -188,6 +210,25 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         });
     }
 
+    /// <summary>Adds the results that are ready, up to about the first job that is not. Whatever goes wrong is left to the wait
+    /// for each job, which retries and reports.</summary>
+    private async Task ReadResultsAsync(SentFile[] files, CancellationToken cancellation)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        await Parallel.ForAsync(
+            0,
+            files.Length,
+            new ParallelOptions { MaxDegreeOfParallelism = ReadsMax, CancellationToken = stop.Token },
+            async (i, end) =>
+            {
+                files[i] = files[i] with { Result = (await FindAsync(files[i].Id, end))?.Result };
+                if (files[i].Result is null)
+                {
+                    await stop.CancelAsync();
+                }
+            }).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
     private void AddProblem(string problem)
     {
         lock (_named)
@@ -196,45 +237,71 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    private async Task<SentFile> SendFileAsync(string file, ProgressTask progress, CancellationToken cancellation)
+    private async Task<SentFile> SendFileAsync(
+        string file, UploadWindow.Slot slot, ProgressTask progress, CancellationToken cancellation)
     {
-        DateTime changed = File.GetLastWriteTimeUtc(file);
-        (Digest512 digest, long length) = await HashAsync(file, long.MaxValue, progress, cancellation);
+        var before = new FileInfo(file);
+        DateTime changed = before.LastWriteTimeUtc;
+
+        // A read from a network file system may hang, and cannot be cancelled.
+        ArraySegment<byte>? small = await Task.Run(() => ReadSmall(before), cancellation).WaitAsync(cancellation);
+        Stream Open(long lengthMax) => small is { } content
+            ? new MemoryStream(content.Array!, 0, content.Count)
+            : new FileStart(file, lengthMax, progress);
+
+        (Digest512 digest, long length) = await HashAsync(Open(long.MaxValue), cancellation);
         string key = _key ?? ApiClient.NewKey();
-        if (_key is null && !parsed.GetValue<bool>("--again"))
+        bool isByContent = _key is null && !parsed.GetValue<bool>("--again");
+        if (isByContent)
         {
             // Each file is a job, even if another one has the same content.
             int copy = _copies.AddOrUpdate(digest, 1, (_, count) => count + 1);
             key = $"cli-{_iterations}-{_priority}{(_hasProof ? "-proof" : "")}-{digest}{(copy == 1 ? "" : $"-{copy}")}";
-            while (length >= LookUpFromBytes && await FindAsync($"key:{key}", cancellation) is { } known)
-            {
-                if (known.State != "cancelled")
-                {
-                    progress.Increment(length);
-                    return new SentFile(file, known.Id, Sent: false);
-                }
-
-                key = KeyAfter(key, known.Id);
-            }
         }
 
-        SentFile sent = await UploadAsync(file, key, () => new FileStart(file, length, progress), AttemptsMax, cancellation);
-        return File.GetLastWriteTimeUtc(file) == changed
-            || (await HashAsync(file, length, progress, cancellation)).Digest == digest ? sent : throw new IOException(
+        bool looksUp = isByContent && length >= LookUpFromBytes && (small is null || _newInARow < NewInARowMax);
+        bool isOpened = false;
+        Stream OpenBody()
+        {
+            isOpened = true;
+            return Open(length);
+        }
+
+        SentFile sent = await UploadAsync(file, key, OpenBody, looksUp, AttemptsMax, slot, cancellation);
+        _newInARow = sent.Sent ? _newInARow + 1 : 0;
+        progress.Increment(small is not null ? 2 * length : isOpened ? 0 : length);
+        return !isOpened || File.GetLastWriteTimeUtc(file) == changed
+            || (await HashAsync(new FileStart(file, length, progress), cancellation)).Digest == digest ? sent
+            : throw new IOException(
                 $"{file} changed while it was being sent, so job {sent.Id} may have a mixture of old and new bytes. Send it "
                 + "again when nothing is writing to it, with --again.");
     }
 
-    private static async Task<(Digest512 Digest, long Length)> HashAsync(
-        string file, long lengthMax, ProgressTask progress, CancellationToken cancellation)
+    /// <returns>Null if the file is large, or longer than the system says.</returns>
+    private static ArraySegment<byte>? ReadSmall(FileInfo file)
     {
-        await using var content = new FileStart(file, lengthMax, progress);
-        Digest512 digest = await Uploads.HashAsync(content, long.MaxValue, cancellation).AsTask().WaitAsync(cancellation);
-        return (digest, content.BytesRead);
+        if (file.Length > SmallBytesMax)
+        {
+            return null;
+        }
+
+        using var stream = new FileStream(file.FullName, FileMode.Open, FileAccess.Read, FileShare.Read, bufferSize: 0);
+        byte[] buffer = GC.AllocateUninitializedArray<byte>((int)file.Length + 1);
+        int length = stream.ReadAtLeast(buffer, buffer.Length, throwOnEndOfStream: false);
+        return length < buffer.Length ? new ArraySegment<byte>(buffer, 0, length) : default(ArraySegment<byte>?);
+    }
+
+    private static async Task<(Digest512 Digest, long Length)> HashAsync(Stream content, CancellationToken cancellation)
+    {
+        await using (content)
+        {
+            Digest512 digest = await Uploads.HashAsync(content, long.MaxValue, cancellation).AsTask().WaitAsync(cancellation);
+            return (digest, content.Position);
+        }
     }
 
     /// <summary>Sends what comes out of a pipe.</summary>
-    private async Task<SentFile> SendStreamAsync(string file, CancellationToken cancellation)
+    private async Task<SentFile> SendStreamAsync(string file, UploadWindow.Slot slot, CancellationToken cancellation)
     {
         // Opening a pipe may wait for ever, and cannot be cancelled.
         await using Stream source = file == NamedFiles.StandardInput
@@ -246,13 +313,13 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         if (start.IsCompleted)
         {
             byte[] content = start.Buffer.ToArray();
-            return await UploadAsync(file, key, () => new MemoryStream(content), AttemptsMax, cancellation);
+            return await UploadAsync(file, key, () => new MemoryStream(content), looksUp: false, AttemptsMax, slot, cancellation);
         }
 
         input.AdvanceTo(start.Buffer.Start);
         try
         {
-            return await UploadAsync(file, key, () => input.AsStream(), 1, cancellation);
+            return await UploadAsync(file, key, () => input.AsStream(), looksUp: false, 1, slot, cancellation);
         }
         catch (CliFailure failure) when (failure.Code != ExitCode.Failed)
         {
@@ -261,17 +328,35 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    /// <summary>Sends a job. If it was cancelled before, sends it again under another key.</summary>
+    /// <summary>Sends a job, unless a lookup finds it. If it was cancelled before, sends it again under another key.</summary>
     private async Task<SentFile> UploadAsync(
-        string file, string key, Func<Stream> open, int attemptsMax, CancellationToken cancellation)
+        string file,
+        string key,
+        Func<Stream> open,
+        bool looksUp,
+        int attemptsMax,
+        UploadWindow.Slot slot,
+        CancellationToken cancellation)
     {
         bool hasFailed = false;
         for (int attempt = 1; ; attempt++)
         {
             try
             {
+                while (looksUp && await FindAsync($"key:{key}", cancellation) is { } known)
+                {
+                    if (known.State != "cancelled")
+                    {
+                        return new SentFile(file, known.Id, Sent: false);
+                    }
+
+                    key = KeyAfter(key, known.Id);
+                }
+
+                looksUp = false;
                 await using Stream body = open();
                 (string id, bool isKnown) = await client.EnqueueAsync(body, QueryOf(file), key, cancellation);
+                slot.Delivered();
                 if (!isKnown || await FindAsync(id, cancellation) is not { State: "cancelled" })
                 {
                     // After a failed attempt, the known job may have been created by that attempt.
@@ -289,8 +374,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
                         failure.Code, $"{failure.Message} To retry {file}, use --idempotency-key {key}.");
                 }
 
-                hasFailed = true;
+                hasFailed = !looksUp;
                 await Task.Delay(Pause, cancellation);
+                await slot.BackOffAsync(cancellation);
             }
         }
     }
@@ -339,16 +425,16 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     private sealed class FileStart(string path, long length, ProgressTask progress)
         : FileStream(path, FileMode.Open, FileAccess.Read, FileShare.Read, 1 << 16, FileOptions.Asynchronous)
     {
-        public override long Length => length;
+        private long _bytesRead;
 
-        public long BytesRead { get; private set; }
+        public override long Length => length;
 
         public override async ValueTask<int> ReadAsync(
             Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
-            int wanted = (int)Math.Min(buffer.Length, length - BytesRead);
+            int wanted = (int)Math.Min(buffer.Length, length - _bytesRead);
             int got = await base.ReadAsync(buffer[..wanted], cancellationToken);
-            BytesRead += got;
+            _bytesRead += got;
             progress.Increment(got);
             return got > 0 || wanted == 0 || length == long.MaxValue ? got : throw new CliFailure(
                 $"{Name} became shorter while it was being sent. Send it again when nothing is writing to it.");
