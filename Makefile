@@ -49,8 +49,12 @@ lint: ## check the code, scripts and texts without running them
 	@bash scripts/install-tools.sh shellcheck flake8 mypy npx=npm
 	@bash scripts/lint.sh
 
-bench: publish ## run the benchmarks (QUICK=1, ONLY="jobs lanes", KILLS=, ROUNDS=, VERSUS=other/jobnode, PEER="command {port}")
-	@[[ "$(ONLY)" =~ ^(micro|estimates)$$ ]] || bash scripts/install-tools.sh wrk redis-server nats-server etcd=etcd-server \
+bench: publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=, ROUNDS=, VERSUS=other/jobnode, PEER="command {port}")
+	@[[ "$(or $(ONLY),whole)" != *whole* ]] || bash scripts/install-tools.sh wrk /usr/bin/gunicorn=gunicorn \
+		/usr/lib/python3/dist-packages/flask=python3-flask
+	@[[ "$(or $(ONLY),multibuffer)" != *multibuffer* || $$(uname -m) != x86_64 ]] || \
+		bash scripts/install-tools.sh /usr/include/intel-ipsec-mb.h=libipsec-mb-dev
+	@[[ "$(or $(ONLY),peers)" != *peers* ]] || bash scripts/install-tools.sh redis-server nats-server etcd=etcd-server \
 		/usr/lib/rabbitmq/bin/rabbitmq-server=rabbitmq-server
 	@VERSUS="$(VERSUS)" PEER="$(PEER)" QUICK="$(QUICK)" ONLY="$(ONLY)" KILLS="$(KILLS)" ROUNDS="$(ROUNDS)" \
 		bash scripts/bench.sh

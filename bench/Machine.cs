@@ -10,8 +10,7 @@ internal static partial class Machine
 {
     public static async Task<string> DescribeAsync(Pace pace)
     {
-        string processor = File.ReadLines("/proc/cpuinfo")
-            .First(line => line.StartsWith("model name", StringComparison.Ordinal)).Split(": ")[1];
+        string processor = DescribeProcessor();
         string commit = await RunAsync("git", "describe", "--always", "--dirty");
         string rounds = pace.Rounds == 1
             ? "One round."
@@ -20,6 +19,17 @@ internal static partial class Machine
             Measured on {DateTime.UtcNow:yyyy-MM-dd} at {commit}, on {Environment.ProcessorCount} cores of {processor},
             shared by servers and clients. {rounds}
             """;
+    }
+
+    /// <summary>Virtual machines may give only a brand as the name, and Arm gives none, so the model's numbers follow.</summary>
+    private static string DescribeProcessor()
+    {
+        string[][] fields = [.. File.ReadLines("/proc/cpuinfo").TakeWhile(line => line.Length > 0)
+            .Select(line => line.Split(':', 2, StringSplitOptions.TrimEntries))];
+        string name = fields.FirstOrDefault(field => field[0] == "model name")?[1] ?? $"{RuntimeInformation.OSArchitecture}";
+        IEnumerable<string> numbers = fields.Where(field => field[0] is "cpu family" or "model" or "CPU implementer" or "CPU part")
+            .Select(field => string.Join(' ', field));
+        return $"{name} ({string.Join(", ", numbers)})";
     }
 
     /// <summary>Measures the fastest way to write a log entry: in place, into a file that has its final size.</summary>

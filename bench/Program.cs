@@ -31,8 +31,8 @@ static Command Compare()
     var only = Option<string[]>("--only", [], "Run only these benchmarks.");
     only.AllowMultipleArgumentsPerToken = true;
     only.AcceptOnlyFromAmong(
-        "enqueue", "jobs", "lanes", "failover", "slowdisk", "spread", "workers", "hash", "peers", "whole", "estimates",
-        "micro");
+        "whole", "order", "multibuffer", "enqueue", "jobs", "lanes", "failover", "slowdisk", "spread", "workers", "hash",
+        "peers", "estimates", "micro");
     var kills = new Option<int?>("--kills") { Description = "How many leaders to kill in each round." };
     var rounds = new Option<int?>("--rounds") { Description = "How many times to measure everything." };
     var page = Option("--page", "bench/RESULTS.md", "The Markdown file to write.");

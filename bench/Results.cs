@@ -8,6 +8,10 @@ internal static class Results
 {
     private const string Title = "\n## ";
 
+    private const string WholeTitle = "Whole jobs, compared with the stack of the earlier designs";
+    private const string OrderTitle = "Mean time to a result, compared with the optimal order";
+    private const string MultiBufferTitle = "Chains and uploads on one core, compared with ipsec-mb and OpenSSL";
+
     private const string Introduction = """
         # Measurements
 
@@ -15,6 +19,9 @@ internal static class Results
         values depend on what else the machine is doing, ratios hardly do. Leaders are killed several times in each round,
         and the figures are those of all kills.
         """;
+
+    /// <summary>The sections about the job that jobnode is for come first, and the others follow alphabetically.</summary>
+    private static readonly string[] LeadingTitles = [WholeTitle, OrderTitle, MultiBufferTitle];
 
     /// <param name="binary">The binary to measure.</param>
     /// <param name="versus">A binary to compare it with, or null.</param>
@@ -53,45 +60,55 @@ internal static class Results
         {
             var contest = new Contest(pace.Rounds, folder, [.. binaries.Keys]);
             await contest.AskAsync(question);
-            Add($"jobnode: {name}", contest.ToTable());
+            Add(name, $"jobnode: {name}", contest.ToTable());
         }
 
         if (IsAsked("hash"))
         {
-            Add("SHA-512 on one core, compared with OpenSSL", $"```\n{await Machine.RunAsync(binary, "bench", "hash")}\n```");
+            string table = await Machine.RunAsync(binary, "bench", "hash");
+            Add("hash", "SHA-512 on one core, compared with OpenSSL", $"```\n{table}\n```");
         }
 
         if (IsAsked("peers"))
         {
-            Add("Queues of small durable messages", await PeerComparison.RunAsync(binary, pace, folder));
+            Add("peers", "Queues of small durable messages", await PeerComparison.RunAsync(binary, pace, folder));
         }
 
-        if (IsAsked("whole") && peer is null && !isQuick)
+        if (IsAsked("whole"))
         {
-            Console.WriteLine("whole: left out, because PEER does not name the command that starts another server.");
+            Add("whole", WholeTitle, await WholeJobs.RunAsync(binaries, peer, pace, folder));
         }
-        else if (IsAsked("whole"))
+
+        if (IsAsked("order"))
         {
-            Add("Whole jobs on one node, compared with another server", await WholeJobs.RunAsync(binary, peer, pace, folder));
+            Add("order", OrderTitle, await ResultOrder.RunAsync(binaries, pace, folder));
+        }
+
+        if (IsAsked("multibuffer"))
+        {
+            Add("multibuffer", MultiBufferTitle, await MultiBuffer.RunAsync(binary, pace, folder));
         }
 
         if (IsAsked("estimates"))
         {
-            Add("Estimates", await Estimates.RunAsync(isQuick));
+            Add("estimates", "Estimates", await Estimates.RunAsync(isQuick));
         }
 
         if (IsAsked("micro"))
         {
-            Add("Parts", await Task.Run(() => MicroBenchmarks.Run(isQuick, folder)));
+            Add("micro", "Parts", await Task.Run(() => MicroBenchmarks.Run(isQuick, folder)));
         }
 
+        IEnumerable<string> sections = LeadingTitles.Where(parts.ContainsKey).Union(parts.Keys).Select(title => parts[title]);
+
         // Tables for the terminal have spaces at the end of their lines.
-        string text = string.Join(Title, parts.Values.Select(part => part.Trim() + "\n").Prepend(Introduction + "\n")).Trim();
+        string text = string.Join(Title, sections.Select(part => part.Trim() + "\n").Prepend(Introduction + "\n")).Trim();
         await File.WriteAllLinesAsync(page, text.Split('\n').Select(line => line.TrimEnd()));
         Console.WriteLine($"\n{text}\nbench: wrote {page}");
 
         bool IsAsked(string question) => only.Length == 0 || only.Contains(question);
 
-        void Add(string title, string part) => parts[title] = $"{title}\n\n{description}\n\n{part}";
+        void Add(string name, string title, string part) =>
+            parts[title] = $"{title}\n\nCommand: `make bench ONLY={name}`.\n{description}\n\n{part}";
     }
 }

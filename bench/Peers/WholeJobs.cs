@@ -4,38 +4,68 @@ using System.Security.Cryptography;
 
 namespace JobNode.Bench.Peers;
 
-/// <summary>Compares whole jobs on one node with another server that understands the same calls.</summary>
+/// <summary>Compares whole jobs with files of 16 to 256 KB with other servers that understand the same calls.</summary>
 internal static class WholeJobs
 {
-    private const string JobNode = "jobnode";
-    private const int Bytes = 1_000;
-    private const int Iterations = 1_000;
+    private const string Flask = "Python, Flask, hashlib";
+    private const string FlaskCommand =
+        "PYTHONDONTWRITEBYTECODE=1 /usr/bin/gunicorn --chdir bench/Peers --threads 8 --bind 127.0.0.1:{port} flask_server:app";
+
+    private const int Iterations = 3;
     private const int Connections = 64;
 
+    private static readonly int[] Kilobytes = [16, 100, 256];
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-    private static readonly string Result = Compute();
     private static readonly HttpClient Http = new();
 
-    /// <param name="binary">The binary to measure.</param>
-    /// <param name="peer">The command that starts the other server, or null to measure only jobnode.</param>
+    /// <param name="binaries">Builds of jobnode, by the names of their sides.</param>
+    /// <param name="peer">The command that starts one more server, or null.</param>
     /// <param name="pace">How long to measure.</param>
     /// <param name="folder">For the servers' data.</param>
-    public static async Task<string> RunAsync(string binary, string? peer, Pace pace, string folder)
+    public static async Task<string> RunAsync(
+        IReadOnlyDictionary<string, string> binaries, string? peer, Pace pace, string folder)
     {
         // wrk measures whole seconds.
-        int seconds = (int)Math.Ceiling(pace.Count.TotalSeconds);
-        var contest = new Contest(pace.Rounds, folder, peer is null ? [JobNode] : [JobNode, "the other server"]);
+        int seconds = (int)Math.Ceiling(pace.Count.TotalSeconds * 3 / 4);
+        var servers = new Dictionary<string, string> { [Flask] = FlaskCommand };
+        if (peer is not null)
+        {
+            servers.Add("the other server", peer);
+        }
+
+        var contest = new Contest(pace.Rounds, folder, [.. binaries.Keys, .. servers.Keys]);
         await contest.AskAsync(async (side, own, note) =>
         {
-            Uri server = side == JobNode
-                ? (await Cluster.StartAsync(binary, own, 1)).Nodes[0]
-                : await StartAsync(peer!, own);
-            note("whole jobs per second", await MeasureAsync(server, own, seconds));
+            if (servers.TryGetValue(side, out string? command))
+            {
+                await MeasureSizesAsync(await StartAsync(command, own), "one node", "three nodes");
+                return;
+            }
+
+            await MeasureSizesAsync((await Cluster.StartAsync(binaries[side], $"{own}/one", 1)).Nodes[0], "one node");
+            Server.KillAll();
+            Cluster cluster = await Cluster.StartAsync(binaries[side], $"{own}/three", 3);
+            await MeasureSizesAsync(cluster.Nodes[cluster.Leader], "three nodes");
+
+            async Task MeasureSizesAsync(Uri server, params string[] rows)
+            {
+                foreach (int kilobytes in Kilobytes)
+                {
+                    double rate = await MeasureAsync(server, own, 1000 * kilobytes, seconds);
+                    Array.ForEach(rows, row => note($"jobs per second on {row}, {kilobytes} KB", rate));
+                }
+            }
         });
         return contest.ToTable() + $"""
 
-            For {seconds} s, `wrk` sends jobs of 1 KB and {Iterations:N0} iterations over {Connections} connections. Then one more
-            connection pulls the results. The rate counts correct results, from the first job sent to the last result pulled.
+            For {seconds} s, `wrk` uploads files with {Iterations} iterations over {Connections} connections. Then one more connection
+            pulls the results. The rate counts correct results, from the first upload to the last result pulled.
+
+            - jobnode: default settings; it syncs each job to disk before it answers. Three nodes share this machine's cores, and
+              the uploads go to their leader.
+            - {Flask}: the stack of the earlier designs, written anew in `bench/Peers/flask_server.py` and run by
+              gunicorn, with a worker thread per core. It keeps jobs only in memory and has no replication, so the figures of its
+              single server stand in both groups of rows.
             """;
     }
 
@@ -47,19 +77,20 @@ internal static class WholeJobs
         // Runs where this program does, so that the command may contain relative paths.
         var server = new Server(
             folder, ["sh", "-c", $"cd \"$0\" && {command.Replace("{port}", $"{port}")}", Environment.CurrentDirectory]);
-        await server.UntilAsync(() => PullAsync(address));
+        await server.UntilAsync(() => PullAsync(address, Compute(0)));
         return address;
     }
 
     /// <returns>Jobs per second.</returns>
-    private static async Task<double> MeasureAsync(Uri server, string folder, int seconds)
+    private static async Task<double> MeasureAsync(Uri server, string folder, int bytes, int seconds)
     {
+        string result = Compute(bytes);
         string script = Path.Combine(folder, "enqueue.lua");
         await File.WriteAllTextAsync(
             script,
             $"""
             wrk.method = "PUT"
-            wrk.body = string.rep("x", {Bytes})
+            wrk.body = string.rep("x", {bytes})
             wrk.headers["Content-Type"] = "application/octet-stream"
             function done(summary)
                 io.write("accepted: ", summary.requests - summary.errors.status)
@@ -68,12 +99,12 @@ internal static class WholeJobs
         long begin = Stopwatch.GetTimestamp();
         string report = await Machine.RunAsync(
             "wrk", "--threads", "1", "--connections", $"{Connections}", "--duration", $"{seconds}", "--script", script,
-            $"{server}enqueue?iterations={Iterations}");
+            "--timeout", "30", $"{server}enqueue?iterations={Iterations}");
         int accepted = int.Parse(report.Split(' ')[^1], CultureInfo.InvariantCulture);
         int done = 0;
         for (long last = Stopwatch.GetTimestamp(); done < accepted;)
         {
-            int more = await PullAsync(server);
+            int more = await PullAsync(server, result);
             done += more;
             if (more > 0)
             {
@@ -93,16 +124,16 @@ internal static class WholeJobs
     }
 
     /// <summary>Pulls results and counts the correct ones, whatever form the server gives its answer.</summary>
-    private static async Task<int> PullAsync(Uri server)
+    private static async Task<int> PullAsync(Uri server, string result)
     {
         using HttpResponseMessage response = await Http.PostAsync(new Uri(server, "/pullCompleted?top=1000"), null);
         string answer = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
-        return answer.AsSpan().Count(Result);
+        return answer.AsSpan().Count(result);
     }
 
-    private static string Compute()
+    private static string Compute(int bytes)
     {
-        byte[] data = [.. Enumerable.Repeat((byte)'x', Bytes)];
+        byte[] data = [.. Enumerable.Repeat((byte)'x', bytes)];
         for (int iteration = 0; iteration < Iterations; iteration++)
         {
             data = SHA512.HashData(data);

@@ -1,0 +1,66 @@
+using System.Globalization;
+using System.Text.Json;
+using JobNode.Hashing;
+
+namespace JobNode.Bench.Peers;
+
+/// <summary>Compares jobnode's kernels on one core with OpenSSL, and with Intel's multi-buffer library.</summary>
+internal static class MultiBuffer
+{
+    /// <summary>scripts/bench.sh builds it from ipsec-mb.c where the library is installed.</summary>
+    private const string Driver = "artifacts/ipsec-mb";
+    private const string JobNode = "jobnode";
+    private const string OpenSsl = "OpenSSL";
+    private const string IpsecMb = "ipsec-mb";
+    private const string Chains = "chains in iterations per second";
+    private const string Uploads = "uploads in GB/s";
+
+    public static async Task<string> RunAsync(string binary, Pace pace, string folder)
+    {
+        bool hasLibrary = File.Exists(Driver);
+        var contest = new Contest(pace.Rounds, folder, hasLibrary ? [JobNode, OpenSsl, IpsecMb] : [JobNode, OpenSsl]);
+        HashBenchmarkReport? shared = null;
+        DriverReport? library = null;
+        await contest.AskAsync(async (side, _, note) =>
+        {
+            if (side == IpsecMb)
+            {
+                string seconds = (pace.Count.TotalSeconds / 4).ToString(CultureInfo.InvariantCulture);
+                library = await ReadAsync<DriverReport>(Driver, seconds);
+                note(Chains, library.IterationsPerSecond);
+                note(Uploads, library.BytesPerSecond / 1e9);
+                return;
+            }
+
+            // One run measures jobnode and OpenSSL in turns, so it serves both sides of a round.
+            HashBenchmarkReport report = shared ?? await ReadAsync<HashBenchmarkReport>(binary, "bench", "hash", "--json");
+            shared = shared is null ? report : null;
+            HashBenchmarkRow[] rows =
+                [.. report.Rows.Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (side == OpenSsl))];
+            note(Chains, rows.Max(row => row.IterationsPerSecond) ?? double.NaN);
+            note(Uploads, rows.Max(row => row.BytesPerSecond) / 1e9 ?? double.NaN);
+        });
+        string aboutLibrary = library is null
+            ? $"{IpsecMb}: **not measured**, because " + (hasLibrary
+                ? "its driver failed."
+                : "the library (Debian's `libipsec-mb-dev`) is not installed. It exists only for x86-64.")
+            : string.Create(CultureInfo.InvariantCulture, $"""
+                {IpsecMb}: Intel's library, version {library.Version} with {library.Architecture}, through its multi-buffer job API
+                  without parameter checks. `bench/Peers/ipsec-mb.c` keeps its lanes full, with uploads of 100 KB, and checks the
+                  digests. That is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one job at a time.
+                  It has no function for chains, so each iteration is a job.
+                """);
+        return contest.ToTable() + $"""
+
+            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
+            - {OpenSsl}: from the same command, one message at a time. It has no multi-buffer SHA-512.
+            - {aboutLibrary}
+            """;
+    }
+
+    private static async Task<T> ReadAsync<T>(string program, params string[] arguments) =>
+        JsonSerializer.Deserialize<T>(await Machine.RunAsync(program, arguments), JsonSerializerOptions.Web)!;
+
+    private sealed record DriverReport(
+        string Version, string Architecture, double IterationsPerSecond, double BytesPerSecond, double OneLaneBytesPerSecond);
+}

@@ -1,0 +1,45 @@
+"""A job server on the stack of jobnode's earlier designs: Python, Flask and hashlib. `make bench` runs it under gunicorn.
+
+Jobs are only in memory, and nothing is replicated. The workers are threads, because hashlib releases the GIL while it hashes
+a file, so no file is copied to another process.
+"""
+
+import hashlib
+import os
+import queue
+import threading
+import uuid
+from collections import deque
+from typing import Any
+
+from flask import Flask, jsonify, request
+
+app = Flask(__name__)
+pending: queue.SimpleQueue[tuple[str, int, bytes]] = queue.SimpleQueue()
+completed: deque[dict[str, str]] = deque()
+pulling = threading.Lock()
+
+
+def enqueue() -> Any:
+    job = str(uuid.uuid4())
+    pending.put((job, int(request.args["iterations"]), request.get_data()))
+    return jsonify(id=job)
+
+
+def pull() -> Any:
+    with pulling:
+        return jsonify([completed.popleft() for _ in range(min(int(request.args["top"]), len(completed)))])
+
+
+def work() -> None:
+    while True:
+        job, iterations, data = pending.get()
+        for _ in range(iterations):
+            data = hashlib.sha512(data).digest()
+        completed.append({"id": job, "result": data.hex()})
+
+
+app.add_url_rule("/enqueue", view_func=enqueue, methods=["PUT"])
+app.add_url_rule("/pullCompleted", view_func=pull, methods=["POST"])
+for _ in os.sched_getaffinity(0):
+    threading.Thread(target=work, daemon=True).start()

@@ -1,0 +1,99 @@
+using System.Globalization;
+
+namespace JobNode.Bench;
+
+/// <summary>Compares the mean time to a result in a batch with that of the optimal order, shortest job first.</summary>
+internal static class ResultOrder
+{
+    private const int Seed = 1;
+
+    public static async Task<string> RunAsync(IReadOnlyDictionary<string, string> binaries, Pace pace, string folder)
+    {
+        TimeSpan time = 3 * pace.Count;
+        var contest = new Contest(pace.Rounds, folder, [.. binaries.Keys]);
+        await contest.AskAsync(async (side, own, note) =>
+        {
+            Cluster cluster = await Cluster.StartAsync(
+                binaries[side], own, 1, new Dictionary<string, string> { ["JOBNODE_THREADS"] = "1" });
+            (int lanes, double speed) = await ReadCapacityAsync(cluster);
+            using var client = new JobClient(cluster.Nodes);
+            foreach (string kind in (string[])["equal", "mixed"])
+            {
+                var random = new Random(Seed);
+                List<ulong> sizes = [];
+                for (double left = speed * time.TotalSeconds; left > 0; left -= sizes[^1])
+                {
+                    sizes.Add(kind == "equal" ? 2_000_000 : (ulong)(1_100_000 * Math.Pow(6, random.NextDouble())));
+                }
+
+                double[] ends = await MeasureEndsAsync(client, sizes, 10 * time);
+                double mean = ends.Average() / ends.Max();
+                double optimal = OptimalMeanShare(sizes, lanes);
+                note($"mean time to a result divided by the optimum, {kind} jobs", mean / optimal);
+                note($"mean time to a result as a share of the batch's time, {kind} jobs", mean);
+                note($"the same in the optimal order, {kind} jobs", optimal);
+                note($"first result as a share of the batch's time, {kind} jobs", ends.Min() / ends.Max());
+            }
+        });
+        return contest.ToTable() + $"""
+
+            A node with one hash thread gets a batch of about {time.TotalSeconds:0} s in one call: equal jobs of 2 million iterations,
+            or mixed ones of 1.1 to 6.6 million. The optimum is computed: shortest job first on as many lanes. Both are shares of
+            the time for the whole batch, so the machine's speed cancels out. A ratio of 1.00 is optimal. It can be slightly lower,
+            because the optimum's batch time assumes that no lane is idle at the end.
+            """;
+    }
+
+    /// <summary>Waits until the leader knows the lanes and the speed of its node.</summary>
+    private static async Task<(int Lanes, double Speed)> ReadCapacityAsync(Cluster cluster)
+    {
+        for (int attempt = 0; attempt < 100; attempt++)
+        {
+            if ((await cluster.ReadLeaderStatusAsync()).Nodes is [{ IterationsPerSecond: > 0 } node])
+            {
+                return ((int)node.Lanes, (double)node.IterationsPerSecond);
+            }
+
+            await Task.Delay(100);
+        }
+
+        throw new InvalidOperationException("The node does not report its speed.");
+    }
+
+    /// <returns>Seconds from sending the batch to the completion of each job.</returns>
+    private static async Task<double[]> MeasureEndsAsync(JobClient client, List<ulong> sizes, TimeSpan timeout)
+    {
+        DateTimeOffset begin = DateTimeOffset.UtcNow;
+        await client.EnqueueAsync(sizes);
+        List<double> ends = [];
+        while (ends.Count < sizes.Count)
+        {
+            if (DateTimeOffset.UtcNow - begin > timeout)
+            {
+                throw new InvalidOperationException($"Only {ends.Count} of {sizes.Count} jobs have a result.");
+            }
+
+            await Task.Delay(250);
+            ends.AddRange((await client.PullAsync(0, 1000)).Select(
+                job => (DateTimeOffset.Parse(job.CompletedAt, CultureInfo.InvariantCulture) - begin).TotalSeconds));
+        }
+
+        return [.. ends];
+    }
+
+    /// <summary>The mean completion time with the shortest job first, as a share of the time that the lanes need for
+    /// all.</summary>
+    private static double OptimalMeanShare(List<ulong> sizes, int lanes)
+    {
+        // In ascending order, the lanes become free in turn.
+        double[] busyUntil = new double[lanes];
+        double sum = 0;
+        foreach ((int job, ulong size) in sizes.Order().Index())
+        {
+            busyUntil[job % lanes] += size;
+            sum += busyUntil[job % lanes];
+        }
+
+        return sum / sizes.Count / busyUntil.Average();
+    }
+}
