@@ -27,7 +27,8 @@ internal static partial class Machine
         string[][] fields = [.. File.ReadLines("/proc/cpuinfo").TakeWhile(line => line.Length > 0)
             .Select(line => line.Split(':', 2, StringSplitOptions.TrimEntries))];
         string name = fields.FirstOrDefault(field => field[0] == "model name")?[1] ?? $"{RuntimeInformation.OSArchitecture}";
-        IEnumerable<string> numbers = fields.Where(field => field[0] is "cpu family" or "model" or "CPU implementer" or "CPU part")
+        IEnumerable<string> numbers = fields
+            .Where(field => field[0] is "cpu family" or "model" or "CPU implementer" or "CPU part")
             .Select(field => string.Join(' ', field));
         return $"{name} ({string.Join(", ", numbers)})";
     }

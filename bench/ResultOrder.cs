@@ -37,10 +37,10 @@ internal static class ResultOrder
         });
         return contest.ToTable() + $"""
 
-            A node with one hash thread gets a batch of about {time.TotalSeconds:0} s in one call: equal jobs of 2 million iterations,
-            or mixed ones of 1.1 to 6.6 million. The optimum is computed: shortest job first on as many lanes. Both are shares of
-            the time for the whole batch, so the machine's speed cancels out. A ratio of 1.00 is optimal. It can be slightly lower,
-            because the optimum's batch time assumes that no lane is idle at the end.
+            A node with one hash thread gets a batch of about {time.TotalSeconds:0} s in one call: equal jobs of 2 million
+            iterations, or mixed ones of 1.1 to 6.6 million. The optimum is computed: shortest job first on as many lanes. Both
+            are shares of the time for the whole batch, so the machine's speed cancels out. A ratio of 1.00 is optimal. It can be
+            slightly lower, because the optimum's batch time assumes that no lane is idle at the end.
             """;
     }
 

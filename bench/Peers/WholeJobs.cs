@@ -58,8 +58,8 @@ internal static class WholeJobs
         });
         return contest.ToTable() + $"""
 
-            For {seconds} s, `wrk` uploads files with {Iterations} iterations over {Connections} connections. Then one more connection
-            pulls the results. The rate counts correct results, from the first upload to the last result pulled.
+            For {seconds} s, `wrk` uploads files with {Iterations} iterations over {Connections} connections. Then one more
+            connection pulls the results. The rate counts correct results, from the first upload to the last result pulled.
 
             - jobnode: default settings; it syncs each job to disk before it answers. Three nodes share this machine's cores, and
               the uploads go to their leader.

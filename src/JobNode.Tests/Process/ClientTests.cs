@@ -25,7 +25,26 @@ public sealed class ClientTests
         "node --input-type=module -e 'import { Cluster } from \"./clients/javascript/jobnode.js\"; "
         + "console.log(await new Cluster(\"{0}\").enqueue(\"x\", 3));'";
 
+    // The examples send their jobs too quickly to be sure that a node dies meanwhile. These send them one by one.
+    private const string PythonLoop = """
+        PYTHONPATH=clients/python python3 -c 'import jobnode
+        jobnode.Cluster.enqueue_many = lambda self, jobs, **settings: [self.enqueue(data, **settings) for _, data in jobs]
+        exec(open("examples/many_jobs.py").read())'
+        """;
+
+    private const string JavaScriptLoop = """
+        node --input-type=module -e 'import { Cluster } from "./clients/javascript/jobnode.mjs";
+        Cluster.prototype.enqueueMany = async function (jobs, ...settings) {
+          const ids = [];
+          for (const [, data] of jobs) ids.push(await this.enqueue(data, ...settings));
+          return ids;
+        };
+        await import("./examples/many-jobs.mjs");' example
+        """;
+
     [BinaryTheory]
+    [InlineData(PythonLoop)]
+    [InlineData(JavaScriptLoop)]
     [InlineData("PYTHONPATH=clients/python python3 examples/many_jobs.py")]
     [InlineData("node examples/many-jobs.mjs")]
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
