@@ -46,9 +46,10 @@ internal static class MultiBuffer
                 : "the library (Debian's `libipsec-mb-dev`) is not installed. It exists only for x86-64.")
             : string.Create(CultureInfo.InvariantCulture, $"""
                 {IpsecMb}: Intel's library, version {library.Version} with {library.Architecture}, through its multi-buffer
-                  job API without parameter checks. `bench/Peers/ipsec-mb.c` keeps its lanes full, with uploads of 100 KB, and
+                  job API without parameter checks. `bench/Peers/ipsec-mb.c` keeps its lanes full, with uploads of 64 KB, and
                   checks the digests. That is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one
-                  job at a time. It has no function for chains, so each iteration is a job.
+                  job at a time. It has no function for chains, so each iteration is a job. For 100 KB, the job API of
+                  version 1.3 returns wrong digests.
                 """);
         return contest.ToTable() + $"""
 

@@ -8,7 +8,8 @@
 #include <time.h>
 
 // MESSAGES is a multiple of the lanes of every architecture, so no lane is ever empty.
-enum { MESSAGES = 32, DIGEST_BYTES = 64, UPLOAD_BYTES = 100000, STEPS = 1000 };
+// The job API of version 1.3 returns wrong digests for 100 KB: it is made for packets, below 64 KiB.
+enum { MESSAGES = 32, DIGEST_BYTES = 64, UPLOAD_BYTES = 64000, STEPS = 1000 };
 
 static IMB_MGR *manager;
 static uint8_t uploads[MESSAGES][UPLOAD_BYTES];
