@@ -22,6 +22,18 @@ internal static unsafe class Exports
     public static void Advance17(ulong* state, ulong* scratch, ulong* constants, ulong steps) =>
         Avx512Kernels.Advance17(state, scratch, constants, steps);
 
+    [UnmanagedCallersOnly(EntryPoint = "absorb4")]
+    public static void Absorb4(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
+        Avx512MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "absorb8")]
+    public static void Absorb8(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
+        Avx512MessageKernels.Absorb8(state, scratch, constants, blocks, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "absorb16")]
+    public static void Absorb16(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
+        Avx512MessageKernels.Absorb16(state, scratch, constants, blocks, steps);
+
     [UnmanagedCallersOnly(EntryPoint = "limit")]
     public static void Limit(ulong* state, ulong* scratch, ulong* constants, ulong steps) =>
         Avx512Kernels.Limit(state, scratch, constants, steps);

@@ -2,14 +2,14 @@ using System.Text;
 
 namespace JobNode.KernelGenerator;
 
-/// <summary>Chains in the lanes of a register.</summary>
+/// <summary>Chains or messages in the lanes of a register.</summary>
 /// <param name="Backend">The instruction set.</param>
 /// <param name="Order">The order of the statements.</param>
 internal sealed record KernelSet(VectorBackend Backend, KernelOrder Order);
 
 /// <summary>Writes one kernel as a C# method.</summary>
 /// <param name="method">Its name.</param>
-/// <param name="sets">The interleaved vectors of chains, the widest first.</param>
+/// <param name="sets">The interleaved vectors, the widest first.</param>
 internal sealed class KernelWriter(string method, params KernelSet[] sets)
 {
     /// <summary>How many rounds ahead the message schedule is computed.</summary>
@@ -21,6 +21,10 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     /// not fit into the processor's cache of decoded instructions.
     /// </summary>
     private const int LoopEnd = 75;
+
+    /// <summary>The loop begins with the first round that extends the schedule, or after the last constant is folded.</summary>
+    private const int PeeledMin = 11;
+    private const int PeeledForFolding = 27;
 
     private readonly ScheduleRows _rows = new(Lanes(sets));
 
@@ -39,39 +43,54 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     /// <summary>The statements of one step, with the loop unrolled. Available after the kernel has been written.</summary>
     public IReadOnlyList<string> Step { get; private set; } = [];
 
-    private int Peeled => IsShort ? 11 : 27;
+    private string Widths =>
+        string.Join(" and ", sets.CountBy(set => set.Backend.Lanes).Select(width => $"{width.Value} x {width.Key}"));
 
-    private int LoopTurns => (LoopEnd - Peeled) / ScheduleRows.Rounds;
+    /// <summary>Writes a kernel that replaces each lane's digest with its hash, again and again.</summary>
+    public string WriteAdvance() => Write(
+        KernelFiles.Head(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", in short code" : "")}."),
+        IsShort ? PeeledMin : PeeledForFolding,
+        enter: [.. _sets.SelectMany(set => set.Enter()), .. IsShort ? _sets.SelectMany(set => set.StorePadding()) : []],
+        beginStep: [],
+        finishStep: () => _sets.SelectMany(set => set.FinishStep()),
+        leave: _sets.SelectMany(set => set.Leave()));
 
-    public string Write()
+    /// <summary>Writes a kernel that absorbs consecutive blocks of a different message in each lane.</summary>
+    public string WriteAbsorb() => Write(
+        KernelFiles.Head(method, $"{Lanes(sets)} messages: {Widths}.", hasBlocks: true),
+        PeeledMin,
+        enter: ["nuint offset = 0;", .. _sets.SelectMany(set => set.EnterMessages())],
+        beginStep: [.. _sets.SelectMany(set => set.BeginBlock()), "offset += 16;"],
+        finishStep: () => _sets.SelectMany(set => set.FinishBlock()),
+        leave: []);
+
+    private string Write(
+        string head, int peeled, string[] enter, string[] beginStep, Func<IEnumerable<string>> finishStep,
+        IEnumerable<string> leave)
     {
-        List<string> before = Rounds(0, Peeled);
+        int loopTurns = (LoopEnd - peeled) / ScheduleRows.Rounds;
+        List<string> before = [.. beginStep, .. Rounds(0, peeled)];
         Array.ForEach(_sets, set => set.IsInLoop = true);
-        List<string> inside = Rounds(Peeled, Peeled + ScheduleRows.Rounds);
+        List<string> inside = Rounds(peeled, peeled + ScheduleRows.Rounds);
         Array.ForEach(_sets, set => set.LeaveLoop());
-        List<string> behind = Rounds(LoopEnd, Sha512Numbers.Rounds);
-        behind.AddRange(_sets.SelectMany(set => set.FinishStep()));
-        Step = [.. before, .. Enumerable.Repeat(inside, LoopTurns).SelectMany(turn => turn), .. behind];
+        List<string> behind = [.. Rounds(LoopEnd, Sha512Numbers.Rounds), .. finishStep()];
+        Step = [.. before, .. Enumerable.Repeat(inside, loopTurns).SelectMany(turn => turn), .. behind];
 
-        StringBuilder text = new();
-        AppendHead(text);
-        Append(text, 2, ["do", "{"]);
+        StringBuilder text = new(head);
+        AppendPrologue(text);
+        Append(text, 2, [.. enter, "do", "{"]);
         Append(text, 3, before);
-        Append(text, 3, [$"for (int turn = 0; turn < {LoopTurns}; turn++)", "{"]);
+        Append(text, 3, [$"for (int turn = 0; turn < {loopTurns}; turn++)", "{"]);
         Append(text, 4, [.. inside, $"scratch += {_rows.Length};"]);
-        Append(text, 3, ["}", "", $"scratch -= {LoopTurns * _rows.Length};"]);
+        Append(text, 3, ["}", "", $"scratch -= {loopTurns * _rows.Length};"]);
         Append(text, 3, behind);
-        Append(text, 2, ["}", "while (--steps != 0);", ""]);
-        Append(text, 2, _sets.SelectMany(set => set.Leave()));
+        Append(text, 2, ["}", "while (--steps != 0);", "", .. leave]);
         Append(text, 1, ["}"]);
         return text.ToString();
     }
 
-    private void AppendHead(StringBuilder text)
+    private void AppendPrologue(StringBuilder text)
     {
-        IEnumerable<string> widths = sets.CountBy(set => set.Backend.Lanes).Select(width => $"{width.Value} x {width.Key}");
-        text.Append(KernelFiles.Head(
-            method, $"{Lanes(sets)} chains: {string.Join(" and ", widths)}{(IsShort ? ", in short code" : "")}."));
         foreach (IGrouping<string, LaneSet> alike in _sets.GroupBy(set => set.Type))
         {
             foreach (string[] names in alike.SelectMany(set => set.Locals).Order(StringComparer.Ordinal).Chunk(16))
@@ -86,8 +105,6 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
         Append(text, 2, [$"for (int t = 0; t < {Sha512Numbers.Rounds}; t++)", "{"]);
         Append(text, 3, [$"{constant} = constants[t];"]);
         Append(text, 2, ["}", ""]);
-        Append(text, 2, _sets.SelectMany(set => set.Enter()));
-        Append(text, 2, IsShort ? _sets.SelectMany(set => set.StorePadding()) : []);
     }
 
     private static int Lanes(IEnumerable<KernelSet> sets) => sets.Sum(set => set.Backend.Lanes);

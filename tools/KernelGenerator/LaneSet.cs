@@ -8,8 +8,8 @@ namespace JobNode.KernelGenerator;
 internal readonly record struct PlacedStatement(double Place, string Text);
 
 /// <summary>
-/// Writes the rounds for one vector of chains. Tracks which words are constants at each point of the code, and which local has
-/// each working variable, since rounds rename variables instead of copying them.
+/// Writes the rounds for one vector of chains or messages. Tracks which words are constants at each point of the code, and which
+/// local has each working variable, since rounds rename variables instead of copying them.
 /// </summary>
 /// <param name="index">Number of the set, used as a suffix for its locals.</param>
 /// <param name="backend">The instruction set.</param>
@@ -64,6 +64,40 @@ internal sealed class LaneSet(
     public IEnumerable<string> FinishStep() => Enumerable.Range(0, 8).Select(word =>
         Store(word, backend.Value(backend.Sum(_state[word], InitialState[word]))) + ";");
 
+    /// <summary>Loads the hash values of messages into the working variables. No word of theirs is a constant.</summary>
+    public string[] EnterMessages()
+    {
+        Array.Clear(_knownWords);
+        for (int word = 0; word < 8; word++)
+        {
+            _state[word] = _slots[word];
+        }
+
+        return [.. _slots.Select((slot, word) => $"{slot} = {backend.Load("state", First + word)};")];
+    }
+
+    /// <summary>Puts the next block of each message into the schedule (section 6.4.2, step 1).</summary>
+    public List<string> BeginBlock()
+    {
+        List<string> statements = [];
+        for (int word = 0; word < 16; word += 2)
+        {
+            string[] pairs = [.. Enumerable.Range(firstLane, backend.Lanes).Select(lane => $"blocks[{lane}] + offset + {word}")];
+            (string[] loads, string first, string second) = backend.Transpose(pairs, $"x{index}", $"y{index}");
+            statements.AddRange([.. loads, $"{Store(word, first)};", $"{Store(word + 1, second)};"]);
+        }
+
+        statements.Add($"{Use($"k{index}")} = {backend.Value(SumForNext(0))};");
+        return statements;
+    }
+
+    /// <summary>Adds the previous hash values (step 4). The sums stay in the working variables for the next block.</summary>
+    public IEnumerable<string> FinishBlock() => _slots.SelectMany((slot, word) => (string[])
+    [
+        $"{slot} = {backend.Add(slot, backend.Load("state", First + word))};",
+        $"{backend.Store("state", First + word, slot)};",
+    ]);
+
     /// <summary>Round <paramref name="t"/>, with the schedule of later rounds.</summary>
     public List<PlacedStatement> Round(int t)
     {
@@ -77,7 +111,7 @@ internal sealed class LaneSet(
         }
 
         (string newA, string newE) = (_slots[7], _slots[3]);
-        if (t == 0)
+        if (_state[0].IsConstant)
         {
             Place(order.First, FirstRound(newA, newE));
         }
@@ -133,7 +167,7 @@ internal sealed class LaneSet(
     private string Store(int word, string value) =>
         backend.Store("scratch", rows.Register(word, firstLane, backend.Lanes), value);
 
-    /// <summary>Writes round 0, in which only W[0] is not a constant.</summary>
+    /// <summary>Writes round 0 of a chain, in which only W[0] is not a constant.</summary>
     private string[] FirstRound(string newA, string newE)
     {
         ulong[] s = [.. _state.Select(word => word.Constant)];
@@ -162,7 +196,7 @@ internal sealed class LaneSet(
         {
             // Maj(a, b, c) = ((a ^ b) & (b ^ c)) ^ b, and this round's a ^ b is the next one's b ^ c.
             (string now, string before) = (Use($"p{index}{t % 2}"), $"p{index}{(t + 1) % 2}");
-            before = _state[1].IsConstant ? backend.Xor(s[1], s[2]) : before;
+            before = t == 0 || _state[1].IsConstant ? backend.Xor(s[1], s[2]) : before;
             statements.Add(new(order.Majority, $"{now} = {backend.Xor(s[0], s[1])};"));
             statements.Add(new(order.Majority, $"{majority} = {backend.Xor(backend.And(now, before), s[1])};"));
         }

@@ -35,40 +35,39 @@ internal sealed class StreamWriter(VectorBackend vectors)
     /// <summary>The kernel for a message, with two blocks at a time.</summary>
     public string WriteAbsorb()
     {
-        Line("/// <summary>Absorbs so many blocks of 128 bytes, at least one, of one message.</summary>");
-        Line("[MethodImpl(MethodImplOptions.AggressiveOptimization)]");
-        Line("public static void Absorb(ulong* state, ulong* scratch, ulong* constants, byte* blocks, ulong count)");
-        Open("");
+        _text.Append(KernelFiles.Head("Absorb1", "One message.", hasBlocks: true));
+        _depth++;
+        Line("byte* next = (byte*)blocks[0];");
         WriteLocals();
         Line("Vector256<byte> swap = Vector256.Create(");
         Line("    0x0001020304050607UL, 0x08090a0b0c0d0e0fUL, 0x0001020304050607UL, 0x08090a0b0c0d0e0fUL).AsByte();");
         Open("while (true)");
-        Line("byte* next = count > 1 ? blocks + 128 : blocks;");
+        Line("byte* second = steps > 1 ? next + 128 : next;");
         for (int i = 0; i < Vectors; i++)
         {
-            string halves = $"Sse2.LoadVector128(blocks + {16 * i}), Sse2.LoadVector128(next + {16 * i})";
+            string halves = $"Sse2.LoadVector128(next + {16 * i}), Sse2.LoadVector128(second + {16 * i})";
             Line($"x{i} = Avx2.Shuffle(Vector256.Create({halves}), swap).AsUInt64();");
             WriteWords($"x{i}", i);
         }
 
-        Keep(("state", "ulong*"), ("blocks", "byte*"), ("count", "ulong"));
+        Keep(("state", "ulong*"), ("next", "byte*"), ("steps", "ulong"));
         for (int block = 0; block < Blocks; block++)
         {
             WriteBlock(block, word => $"state[{word}]");
-            Recall(("state", "ulong*"), ("blocks", "byte*"), ("count", "ulong"));
+            Recall(("state", "ulong*"), ("next", "byte*"), ("steps", "ulong"));
             for (int word = 0; word < 8; word++)
             {
                 Line($"state[{word}] += {"abcdefgh"[word]};");
             }
 
-            Open($"if (count == {block + 1})");
+            Open($"if (steps == {block + 1})");
             Line("return;");
             Close("}");
             Line("");
         }
 
-        Line("blocks += 256;");
-        Line("count -= 2;");
+        Line("next += 256;");
+        Line("steps -= 2;");
         Close("}");
         Close("}");
         return _text.ToString();

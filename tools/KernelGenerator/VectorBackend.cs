@@ -68,6 +68,22 @@ internal abstract class VectorBackend
 
     public abstract string Store(string pointer, int vectorIndex, string value);
 
+    /// <summary>
+    /// Transposes two big-endian words of each lane's message into two registers. One register is loaded with the pairs of the
+    /// even lanes and one with those of the odd lanes, so that interleaving them puts the lanes in order.
+    /// </summary>
+    /// <param name="pairs">For each lane, a <c>ulong*</c> to its two words.</param>
+    /// <param name="even">A local to use.</param>
+    /// <param name="odd">Another one.</param>
+    /// <returns>The statements that set the locals, and the expressions for both words.</returns>
+    public virtual (string[] Loads, string First, string Second) Transpose(string[] pairs, string even, string odd) => (
+        [
+            $"{even} = {SwapBytes(Concatenate([.. pairs.Where((_, lane) => lane % 2 == 0)]))};",
+            $"{odd} = {SwapBytes(Concatenate([.. pairs.Where((_, lane) => lane % 2 == 1)]))};",
+        ],
+        Interleave("Low", even, odd),
+        Interleave("High", even, odd));
+
     /// <summary>Writes an operand as a vector.</summary>
     public string Value(Operand operand) => operand.Text ?? Constant(operand.Constant);
 
@@ -103,6 +119,21 @@ internal abstract class VectorBackend
 
         return text is null ? constant : text;
     }
+
+    /// <summary>The control of a byte shuffle that reverses each word.</summary>
+    protected string SwapControl =>
+        $"{Vector}.Create({string.Join(", ", Enumerable.Repeat("0x0001020304050607UL, 0x08090a0b0c0d0e0fUL", Lanes / 2))})";
+
+    /// <summary>Reverses the bytes of each word.</summary>
+    protected abstract string SwapBytes(string x);
+
+    /// <summary>In every 128 bits, the "Low" or "High" word of both operands.</summary>
+    protected virtual string Interleave(string half, string x, string y) => throw new NotSupportedException("only with vectors");
+
+    private static string Concatenate(string[] pairs) => pairs.Length == 1
+        ? $"Vector128.Load({pairs[0]})"
+        : $"Vector{128 * pairs.Length}.Create("
+            + $"{Concatenate(pairs[..(pairs.Length / 2)])}, {Concatenate(pairs[(pairs.Length / 2)..])})";
 }
 
 /// <summary>AVX-512F on whole registers, or its 256-bit forms (VL): both rotate and have ternary logic.</summary>
@@ -135,6 +166,11 @@ internal sealed class Avx512Backend(int lanes) : VectorBackend
 
     public override string Store(string pointer, int vectorIndex, string value) =>
         $"{(lanes == 8 ? "Avx512F" : "Avx")}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
+
+    protected override string SwapBytes(string x) =>
+        $"{(lanes == 8 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {SwapControl}.AsByte()).AsUInt64()";
+
+    protected override string Interleave(string half, string x, string y) => $"{_plain}.Unpack{half}({x}, {y})";
 }
 
 /// <summary>AVX2: rotations are two shifts and an or, except by 8, which is a byte shuffle.</summary>
@@ -187,6 +223,10 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
 
     public override string Store(string pointer, int vectorIndex, string value) =>
         $"{_memory}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
+
+    protected override string SwapBytes(string x) => $"{_shuffle}.Shuffle({x}.AsByte(), {SwapControl}.AsByte()).AsUInt64()";
+
+    protected override string Interleave(string half, string x, string y) => $"{_plain}.Unpack{half}({x}, {y})";
 }
 
 /// <summary>NEON: a rotation is a shift, and another that is inserted into its result.</summary>
@@ -221,6 +261,10 @@ internal sealed class AdvSimdBackend : VectorBackend
 
     public override string Store(string pointer, int vectorIndex, string value) =>
         $"AdvSimd.Store({pointer} + {vectorIndex * Lanes}, {value})";
+
+    protected override string SwapBytes(string x) => $"AdvSimd.ReverseElement8({x})";
+
+    protected override string Interleave(string half, string x, string y) => $"AdvSimd.Arm64.Zip{half}({x}, {y})";
 }
 
 /// <summary>Ordinary numbers, for a single chain on processors without a special kernel for it.</summary>
@@ -257,4 +301,9 @@ internal sealed class ScalarBackend : VectorBackend
     public override string Load(string pointer, int vectorIndex) => $"{pointer}[{vectorIndex}]";
 
     public override string Store(string pointer, int vectorIndex, string value) => $"{pointer}[{vectorIndex}] = {value}";
+
+    public override (string[] Loads, string First, string Second) Transpose(string[] pairs, string even, string odd) =>
+        ([], SwapBytes($"({pairs[0]})[0]"), SwapBytes($"({pairs[0]})[1]"));
+
+    protected override string SwapBytes(string x) => $"BinaryPrimitives.ReverseEndianness({x})";
 }

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Text;
 using JobNode.Api;
-using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -26,7 +25,7 @@ public sealed class JsonJobsTests
         {
             List<(byte[] Json, int Line)> found = Split(body, pieces);
             Assert.Equal(lines, string.Join(' ', found.Select(job => job.Line)));
-            Assert.All(found, job => Assert.Equal(3UL, Read(job.Json).Iterations));
+            Assert.All(found, job => Assert.Equal(3UL, Read(job.Json).Job.Iterations));
         }
     }
 
@@ -41,7 +40,7 @@ public sealed class JsonJobsTests
         List<(byte[] Json, int Line)> found = Split(body, 1);
         Assert.Equal([1, 2], found.Select(job => job.Line));
         Assert.Contains("Line 1: ", Assert.Throws<ProblemException>(() => Read(found[0].Json)).Message);
-        Assert.Equal(3UL, Read(found[1].Json).Iterations);
+        Assert.Equal(3UL, Read(found[1].Json).Job.Iterations);
     }
 
     [Theory]
@@ -49,11 +48,19 @@ public sealed class JsonJobsTests
     [InlineData("{\"data\":\"YQ\",\"iterations\":5e6,\"idempotency_key\":\"k\",\"priority\":\"2\",\"name\":null,}")]
     public void Fields_and_numbers_are_understood_in_all_usual_forms(string json)
     {
-        Job job = Read(Encoding.UTF8.GetBytes(json));
+        (Job job, ReadOnlyMemory<byte> data) = Read(Encoding.UTF8.GetBytes(json));
         Assert.Equal((5_000_000UL, 2U), (job.Iterations, job.Priority));
-        Assert.Equal(BodyHasher.Hash("a"u8).ToBytes(), job.Digest);
+        Assert.Equal("a"u8, data.Span);
         Assert.Equal(Query.Key("k", "enqueue").ToBytes(), job.Key);
     }
+
+    [Theory]
+    [InlineData("+/+/YQ==")]
+    [InlineData("-_-_YQ")]
+    [InlineData("+\\/+\\/YQ=")]
+    [InlineData("\\u002B/+/\\r\\n\\r\\nYQ==")]
+    public void Base64_is_understood_in_all_usual_forms(string data) => Assert.Equal(
+        [0xfb, 0xff, 0xbf, (byte)'a'], Read(Encoding.UTF8.GetBytes($"{{\"data\":\"{data}\",\"iterations\":1}}")).Data.ToArray());
 
     [Theory]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"bacth\":\"x\"}", "write \"batch\"")]
@@ -78,7 +85,8 @@ public sealed class JsonJobsTests
         Assert.DoesNotContain("System.", message);
     }
 
-    private static Job Read(byte[] json) => JsonJobs.Read(json, 1, new JobFields(), 1, Limits.IterationsMax);
+    private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json) =>
+        JsonJobs.Read(json, 1, new JobFields(), 1, Limits.IterationsMax);
 
     /// <summary>Lets the body arrive in pieces of this size.</summary>
     private static List<(byte[] Json, int Line)> Split(byte[] body, int bytesPerPiece)

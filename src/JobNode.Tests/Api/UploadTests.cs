@@ -35,6 +35,48 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal([expected, expected], (await node.Cluster.PullAsync(0, 10)).Select(job => job.Result));
     }
 
+    [Fact]
+    public async Task Concurrent_uploads_get_their_own_digests_beside_stalled_and_aborted_ones()
+    {
+        var stalled = new List<TcpClient>();
+        for (int i = 0; i < 20; i++)
+        {
+            stalled.Add(new TcpClient("127.0.0.1", new Uri(node.Url).Port));
+            await stalled[i].GetStream().WriteAsync(Encoding.ASCII.GetBytes(
+                "PUT /enqueue?iterations=1 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
+                + new string('x', 50_001)));
+        }
+
+        await Task.WhenAll(RandomFiles(64).Select(async (file, i) =>
+        {
+            HttpContent body = new ByteArrayContent(file);
+            body = i % 2 == 0 ? body : new MultipartFormDataContent { { body, "data", "file" } };
+            Task<HttpResponseMessage> sending = node.PutAsync(body, "iterations=1");
+            stalled[i % 10].Dispose();
+            Assert.Equal(Hash(file), (await node.ReadAsync((await sending).Read(ApiJson.Default.EnqueuedJob).Id)).Result);
+        }));
+        stalled.ForEach(client => client.Dispose());
+        await node.Cluster.PullAsync(0, 4096);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_files_of_one_call_get_their_own_digests_and_keep_their_order(bool isForm)
+    {
+        byte[][] files = [.. RandomFiles(60), new byte[5 << 20], []];
+        using var form = new MultipartFormDataContent();
+        Array.ForEach(files, file => form.Add(new ByteArrayContent(file), "data", "file"));
+        using var lines = new StringContent(
+            string.Concat(files.Select(file => $"{{\"data\":\"{Convert.ToBase64String(file)}\"}}\n")));
+        using HttpResponseMessage answer = await node.Http.PostAsync("/jobs?iterations=1&name=own", isForm ? form : lines);
+        string[] ids = [.. (await answer.Content.ReadAsStringAsync()).Trim().Split('\n').Select(line => line.Split('"')[3])];
+
+        Assert.Equal(
+            ids.Zip(files, (id, file) => (id, Hash(file))),
+            (await node.Cluster.PullAsync(0, 4096)).Where(job => job.Name == "own").Select(job => (job.Id, job.Result)));
+    }
+
     [Theory]
     [InlineData("multipart/form-data", "x", "multipart-malformed", "boundary")]
     [InlineData(
@@ -235,6 +277,14 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         using var request = new HttpRequestMessage(HttpMethod.Put, "/enqueue?iterations=3") { Content = large };
         request.Headers.ExpectContinue = true;
         await OneNode.AssertProblemAsync(await node.Http.SendAsync(request), 413, "body-too-large", "--max-body");
+    }
+
+    private static byte[][] RandomFiles(int count)
+    {
+        var random = new Random(count);
+        byte[][] files = [.. Enumerable.Range(0, count).Select(_ => new byte[random.Next(300_000)])];
+        Array.ForEach(files, random.NextBytes);
+        return files;
     }
 
     private static string Hash(ReadOnlySpan<byte> data) => Convert.ToHexStringLower(SHA512.HashData(data));

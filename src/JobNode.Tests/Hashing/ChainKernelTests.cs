@@ -2,6 +2,8 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Hashing;
+using JobNode.Hosting;
+using JobNode.Tests.Hosting;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;
@@ -50,7 +52,7 @@ public sealed unsafe partial class ChainKernelTests
     }
 
     [Fact]
-    public void The_kernel_for_one_chain_on_Arm_is_right_on_every_processor()
+    public void The_kernels_for_one_lane_on_Arm_are_right_on_every_processor()
     {
         var kernel = new LaneKernel(1, 1, &ArmKernels.Advance1);
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
@@ -58,6 +60,7 @@ public sealed unsafe partial class ChainKernelTests
         kernel.Advance(chain, 17);
         Sha512.Advance(expected, 17);
         Assert.Equal(expected, chain);
+        Assert.Null(new MessageKernel(1, 1, &ArmMessageKernels.Absorb1).SelfTest());
     }
 
     [Fact]
@@ -148,6 +151,24 @@ public sealed unsafe partial class ChainKernelTests
     }
 
     [Fact]
+    public void A_path_whose_kernel_for_messages_is_wrong_is_disabled_and_logged()
+    {
+        KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
+        KernelPath wrong = new("avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4))
+        {
+            MessageKernels = [new(4, 4, &AbsorbFirstMessageInLane3)],
+        };
+        ChainKernel kernel = ChainKernel.Create(null, [scalar, wrong], []);
+        Assert.Equal(1, kernel.MessagePlan.Lanes);
+
+        using var log = new RecordedLog();
+        NodeHost.WarnOfDisabledKernels(kernel, log);
+        Assert.StartsWith(
+            "The hash kernel avx2 is disabled: lane 3 of 4 was wrong after 1 steps. This node uses scalar",
+            Assert.Single(log.Lines));
+    }
+
+    [Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
         KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
@@ -200,6 +221,16 @@ public sealed unsafe partial class ChainKernelTests
         {
             state[(7 * 4) + 2] ^= 1;
         }
+    }
+
+    private static void AbsorbFirstMessageInLane3(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
+    {
+        if (steps > 0)
+        {
+            blocks[3] = blocks[0];
+        }
+
+        Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
     }
 
     private static void AdvanceSlowly(ulong* state, ulong* scratch, ulong* constants, ulong steps)

@@ -21,6 +21,7 @@ public sealed class HashBenchmarkTests
         }
 
         Assert.True(Assert.Single(report.Rows, row => row.Path == "stream").BytesPerSecond > 0);
+        Assert.True(Assert.Single(report.Rows, row => row.Path == "uploads").BytesPerSecond > 0);
     }
 
     [Theory]

@@ -18,7 +18,7 @@ public sealed class LanePlanTests
     [InlineData(16, 5.0)]
     public void Chains_go_to_the_kernels_that_take_the_shortest_time_together(int chains, double seconds)
     {
-        LanePlan plan = new([s_one, s_four, s_sixteen]);
+        LanePlan<LaneKernel> plan = new([s_one, s_four, s_sixteen]);
         Assert.Equal(seconds, plan.SecondsPerStep(chains));
         double sum = 0;
         for (; chains > 0; chains -= plan.First(chains).Lanes)
@@ -32,7 +32,7 @@ public sealed class LanePlanTests
     [Fact]
     public void A_slow_wide_kernel_is_not_used()
     {
-        LanePlan plan = new([s_four, s_slow]);
+        LanePlan<LaneKernel> plan = new([s_four, s_slow]);
         Assert.All(Enumerable.Range(1, 16), chains => Assert.Same(s_four, plan.First(chains)));
     }
 }

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
@@ -50,6 +51,7 @@ internal static class BatchEndpoint
         string? proof,
         Enqueuer cluster,
         Admission admission,
+        MessageLanes lanes,
         NodeOptions options)
     {
         admission.Check();
@@ -160,15 +162,18 @@ internal static class BatchEndpoint
                 fields.ToJob(options.IterationsMax);
             }
 
-            var files = new List<(Digest512 Digest, string Name)>();
-            await foreach (FormPart part in http.Request.ReadPartsAsync())
+            var files = new List<(Task<Digest512> Digest, string Name)>();
+            var hashes = new FileHashes(lanes, options.BodyBytesMax);
+            MultipartPipeReader form = http.Request.OpenForm(options);
+            while (await FormPart.ReadNextAsync(form) is { } part)
             {
                 if (await part.IsSettingAsync(jobs == 0 ? fields : null))
                 {
                     continue;
                 }
 
-                if (await part.HashAsync(http, options) is { } digest)
+                (long length, Task<Digest512> digest) = await hashes.ReadAsync(part.Body);
+                if (length > 0 || !part.MayBePlaceholder)
                 {
                     files.Add((digest, Query.FileName(part.File ?? "")));
                 }
@@ -189,16 +194,17 @@ internal static class BatchEndpoint
 
             async Task EnqueueAsync()
             {
-                foreach ((Digest512 Digest, string Name)[] some in files.Chunk(JobsTogetherMax))
+                foreach ((Task<Digest512> Digest, string Name)[] some in files.Chunk(JobsTogetherMax))
                 {
-                    Job[] together = [.. some.Select(file =>
+                    Digest512[] digests = await Task.WhenAll(some.Select(file => file.Digest));
+                    Job[] together = [.. some.Zip(digests, (file, digest) =>
                     {
                         Job job = fields.ToJob(options.IterationsMax, ++jobs);
-                        job.Digest = file.Digest.ToBytes();
+                        job.Digest = digest.ToBytes();
                         job.Name = fields.Name is null ? file.Name : job.Name;
                         return job;
                     })];
-                    foreach ((string line, _) in await Task.WhenAll(together.Select(job => SendAsync(() => job))))
+                    foreach ((string line, _) in await Task.WhenAll(together.Select(job => SendAsync(Task.FromResult(job)))))
                     {
                         Write(line);
                     }
@@ -252,18 +258,19 @@ internal static class BatchEndpoint
             // Waits for at least one complete job, and sends all that have arrived. Returns false at the end of the body.
             async Task<bool> BeginJobsAsync()
             {
+                var hashed = new List<Task<Job>>();
                 bool isEnd = false;
-                while (together.Count == 0 && !isEnd)
+                while (hashed.Count == 0 && !isEnd)
                 {
                     ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
-                    while (together.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
+                    while (hashed.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
                     {
-                        together.Add(SendAsync(() => JsonJobs.Read(job, line, fields, ++jobs, options.IterationsMax)));
+                        hashed.Add(HashAsync(job, line, ++jobs));
                     }
 
-                    if (together.Count == 0 && rest.Length > LineBytesMax)
+                    if (hashed.Count == 0 && rest.Length > LineBytesMax)
                     {
                         body.AdvanceTo(rest.End);
                         throw new ProblemException(Problems.LineInvalid(
@@ -271,10 +278,20 @@ internal static class BatchEndpoint
                             .InLine(json.Line));
                     }
 
-                    body.AdvanceTo(rest.Start, together.Count > 0 ? rest.Start : rest.End);
+                    body.AdvanceTo(rest.Start, hashed.Count > 0 ? rest.Start : rest.End);
                 }
 
+                // The lanes finish in any order, but the jobs must enter the log in that of their lines.
+                await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                together.AddRange(hashed.Select(SendAsync));
                 return together.Count > 0;
+            }
+
+            async Task<Job> HashAsync(byte[] text, int line, int part)
+            {
+                (Job job, ReadOnlyMemory<byte> data) = JsonJobs.Read(text, line, fields, part, options.IterationsMax);
+                job.Digest = (await lanes.AppendAsync(new BodyHasher(), new(data), mayBlock: false)).Finish().ToBytes();
+                return job;
             }
         }
 
@@ -287,11 +304,11 @@ internal static class BatchEndpoint
 
         async Task FlushAsync() => await answers.Writer.FlushAsync(http.RequestAborted).OrCutAsync(http, options.SilenceMax);
 
-        async Task<(string Line, int Status)> SendAsync(Func<Job> read)
+        async Task<(string Line, int Status)> SendAsync(Task<Job> job)
         {
             try
             {
-                (string id, _) = await cluster.SendAsync(read(), http);
+                (string id, _) = await cluster.SendAsync(await job, http);
                 return (JsonSerializer.Serialize(new EnqueuedJob(id), ApiJson.Default.EnqueuedJob), StatusCodes.Status200OK);
             }
             catch (Exception error) when (ProblemException.Explain(error, http) is { } problem)

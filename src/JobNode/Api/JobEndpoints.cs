@@ -73,6 +73,7 @@ internal static class JobEndpoints
         string? proof,
         [FromServices] Enqueuer cluster,
         [FromServices] Admission admission,
+        [FromServices] MessageLanes lanes,
         [FromServices] NodeOptions options)
     {
         var fields = new JobFields
@@ -88,7 +89,7 @@ internal static class JobEndpoints
         Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.IterationsMax);
         admission.CheckSingleJob();
         http.Request.Decode();
-        (Digest512 digest, string file) = await http.Request.HashBodyAsync(fields, options);
+        (Digest512 digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         job = mayHaveFields ? fields.ToJob(options.IterationsMax) : job;
         job.Digest = digest.ToBytes();
         job.Name = fields.Name is null ? Query.FileName(file) : job.Name;

@@ -1,8 +1,8 @@
 using System.Buffers;
+using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
-using JobNode.Hashing;
 using JobNode.Protocol;
 
 namespace JobNode.Api;
@@ -53,7 +53,9 @@ internal sealed class JsonJobs
 
     /// <summary>Reads a job from an object that <see cref="TryTake"/> has found. <paramref name="others"/> has the settings that
     /// are for all jobs of the call. Errors name the line.</summary>
-    public static Job Read(byte[] json, int line, JobFields others, int part, ulong iterationsMax)
+    /// <returns>The job without its digest, and the data to hash.</returns>
+    public static (Job Job, ReadOnlyMemory<byte> Data) Read(
+        byte[] json, int line, JobFields others, int part, ulong iterationsMax)
     {
         try
         {
@@ -72,7 +74,7 @@ internal sealed class JsonJobs
         }
     }
 
-    private static Job Read(byte[] json, JobFields others, int part, ulong iterationsMax)
+    private static (Job, ReadOnlyMemory<byte>) Read(byte[] json, JobFields others, int part, ulong iterationsMax)
     {
         if (!Utf8.IsValid(json))
         {
@@ -81,7 +83,7 @@ internal sealed class JsonJobs
         }
 
         var fields = new JobFields();
-        byte[]? data = null;
+        ReadOnlyMemory<byte>? data = null;
         var reader = new Utf8JsonReader(
             json.AsSpan().TrimEnd("\r\n"u8), new() { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip });
         if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
@@ -111,20 +113,17 @@ internal sealed class JsonJobs
                 throw new ProblemException(Problems.LineInvalid($"\"{Query.Quote(written)}\" must be {forms}, {Example}."));
             }
 
-            string value = isNumber || isSwitch
-                ? Encoding.UTF8.GetString(reader.ValueSpan)
-                : reader.GetString()!;
             if (!JobFields.IsData(name))
             {
-                fields.Set(name, value);
+                fields.Set(name, isNumber || isSwitch ? Encoding.UTF8.GetString(reader.ValueSpan) : reader.GetString()!);
+                continue;
             }
-            else
-            {
-                data = data is not null
-                    ? throw new ProblemException(Problems.LineInvalid(
-                        $"A job has either \"data\" (base64) or \"text\", and only once, {Example}."))
-                    : name == "text" ? Encoding.UTF8.GetBytes(value) : FromBase64(value);
-            }
+
+            ReadOnlySpan<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan;
+            data = data is not null
+                ? throw new ProblemException(Problems.LineInvalid(
+                    $"A job has either \"data\" (base64) or \"text\", and only once, {Example}."))
+                : name == "text" ? value.ToArray() : FromBase64(value);
         }
 
         // Nothing but the end may follow.
@@ -137,19 +136,22 @@ internal sealed class JsonJobs
         fields.Proof ??= others.Proof;
         part = fields.Key is null ? part : 0;
         fields.Key ??= others.Key;
-        Job job = fields.ToJob(iterationsMax, part);
-        job.Digest = BodyHasher.Hash(data ?? throw new ProblemException(Problems.LineInvalid(
-            $"The job has no data: put it into \"text\", or into \"data\" as base64, {Example}."))).ToBytes();
-        return job;
+        return (fields.ToJob(iterationsMax, part), data ?? throw new ProblemException(Problems.LineInvalid(
+            $"The job has no data: put it into \"text\", or into \"data\" as base64, {Example}.")));
     }
 
     /// <summary>Also accepts base64 for URLs, and without padding.</summary>
-    private static byte[] FromBase64(string text)
+    private static ReadOnlyMemory<byte> FromBase64(ReadOnlySpan<byte> text)
     {
-        string plain = text.Replace('-', '+').Replace('_', '/').TrimEnd('=');
-        byte[] data = new byte[plain.Length];
-        return Convert.TryFromBase64String(plain.PadRight((plain.Length + 3) / 4 * 4, '='), data, out int length)
-            ? data[..length]
+        byte[] data = GC.AllocateUninitializedArray<byte>(Base64.GetMaxDecodedFromUtf8Length(text.Length + 3));
+        if (Base64.DecodeFromUtf8(text, data, out _, out int length) == OperationStatus.Done)
+        {
+            return data.AsMemory(0, length);
+        }
+
+        string plain = Encoding.UTF8.GetString(text).Replace('-', '+').Replace('_', '/').TrimEnd('=');
+        return Convert.TryFromBase64String(plain.PadRight((plain.Length + 3) / 4 * 4, '='), data, out length)
+            ? data.AsMemory(0, length)
             : throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text into \"text\"."));
     }

@@ -2,12 +2,10 @@ using System.Buffers;
 using System.IO.Compression;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
-using System.Text;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Settings;
-using Microsoft.AspNetCore.WebUtilities;
-using Microsoft.Extensions.Primitives;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api;
@@ -19,12 +17,13 @@ namespace JobNode.Api;
 internal static class Uploads
 {
     private const int BoundaryCharactersMax = 200;
-    private const int PieceBytes = 1 << 16;
+    private const int PieceBytes = 256 << 10;
 
     /// <summary>Each needs memory of its own.</summary>
     private const int EncodingsMax = 4;
 
-    private static readonly StreamPipeReaderOptions InPieces = new(bufferSize: PieceBytes, leaveOpen: true);
+    private static readonly StreamPipeReaderOptions InPieces = new(bufferSize: 64 << 10, leaveOpen: true);
+    private static readonly Digest512 EmptyDigest = BodyHasher.Hash([]);
 
     public static bool IsForm(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
@@ -70,6 +69,11 @@ internal static class Uploads
                 _ => throw new ProblemException(Problems.EncodingUnknown(Query.Quote(encoding))),
             };
         }
+
+        // The request's own reader would decode it in small pieces.
+        var decoded = PipeReader.Create(request.Body, InPieces);
+        request.HttpContext.Features.Set<IRequestBodyPipeFeature>(new DecodedBody(decoded));
+        request.HttpContext.Response.OnCompleted(() => decoded.CompleteAsync().AsTask());
     }
 
     /// <summary>Returns the SHA-512 of a raw body, or that of the only file in a form and its name. Adds the form's other fields
@@ -77,7 +81,7 @@ internal static class Uploads
     /// <exception cref="ProblemException">The body is too large, malformed or ambiguous.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public static async ValueTask<(Digest512 Digest, string File)> HashBodyAsync(
-        this HttpRequest request, JobFields fields, NodeOptions options)
+        this HttpRequest request, JobFields fields, MessageLanes lanes, NodeOptions options)
     {
         HttpContext http = request.HttpContext;
         if (!request.IsForm())
@@ -97,20 +101,19 @@ internal static class Uploads
 
                 _ = fields.Iterations ?? throw new ProblemException(Problems.IterationsMissing());
             }
-            else if (request.Headers.ContentEncoding.Count > 0)
-            {
-                // The request's own reader would decode it in small pieces.
-                return (await HashAsync(request.Body, options.BodyBytesMax, http.RequestAborted, http, options.SilenceMax), "");
-            }
 
-            return (await HashAsync(request.BodyReader, options.BodyBytesMax, http, options.SilenceMax, http.RequestAborted), "");
+            PipeReader body = request.BodyReader;
+            return (await HashAsync(body, lanes, options.BodyBytesMax, http, options.SilenceMax, http.RequestAborted), "");
         }
 
         (Digest512, string)? found = null;
-        await foreach (FormPart part in request.ReadPartsAsync())
+        MultipartPipeReader form = request.OpenForm(options);
+        while (await FormPart.ReadNextAsync(form) is { } part)
         {
             // Later parts are read, too, because only the closing boundary proves that the upload is complete.
-            if (!await part.IsSettingAsync(fields) && await part.HashAsync(http, options) is { } digest)
+            if (!await part.IsSettingAsync(fields)
+                && await HashAsync(part.Body, lanes, options.BodyBytesMax) is var digest
+                && !(part.MayBePlaceholder && digest == EmptyDigest))
             {
                 found = found is null ? (digest, part.File ?? "") : throw new ProblemException(Problems.MultipartMalformed(
                     "The form has several files, but this call takes one: send it to POST /jobs, which creates a job for each."));
@@ -121,8 +124,8 @@ internal static class Uploads
             $"The form has no file, and no field named \"data\"; put the job's bytes there, {Problems.EnqueueExample}."));
     }
 
-    /// <summary>The parts of a form. Read each before asking for the next.</summary>
-    public static async IAsyncEnumerable<FormPart> ReadPartsAsync(this HttpRequest request)
+    /// <exception cref="ProblemException">The request names no boundary.</exception>
+    public static MultipartPipeReader OpenForm(this HttpRequest request, NodeOptions options)
     {
         string? boundary = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type)
             ? HeaderUtilities.RemoveQuotes(type.Boundary).Value
@@ -134,27 +137,7 @@ internal static class Uploads
                 + $"{Problems.EnqueueExample}."));
         }
 
-        var form = new MultipartReader(boundary, request.Body);
-        while (await form.ReadNextSectionAsync(request.HttpContext.RequestAborted) is { } part)
-        {
-            _ = ContentDispositionHeaderValue.TryParse(part.ContentDisposition, out ContentDispositionHeaderValue? header);
-            string? file = header?.FileNameStar.HasValue == true ? header.FileNameStar.Value
-                : header?.FileName.HasValue == true ? header.FileName.Value
-                : null;
-
-            if (part.Headers?.TryGetValue("Content-Transfer-Encoding", out StringValues encoding) == true
-                && encoding.ToString().ToLowerInvariant() is "base64" or "quoted-printable")
-            {
-                throw new ProblemException(Problems.MultipartMalformed(
-                    $"A file in the form is encoded as {encoding}: let your HTTP client send its bytes as they are."));
-            }
-
-            // Browsers and curl write a quotation mark as %22, and nothing else in this way.
-            yield return new FormPart(
-                HeaderUtilities.RemoveQuotes(header?.Name ?? default).ToString(),
-                file?.Replace("\\\"", "\"", StringComparison.Ordinal).Replace("%22", "\"", StringComparison.Ordinal),
-                part.Body);
-        }
+        return new MultipartPipeReader(request.HttpContext, boundary, options.SilenceMax);
     }
 
     /// <summary>Reads a body that is small, unless it is wrong.</summary>
@@ -173,14 +156,13 @@ internal static class Uploads
         return body;
     }
 
-    /// <summary>Reads a file to its end. If it belongs to a call, that ends if its client is silent for too long.</summary>
-    public static async ValueTask<Digest512> HashAsync(
-        Stream file, long bytesMax, CancellationToken token, HttpContext? http = null, TimeSpan silenceMax = default)
+    /// <summary>Hashes a file on this machine, in lanes if others are hashed at the same time.</summary>
+    public static async ValueTask<Digest512> HashAsync(Stream file, MessageLanes lanes, CancellationToken token)
     {
         var reader = PipeReader.Create(file, InPieces);
         try
         {
-            return await HashAsync(reader, bytesMax, http, silenceMax, token);
+            return await HashAsync(reader, lanes, long.MaxValue, token: token);
         }
         finally
         {
@@ -188,29 +170,35 @@ internal static class Uploads
         }
     }
 
+    /// <summary>Limits what is hashed at a time: Kestrel receives more meanwhile, but not if its whole buffer is in
+    /// use.</summary>
+    public static (ReadOnlySequence<byte> Piece, bool IsLast) TakePiece(in ReadResult read) =>
+        read.Buffer.Length > PieceBytes ? (read.Buffer.Slice(0, PieceBytes), false) : (read.Buffer, read.IsCompleted);
+
+    /// <summary>Reads a file to its end. If a request is given, it is aborted if the client stalls.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<Digest512> HashAsync(
-        PipeReader body, long bytesMax, HttpContext? http, TimeSpan silenceMax, CancellationToken token)
+        PipeReader body,
+        MessageLanes lanes,
+        long bytesMax,
+        HttpContext? http = null,
+        TimeSpan silenceMax = default,
+        CancellationToken token = default)
     {
-        var hasher = new BodyHasher();
+        var message = new BodyHasher();
         for (long left = bytesMax; ;)
         {
             ValueTask<ReadResult> reading = body.ReadAsync(token);
-            ReadResult read = await (http is null ? reading : reading.OrCutAsync(http, silenceMax));
-
-            // Kestrel receives more while this piece is hashed, but not if its whole buffer is in use.
-            ReadOnlySequence<byte> piece = read.Buffer.Length > PieceBytes ? read.Buffer.Slice(0, PieceBytes) : read.Buffer;
-            bool isLast = read.IsCompleted && read.Buffer.Length <= PieceBytes;
+            (ReadOnlySequence<byte> piece, bool isLast) =
+                TakePiece(await (http is null ? reading : reading.OrCutAsync(http, silenceMax)));
             left -= piece.Length;
-            foreach (ReadOnlyMemory<byte> bytes in piece)
-            {
-                hasher.Append(bytes.Span);
-            }
 
+            // This cannot be cancelled, because the buffer must outlive the kernel call.
+            message = await lanes.AppendAsync(message, piece, mayBlock: true);
             body.AdvanceTo(piece.End);
             if (left < 0 || isLast)
             {
-                return left < 0 ? throw new ProblemException(Problems.BodyTooLarge(bytesMax)) : hasher.Finish();
+                return left < 0 ? throw new ProblemException(Problems.BodyTooLarge(bytesMax)) : message.Finish();
             }
         }
     }
@@ -251,49 +239,6 @@ internal static class Uploads
             static http => ((HttpContext)http!).Abort(), http, silenceMax, Timeout.InfiniteTimeSpan);
         return await transfer;
     }
-}
 
-/// <summary>A field of a form. If it has text, it has no name of a file.</summary>
-internal sealed record FormPart(string Name, string? File, Stream Body)
-{
-    private const int TextBytesMax = 4096;
-
-    private static readonly Digest512 _nothing = BodyHasher.Hash([]);
-
-    /// <summary>Reads the part if it has no data: a setting, or what else a web page has in its form.</summary>
-    /// <param name="fields">Gets the setting; null if it is too late for one.</param>
-    public async Task<bool> IsSettingAsync(JobFields? fields)
-    {
-        if (File is not null || (JobFields.InForms.FindInPage(Name) is var name && name is not null && JobFields.IsData(name)))
-        {
-            return false;
-        }
-
-        // A field that a web page leaves empty is not set.
-        if (name is not null && await ReadTextAsync() is { Length: > 0 } value)
-        {
-            (fields ?? throw new ProblemException(Problems.MultipartMalformed(
-                $"The field \"{name}\" comes too late: put it before the files."))).Set(name, value);
-        }
-
-        return true;
-    }
-
-    private async Task<string> ReadTextAsync()
-    {
-        byte[] text = new byte[TextBytesMax];
-        int length = await Body.ReadAtLeastAsync(text, text.Length, throwOnEndOfStream: false);
-        return length < text.Length
-            ? Encoding.UTF8.GetString(text, 0, length)
-            : throw new ProblemException(Problems.MultipartMalformed(
-                $"The field \"{Query.Quote(Name)}\" is too long. If it is a file, send it with a file name, "
-                + $"{Problems.EnqueueExample}."));
-    }
-
-    /// <returns>Null if this is a field for a file in a web page, and no file was chosen.</returns>
-    public async Task<Digest512?> HashAsync(HttpContext http, NodeOptions options)
-    {
-        Digest512 digest = await Uploads.HashAsync(Body, options.BodyBytesMax, http.RequestAborted, http, options.SilenceMax);
-        return File is "" && digest == _nothing ? null : digest;
-    }
+    private sealed record DecodedBody(PipeReader Reader) : IRequestBodyPipeFeature;
 }

@@ -5,6 +5,7 @@ using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using Spectre.Console;
 
@@ -26,6 +27,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>After so many new files, small ones are sent without a lookup, until the cluster already has one. The lookup only
     /// saves bandwidth: an upload finds the existing job, too.</summary>
     private const int NewInARowMax = 16;
+
+    /// <summary>For less, lanes would save less time than it takes to test and measure their kernels.</summary>
+    private const long LanesFromBytes = 32 << 20;
 
     /// <summary>Concurrent reads of results: enough to hide the round trips.</summary>
     private const int ReadsMax = 16;
@@ -56,6 +60,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 
     private readonly UploadWindow _window = new(TimeProvider.System);
 
+    private MessageLanes _lanes = MessageLanes.Scalar;
     private int _refusals;
 
     /// <summary>A heuristic, so a lost update does no harm.</summary>
@@ -180,6 +185,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         // Each byte counts twice: when it is hashed for the key, and when it is sent.
         long[] lengths = [.. files.Select(file => new FileInfo(file) is { Exists: true } found ? found.Length : 0)];
         long bytes = 2 * lengths.Sum();
+        if (lengths.Length > 1 && lengths.Sum() >= LanesFromBytes)
+        {
+            _lanes = new MessageLanes(ChainKernel.Create(forcedPath: null).MessagePlan, new WorkQueue());
+        }
+
         return parsed.WithProgressAsync(Figures.Count(files.Count, "file"), Math.Max(1, bytes), async progress =>
         {
             await Parallel.ForEachAsync(
@@ -291,11 +301,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         return length < buffer.Length ? new ArraySegment<byte>(buffer, 0, length) : default(ArraySegment<byte>?);
     }
 
-    private static async Task<(Digest512 Digest, long Length)> HashAsync(Stream content, CancellationToken cancellation)
+    private async Task<(Digest512 Digest, long Length)> HashAsync(Stream content, CancellationToken cancellation)
     {
         await using (content)
         {
-            Digest512 digest = await Uploads.HashAsync(content, long.MaxValue, cancellation).AsTask().WaitAsync(cancellation);
+            Digest512 digest = await Uploads.HashAsync(content, _lanes, cancellation).AsTask().WaitAsync(cancellation);
             return (digest, content.Position);
         }
     }

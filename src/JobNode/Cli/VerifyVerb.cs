@@ -47,7 +47,7 @@ internal static class VerifyVerb
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
 
         // A read from a pipe ignores the token.
-        Digest512 first = await Uploads.HashAsync(content, long.MaxValue, cancellation).AsTask().WaitAsync(cancellation);
+        Digest512 first = await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation).AsTask().WaitAsync(cancellation);
         var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")));
         VerifiedFile verified = await parsed.WithProgressAsync(
             file,

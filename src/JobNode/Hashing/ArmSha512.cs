@@ -5,20 +5,25 @@ using System.Runtime.Intrinsics.Arm;
 namespace JobNode.Hashing;
 
 /// <summary>Code for the SHA-512 instructions of Arm processors (sha512-arm.c), which is only in the native binary.</summary>
-internal static unsafe partial class ArmSha512
+internal static partial class ArmSha512
 {
-    /// <summary>Adds the blocks of a message to a state; null if the processor lacks the instructions. The arguments are the
-    /// state, the round constants, the blocks and their number.</summary>
-    public static readonly delegate* unmanaged<ulong*, ulong*, byte*, ulong, void> Absorb =
-        (delegate* unmanaged<ulong*, ulong*, byte*, ulong, void>)Find(chains: 0);
+    /// <summary>The kernels for one and two lanes; null if the processor lacks the instructions.</summary>
+    public static KernelPath? FindPath()
+    {
+        if (!AdvSimd.Arm64.IsSupported || RuntimeFeature.IsDynamicCodeSupported || FindAdvance(lanes: 1) == 0)
+        {
+            return null;
+        }
 
-    /// <summary>The kernels for one and two chains; null if the processor lacks the instructions.</summary>
-    public static KernelPath? FindPath() => Find(chains: 1) is 0 ? null
-        : new KernelPath("armsha512", new LaneKernel(1, 1, Find(chains: 1)), new LaneKernel(2, 1, Find(chains: 2)));
+        return new KernelPath("armsha512", new LaneKernel(1, 1, FindAdvance(1)), new LaneKernel(2, 1, FindAdvance(2)))
+        {
+            MessageKernels = [new(1, 1, FindAbsorb(1)), new(2, 1, FindAbsorb(2))],
+        };
+    }
 
-    private static nint Find(int chains) =>
-        AdvSimd.Arm64.IsSupported && !RuntimeFeature.IsDynamicCodeSupported ? FindFunction(chains) : 0;
+    [LibraryImport("jobnode-sha512-arm", EntryPoint = "jobnode_arm_advance")]
+    private static partial nint FindAdvance(int lanes);
 
-    [LibraryImport("jobnode-sha512-arm", EntryPoint = "jobnode_arm_sha512")]
-    private static partial nint FindFunction(int chains);
+    [LibraryImport("jobnode-sha512-arm", EntryPoint = "jobnode_arm_absorb")]
+    private static partial nint FindAbsorb(int lanes);
 }

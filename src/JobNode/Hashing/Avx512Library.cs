@@ -57,6 +57,8 @@ internal static partial class Avx512Library
         nint library = LoadFromMemory();
         LaneKernel Kernel(string name, int lanes, int setLanes) =>
             new(lanes, setLanes, NativeLibrary.GetExport(library, name));
+        MessageKernel Messages(string name, int lanes, int setLanes) =>
+            new(lanes, setLanes, NativeLibrary.GetExport(library, name));
         return new KernelPath(
             "avx512",
             Kernel("advance4", 4, 4),
@@ -64,6 +66,7 @@ internal static partial class Avx512Library
             Kernel("advance16", 16, 8),
             Kernel("advance17", 17, 8))
         {
+            MessageKernels = [Messages("absorb4", 4, 4), Messages("absorb8", 8, 8), Messages("absorb16", 16, 8)],
             Limit = Kernel("limit", 8, 8),
         };
     }

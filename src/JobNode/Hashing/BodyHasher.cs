@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using System.Runtime.Intrinsics.X86;
 using JobNode.Jobs;
 using static JobNode.Hashing.Sha512;
 
@@ -9,7 +8,7 @@ namespace JobNode.Hashing;
 
 /// <summary>
 /// Computes the SHA-512 of a body that arrives in pieces of any size. Does not use OpenSSL, so that jobnode also runs on
-/// machines without it. Not thread-safe. It is a structure because every call needs several: do not copy it.
+/// machines without it. It is a mutable struct, so that a request allocates none. A copy continues independently.
 /// </summary>
 internal struct BodyHasher
 {
@@ -20,6 +19,9 @@ internal struct BodyHasher
     private bool _finished;
 
     public BodyHasher() => InitialState.CopyTo(_state);
+
+    /// <summary>How many bytes would complete the current block; 0 at a block boundary.</summary>
+    public readonly int BytesToBlockEnd => (BlockBytes - _partialBytes) % BlockBytes;
 
     public static Digest512 Hash(ReadOnlySpan<byte> bytes)
     {
@@ -51,6 +53,17 @@ internal struct BodyHasher
         bytes[^_partialBytes..].CopyTo(_partial);
     }
 
+    /// <summary>Exports the hash value at a block boundary, for a kernel that absorbs the next blocks.</summary>
+    public readonly void CopyStateTo(Span<ulong> state) => ((ReadOnlySpan<ulong>)_state).CopyTo(state);
+
+    /// <summary>Imports the hash value after that kernel has absorbed some blocks.</summary>
+    public void Resume(ReadOnlySpan<ulong> state, int blocks)
+    {
+        Invariant.That(_partialBytes == 0 && !_finished, "a kernel continues a message at a block boundary");
+        state.CopyTo(_state);
+        _totalBytes += (ulong)blocks * BlockBytes;
+    }
+
     public Digest512 Finish()
     {
         Digest512 digest = default;
@@ -74,39 +87,13 @@ internal struct BodyHasher
         BinaryPrimitives.ReverseEndianness((ReadOnlySpan<ulong>)_state, MemoryMarshal.Cast<byte, ulong>(digest64));
     }
 
-    [SkipLocalsInit]
     private unsafe void AbsorbBlocks(ReadOnlySpan<byte> blocks)
     {
-        if (blocks.IsEmpty)
+        if (!blocks.IsEmpty)
         {
-            return;
-        }
-
-        if (!Bmi2.X64.IsSupported && ArmSha512.Absorb == null)
-        {
-            Span<ulong> words = stackalloc ulong[BlockWords];
-            for (; !blocks.IsEmpty; blocks = blocks[BlockBytes..])
+            fixed (byte* first = blocks)
             {
-                BinaryPrimitives.ReverseEndianness(MemoryMarshal.Cast<byte, ulong>(blocks[..BlockBytes]), words);
-                Compress(_state, words);
-            }
-
-            return;
-        }
-
-        byte* room = stackalloc byte[LaneKernel.RoomBytes];
-        fixed (ulong* state = (Span<ulong>)_state)
-        fixed (ulong* constants = RoundConstants)
-        fixed (byte* first = blocks)
-        {
-            ulong count = (ulong)(blocks.Length / BlockBytes);
-            if (ArmSha512.Absorb != null)
-            {
-                ArmSha512.Absorb(state, constants, first, count);
-            }
-            else
-            {
-                StreamKernels.Absorb(state, LaneKernel.Align(room), constants, first, count);
+                MessageKernel.Single.Absorb(_state, [(nint)first], blocks.Length / BlockBytes);
             }
         }
     }

@@ -9,6 +9,9 @@ namespace JobNode.Hashing;
 /// <param name="Kernels">At least one.</param>
 internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> Kernels)
 {
+    /// <summary>The kernels for uploads, in the same order.</summary>
+    public IReadOnlyList<MessageKernel> MessageKernels { get; init; } = [];
+
     /// <summary>
     /// Runs the instructions of the widest kernel without their dependencies. Its results are useless, but its speed shows how
     /// fast the processor's vector units could be. Null if there is none.
@@ -16,6 +19,8 @@ internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> 
     public LaneKernel? Limit { get; init; }
 
     public int Lanes => Kernels[^1].Lanes;
+
+    public IEnumerable<Kernel> All => Kernels.Concat<Kernel>(MessageKernels);
 
     /// <summary>Speed of one core with all lanes busy, roughly measured at start.</summary>
     public double IterationsPerSecond => Kernels[^1].IterationsPerSecond;
@@ -26,7 +31,7 @@ internal sealed class ChainKernel
 {
     public static readonly string[] Names = ["scalar", "avx2", "avx512", "neon", "armsha512"];
 
-    private readonly LanePlan _plan;
+    private readonly LanePlan<LaneKernel> _plan;
     private readonly KernelFault? _fault;
 
     private ChainKernel(IReadOnlyList<KernelPath> paths, IReadOnlyList<string> warnings, KernelFault? fault)
@@ -36,8 +41,9 @@ internal sealed class ChainKernel
         Best = paths.MaxBy(path => path.IterationsPerSecond)!;
 
         // On this machine, wider kernels would be slower.
-        _plan = new LanePlan([.. paths.SelectMany(path => path.Kernels).Where(kernel => kernel.Lanes <= Best.Lanes)]);
+        _plan = new([.. paths.SelectMany(path => path.Kernels).Where(kernel => kernel.Lanes <= Best.Lanes)]);
         _fault = fault;
+        MessagePlan = new(KernelSpeeds.Choose(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
     }
 
     /// <summary>The usable paths, the simplest first.</summary>
@@ -48,6 +54,9 @@ internal sealed class ChainKernel
 
     /// <summary>The path that is fastest with all lanes busy.</summary>
     public KernelPath Best { get; }
+
+    /// <summary>The kernels for uploads. A lone upload needs no lanes, whichever path was forced.</summary>
+    public LanePlan<MessageKernel> MessagePlan { get; }
 
     public ChainLanes CreateLanes() => new(_plan, _fault);
 
@@ -74,53 +83,22 @@ internal sealed class ChainKernel
         List<KernelPath> usable = [];
         foreach (KernelPath path in found.Where(path => forcedPath is null || path.Name == forcedPath))
         {
-            if (path.Kernels.Select(FindFailure).FirstOrDefault(failure => failure is not null) is { } failure)
+            if (path.All.Select(kernel => kernel.SelfTest()).FirstOrDefault(failure => failure is not null) is { } failure)
             {
                 warnings.Add($"hash kernel {path.Name} is disabled: {failure}");
                 continue;
             }
 
-            LaneKernel[] kernels = [.. path.Kernels.GroupBy(kernel => kernel.Lanes).Select(alike => FindFastest([.. alike]))];
-            usable.Add(path with { Kernels = IsWidestSlow(kernels) ? kernels[..^1] : kernels });
+            usable.Add(path);
         }
 
+        KernelSpeeds.Measure([.. usable.SelectMany(path => path.All).Union([MessageKernel.Single])]);
+        usable = usable.ConvertAll(path => path with { Kernels = KernelSpeeds.Choose(path.Kernels) });
         return usable.Count > 0
             ? new ChainKernel(usable, warnings, fault)
             : throw new PlatformNotSupportedException(
                 $"This machine cannot use {(forcedPath is null ? "any hash kernel" : $"the hash kernel {forcedPath}")}: "
                 + (warnings.Count > 0 ? string.Join("; ", warnings) : "the processor does not support it") + ".");
-    }
-
-    /// <summary>Measures kernels with the same lanes. They take turns, because other programs may slow down any.</summary>
-    private static LaneKernel FindFastest(LaneKernel[] alike)
-    {
-        const int Turns = 5;
-        for (int turn = 0; turn < (alike.Length > 1 ? Turns : 1); turn++)
-        {
-            Array.ForEach(alike, kernel => kernel.Measure());
-        }
-
-        return alike.MinBy(kernel => kernel.SecondsPerStep)!;
-    }
-
-    /// <summary>Whether the widest kernel is much slower than the next one, as where its code does not fit into the processor's
-    /// caches. Other programs may interrupt either, so it gets several chances.</summary>
-    private static bool IsWidestSlow(LaneKernel[] kernels)
-    {
-        const int Chances = 10;
-        const double MuchSlower = 0.8;
-        for (int chance = 0; kernels.Length > 1 && chance < Chances; chance++)
-        {
-            if (kernels[^1].IterationsPerSecond > MuchSlower * kernels[^2].IterationsPerSecond)
-            {
-                return false;
-            }
-
-            kernels[^2].Measure();
-            kernels[^1].Measure();
-        }
-
-        return kernels.Length > 1;
     }
 
     private static unsafe List<KernelPath> FindPaths(List<string> warnings)
@@ -129,21 +107,28 @@ internal sealed class ChainKernel
         {
             return
             [
-                new("scalar", new LaneKernel(1, 1, &ArmKernels.Advance1)),
-                new("neon", new LaneKernel(2, 2, &ArmKernels.Advance2), new LaneKernel(4, 2, &ArmKernels.Advance4)),
+                new("scalar", new LaneKernel(1, 1, &ArmKernels.Advance1))
+                {
+                    MessageKernels = [new(1, 1, &ArmMessageKernels.Absorb1)],
+                },
+                new("neon", new LaneKernel(2, 2, &ArmKernels.Advance2), new LaneKernel(4, 2, &ArmKernels.Advance4))
+                {
+                    MessageKernels = [new(2, 2, &ArmMessageKernels.Absorb2), new(4, 2, &ArmMessageKernels.Absorb4)],
+                },
                 .. ArmSha512.FindPath() is { } path ? [path] : Array.Empty<KernelPath>(),
             ];
         }
 
         List<KernelPath> paths =
         [
-            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)),
+            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)) { MessageKernels = [MessageKernel.Single] },
             new(
                 "avx2",
                 new LaneKernel(4, 4, &Avx2Kernels.Advance4),
                 new LaneKernel(5, 4, &Avx2Kernels.Advance5),
                 new LaneKernel(5, 4, &Avx2Kernels.Advance5Short))
             {
+                MessageKernels = [new(4, 4, &Avx2MessageKernels.Absorb4), new(5, 4, &Avx2MessageKernels.Absorb5)],
                 Limit = new LaneKernel(4, 4, &Avx2Kernels.Limit),
             },
         ];
@@ -156,6 +141,12 @@ internal sealed class ChainKernel
                 new LaneKernel(16, 8, &Avx512Kernels.Advance16),
                 new LaneKernel(17, 8, &Avx512Kernels.Advance17))
             {
+                MessageKernels =
+                [
+                    new(4, 4, &Avx512MessageKernels.Absorb4),
+                    new(8, 8, &Avx512MessageKernels.Absorb8),
+                    new(16, 8, &Avx512MessageKernels.Absorb16),
+                ],
                 Limit = new LaneKernel(8, 8, &Avx512Kernels.Limit),
             });
         }
@@ -173,34 +164,5 @@ internal sealed class ChainKernel
         }
 
         return paths;
-    }
-
-    /// <summary>Compares the kernel with the readable SHA-512. Returns null if it works.</summary>
-    private static string? FindFailure(LaneKernel kernel)
-    {
-        foreach (int steps in (ReadOnlySpan<int>)[1, 2, 17])
-        {
-            // Every lane has a different chain, so that mixed-up lanes are detected.
-            ulong[] chains = new ulong[kernel.Lanes * Sha512.DigestWords];
-            for (int word = 0; word < chains.Length; word++)
-            {
-                chains[word] = Sha512.RoundConstants[word % Sha512.Rounds] * (ulong)(word + steps);
-            }
-
-            ulong[] expected = [.. chains];
-            kernel.Advance(chains, (ulong)steps);
-            for (int word = 0; word < chains.Length; word += Sha512.DigestWords)
-            {
-                Sha512.Advance(expected.AsSpan(word, Sha512.DigestWords), steps);
-            }
-
-            int right = expected.AsSpan().CommonPrefixLength(chains);
-            if (right < chains.Length)
-            {
-                return $"lane {right / Sha512.DigestWords} of {kernel.Lanes} was wrong after {steps} steps";
-            }
-        }
-
-        return null;
     }
 }

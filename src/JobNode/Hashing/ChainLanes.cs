@@ -8,7 +8,7 @@ namespace JobNode.Hashing;
 /// The chains that one thread computes in parallel. Active chains must be in lanes 0 to n-1 (see <see cref="Move"/>). Not
 /// thread-safe.
 /// </summary>
-internal sealed class ChainLanes(LanePlan plan, KernelFault? fault)
+internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 {
     private readonly ulong[] _chains = new ulong[plan.Lanes * DigestWords];
 

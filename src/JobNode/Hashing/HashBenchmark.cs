@@ -8,11 +8,11 @@ namespace JobNode.Hashing;
 /// <summary>The result for one way of hashing.</summary>
 /// <param name="Path">Its name.</param>
 /// <param name="Lanes">Number of chains computed in parallel.</param>
-/// <param name="IterationsPerSecond">Per thread; null for a long message.</param>
+/// <param name="IterationsPerSecond">Per thread; null for messages.</param>
 /// <param name="RatioToOpenSsl">Speed relative to OpenSSL; null without OpenSSL.</param>
 /// <param name="Note">An explanation, or why there is no result.</param>
 /// <param name="ShareOfLimit">Speed relative to <see cref="KernelPath.Limit"/>; null if unknown.</param>
-/// <param name="BytesPerSecond">Speed for one long message; null for chains.</param>
+/// <param name="BytesPerSecond">Throughput for messages; null for chains.</param>
 internal sealed record HashBenchmarkRow(
     string Path,
     int Lanes,
@@ -43,10 +43,12 @@ internal static unsafe partial class HashBenchmark
         Contender? openSsl = hasOpenSsl ? new(1, steps => AdvanceWithOpenSsl(new ulong[DigestWords], steps)) : null;
         Contender? openSslStream = hasOpenSsl ? new(1, HashPiecesWithOpenSsl) : null;
         var stream = new Contender(1, HashPieces);
+        MessageKernel widest = kernel.MessagePlan.First(kernel.MessagePlan.Lanes);
+        var uploads = new Contender(widest.Lanes, pieces => HashPiecesInLanes(widest, pieces));
         Contender[] paths = [.. kernel.Paths.Select(path => Contender.Of(path.Kernels[^1]))];
         Contender?[] limits = [.. kernel.Paths.Select(path => path.Limit is { } limit ? Contender.Of(limit) : null)];
 
-        Contender?[] all = [openSsl, .. paths, .. limits, openSslStream, stream];
+        Contender?[] all = [openSsl, .. paths, .. limits, openSslStream, stream, uploads];
         Measure([.. all.OfType<Contender>()], perRow / Rounds, threads, progress);
 
         List<HashBenchmarkRow> rows =
@@ -66,8 +68,9 @@ internal static unsafe partial class HashBenchmark
             rows.Add(new("openssl-stream", 1, null, 1, "one long message", null, openSslStream.Rate * PieceBytes));
         }
 
-        const string Uploads = "one long message, as uploads are hashed";
-        rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), Uploads, null, stream.Rate * PieceBytes));
+        rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), "a lone upload", null, stream.Rate * PieceBytes));
+        rows.Add(new(
+            "uploads", widest.Lanes, null, uploads.RatioTo(openSslStream), "an upload per lane", null, uploads.Rate * PieceBytes));
         rows.AddRange(kernel.Warnings.Select(warning => new HashBenchmarkRow("none", 0, null, null, warning)));
         return new HashBenchmarkReport(Avx512Library.ProcessorInfo("model name"), threads, rows);
     }
@@ -113,6 +116,26 @@ internal static unsafe partial class HashBenchmark
         }
 
         hasher.Finish(piece.AsSpan(0, DigestBytes));
+    }
+
+    private static void HashPiecesInLanes(MessageKernel kernel, ulong pieces)
+    {
+        ulong[] states = new ulong[kernel.Lanes * DigestWords];
+        nint[] messages = new nint[kernel.Lanes];
+        byte[] bytes = new byte[kernel.Lanes * PieceBytes];
+        Array.Fill(bytes, (byte)1);
+        fixed (byte* first = bytes)
+        {
+            for (int lane = 0; lane < kernel.Lanes; lane++)
+            {
+                messages[lane] = (nint)(first + (lane * PieceBytes));
+            }
+
+            for (; pieces > 0; pieces--)
+            {
+                kernel.Absorb(states, messages, PieceBytes / BlockBytes);
+            }
+        }
     }
 
     /// <summary>

@@ -91,24 +91,45 @@ static void advance_two(uint64_t *digests, uint64_t *scratch, const uint64_t *co
     advance(digests, constants, steps, 2);
 }
 
-static void absorb(uint64_t *state, const uint64_t *constants, const uint8_t *blocks, uint64_t count)
+// Absorbs consecutive blocks of each message. The hash values lie one after the other.
+INLINE void absorb(uint64_t *values, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count, int messages)
 {
-    pair hash[1][4];
-    for (int i = 0; i < 4; i++)
-        hash[0][i] = vld1q_u64(state + 2 * i);
-    for (; count > 0; count--, blocks += 128) {
-        pair words[1][8];
-        for (int i = 0; i < 8; i++)
-            words[0][i] = vreinterpretq_u64_u8(vrev64q_u8(vld1q_u8(blocks + 16 * i)));
-        compress(hash, words, constants, 1);
+    pair state[2][4];
+    for (int message = 0; message < messages; message++)
+        for (int i = 0; i < 4; i++)
+            state[message][i] = vld1q_u64(values + 8 * message + 2 * i);
+    for (uint64_t block = 0; block < count; block++) {
+        pair words[2][8];
+        for (int message = 0; message < messages; message++)
+            for (int i = 0; i < 8; i++)
+                words[message][i] = vreinterpretq_u64_u8(vrev64q_u8(vld1q_u8(blocks[message] + 128 * block + 16 * i)));
+        compress(state, words, constants, messages);
     }
-    for (int i = 0; i < 4; i++)
-        vst1q_u64(state + 2 * i, hash[0][i]);
+    for (int message = 0; message < messages; message++)
+        for (int i = 0; i < 4; i++)
+            vst1q_u64(values + 8 * message + 2 * i, state[message][i]);
 }
 
-// Returns the function for this many chains, or for the blocks of a message (0); NULL if the processor lacks the instructions.
-void *jobnode_arm_sha512(int chains)
+static void absorb_one(uint64_t *value, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
 {
-    void *const functions[] = {absorb, advance_one, advance_two};
-    return getauxval(AT_HWCAP) & HWCAP_SHA512 ? functions[chains] : NULL;
+    (void)scratch;
+    absorb(value, constants, blocks, count, 1);
+}
+
+static void absorb_two(uint64_t *values, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
+{
+    (void)scratch;
+    absorb(values, constants, blocks, count, 2);
+}
+
+// Returns the kernel for one chain or two; NULL if the processor lacks the instructions.
+void *jobnode_arm_advance(int lanes)
+{
+    return !(getauxval(AT_HWCAP) & HWCAP_SHA512) ? NULL : lanes == 1 ? advance_one : advance_two;
+}
+
+// The same for messages.
+void *jobnode_arm_absorb(int lanes)
+{
+    return !(getauxval(AT_HWCAP) & HWCAP_SHA512) ? NULL : lanes == 1 ? absorb_one : absorb_two;
 }

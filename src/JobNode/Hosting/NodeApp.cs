@@ -305,6 +305,8 @@ internal static class NodeApp
             json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;
         });
         services
+            .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
+            .AddSingleton(provider => new MessageLanes(provider.GetRequiredService<ChainKernel>().MessagePlan, new WorkQueue()))
             .AddSingleton<Admission>()
             .AddSingleton<Enqueuer>()
             .AddSingleton<ManyJobs>()

@@ -8,7 +8,7 @@ using JobNode.Work;
 namespace JobNode.Hosting;
 
 /// <summary>Runs a node until it is told to stop, and restarts it within the process where that fixes a problem.</summary>
-internal static class NodeHost
+internal static partial class NodeHost
 {
     private static readonly TimeSpan PauseBetweenRuns = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(4);
@@ -70,6 +70,7 @@ internal static class NodeHost
             if (isFirstRun && life.Refusal is null)
             {
                 Banner.Write(app.Services, kernel);
+                WarnOfDisabledKernels(kernel, app.Services.GetRequiredService<ILogger<ChainKernel>>());
                 isFirstRun = false;
             }
 
@@ -110,6 +111,14 @@ internal static class NodeHost
         }
 
         return 0;
+    }
+
+    internal static void WarnOfDisabledKernels(ChainKernel kernel, ILogger logger)
+    {
+        foreach (string warning in kernel.Warnings)
+        {
+            LogKernelDisabled(logger, warning, kernel.Best.Name);
+        }
     }
 
     /// <summary>Sets the log aside. If the disk is full, waits until there is space for a new one.</summary>
@@ -188,4 +197,7 @@ internal static class NodeHost
             await Task.Delay(50, CancellationToken.None);
         }
     }
+
+    [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its processor.")]
+    private static partial void LogKernelDisabled(ILogger logger, string problem, string kernel);
 }

@@ -1,0 +1,140 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Text;
+using JobNode.Api;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.WebUtilities;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>The framework's MultipartReader is the reference.</summary>
+public sealed class MultipartPipeReaderTests
+{
+    private const string Refused = "refused";
+
+    /// <summary>Content is made of these, so that it often looks almost like a delimiter.</summary>
+    private static readonly string[] Fragments = ["\r", "\n", "\r\n", "-", "--", "\r\n--", "\r\n--xy", "--xyz", "a", "\u00ff"];
+
+    [Fact]
+    public async Task Any_form_in_any_segments_gives_the_same_parts_as_the_framework_or_is_refused_by_both()
+    {
+        int refused = 0;
+        for (int seed = 0; seed < 2_000; seed++)
+        {
+            var random = new Random(seed);
+            byte[] body = Encoding.Latin1.GetBytes(RandomForm(random));
+            body = random.Next(3) == 0 ? body[..random.Next(body.Length)] : body;
+            string expected = await ReadWithFrameworkAsync(body);
+            Assert.Equal((seed, expected), (seed, await ReadAsync(body, random)));
+            refused += expected == Refused ? 1 : 0;
+        }
+
+        Assert.InRange(refused, 200, 1_200);
+    }
+
+    [Theory]
+    [InlineData("{0}\r\n--xyz\r\n\r\na\r\n--xyz--")]
+    [InlineData("--xyz{0}\r\n\r\na\r\n--xyz--")]
+    [InlineData("--xyz\r\nName: {0}\r\n\r\na\r\n--xyz--")]
+    [InlineData("--xyz\r\n\r\na\r\n--xyz--\r\n{0}")]
+    public async Task Only_content_may_be_long(string form)
+    {
+        Assert.NotEqual(Refused, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, " ")), new Random(1)));
+        Assert.Equal(Refused, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, new string(' ', 20_000))), new(1)));
+    }
+
+    private static string RandomForm(Random random)
+    {
+        var form = new StringBuilder(random.Next(4) == 0 ? "preamble\r\n" : "");
+        for (int parts = random.Next(4); parts > 0; parts--)
+        {
+            form.Append(random.Next(4) == 0 ? "--xyz \t\r\n" : "--xyz\r\n");
+            form.Append(random.Next(4) == 0 ? "" : $"Name:  part {parts} \r\n").Append("\r\n");
+            string content = string.Concat(random.GetItems(Fragments, random.Next(30)));
+            form.Append(content.Replace("\r\n--xyz", "\r\n--xy.", StringComparison.Ordinal)).Append("\r\n");
+        }
+
+        return form.Append("--xyz--").Append(random.GetItems(["", "\r\n", "\r\nepilogue"], 1)[0]).ToString();
+    }
+
+    private static async Task<string> ReadWithFrameworkAsync(byte[] body)
+    {
+        var form = new MultipartReader("xyz", new MemoryStream(body));
+        var parts = new StringBuilder();
+        try
+        {
+            while (await form.ReadNextSectionAsync() is { } part)
+            {
+                using var content = new StreamReader(part.Body, Encoding.Latin1, detectEncodingFromByteOrderMarks: false);
+                parts.Append($"[{part.Headers!.GetValueOrDefault("Name")}]{await content.ReadToEndAsync()}");
+            }
+        }
+        catch (Exception error) when (error is IOException or InvalidDataException)
+        {
+            return Refused;
+        }
+
+        return parts.ToString();
+    }
+
+    private static async Task<string> ReadAsync(byte[] body, Random random)
+    {
+        var http = new DefaultHttpContext();
+        http.Features.Set<IRequestBodyPipeFeature>(new ArrivingBody(Segments.Split(body, new(random.Next())), random));
+        var form = new MultipartPipeReader(http, "xyz", Timeout.InfiniteTimeSpan);
+        var parts = new StringBuilder();
+        try
+        {
+            while (await form.ReadHeadersAsync() is { } headers)
+            {
+                parts.Append($"[{headers.Find(header => header.Name == "Name").Value}]");
+                for (bool isEnd = false; !isEnd;)
+                {
+                    ReadResult read = await form.ReadAsync();
+                    ReadOnlySequence<byte> piece = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, random.Next(1, 40)));
+                    parts.Append(Encoding.Latin1.GetString(piece));
+                    isEnd = read.IsCompleted && piece.Length == read.Buffer.Length;
+                    form.AdvanceTo(piece.End);
+                }
+            }
+        }
+        catch (Exception error) when (error is IOException or InvalidDataException)
+        {
+            return Refused;
+        }
+
+        return parts.ToString();
+    }
+
+    /// <summary>A body of which a few more bytes arrive whenever all have been examined.</summary>
+    private sealed class ArrivingBody(ReadOnlySequence<byte> rest, Random random) : PipeReader, IRequestBodyPipeFeature
+    {
+        private long _arrived;
+        private long _examined;
+
+        public PipeReader Reader => this;
+
+        public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+        {
+            _arrived = Math.Min(rest.Length, _arrived + (_examined == _arrived ? random.Next(1, 30) : 0));
+            return new(new ReadResult(rest.Slice(0, _arrived), isCanceled: false, isCompleted: _arrived == rest.Length));
+        }
+
+        public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
+
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
+        {
+            _examined = rest.Slice(consumed, examined).Length;
+            _arrived -= rest.Slice(0, consumed).Length;
+            rest = rest.Slice(consumed);
+        }
+
+        public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
+
+        public override void CancelPendingRead() => throw new NotSupportedException();
+
+        public override void Complete(Exception? exception = null) => throw new NotSupportedException();
+    }
+}

@@ -1,0 +1,89 @@
+using System.Reflection;
+using System.Runtime.InteropServices;
+using JobNode.Hashing;
+using JobNode.Tests.Support;
+using Microsoft.CodeAnalysis;
+using Microsoft.CodeAnalysis.CSharp;
+
+namespace JobNode.Tests.Hashing;
+
+/// <summary>Runs the AVX-512 kernels for messages on any processor, with their instructions written in C#.</summary>
+public sealed unsafe class EmulatedAvx512Tests
+{
+    /// <summary>Classes in the kernels' own namespace hide the intrinsics.</summary>
+    private const string Instructions = """
+        using System;
+        using System.Numerics;
+        using System.Runtime.Intrinsics;
+        using V = System.Runtime.Intrinsics.Vector512<ulong>;
+        using H = System.Runtime.Intrinsics.Vector256<ulong>;
+
+        namespace JobNode.Hashing;
+
+        static unsafe class Avx512F
+        {
+            public static V Add(V x, V y) => x + y;
+            public static V ShiftRightLogical(V x, int bits) => x >>> bits;
+            public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (64 - bits));
+            public static V LoadAlignedVector512(ulong* at) => (nuint)at % 64 == 0 ? Vector512.Load(at) : default;
+            public static void StoreAligned(ulong* at, V x) => ((nuint)at % 64 == 0 ? x : default).Store(at);
+            public static V UnpackLow(V x, V y) => Vector512.Create(x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6]);
+            public static V UnpackHigh(V x, V y) => Vector512.Create(x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7]);
+
+            public static V TernaryLogic(V x, V y, V z, int table)
+            {
+                V result = default;
+                for (int row = 0; row < 8; row++)
+                    if ((table >> row & 1) != 0)
+                        result |= ((row & 4) != 0 ? x : ~x) & ((row & 2) != 0 ? y : ~y) & ((row & 1) != 0 ? z : ~z);
+                return result;
+            }
+
+            public static class VL
+            {
+                public static H RotateRight(H x, int bits) => (x >>> bits) | (x << (64 - bits));
+                public static H TernaryLogic(H x, H y, H z, int table) =>
+                    Avx512F.TernaryLogic(x.ToVector512(), y.ToVector512(), z.ToVector512(), table).GetLower();
+            }
+        }
+
+        static class Avx512BW
+        {
+            public static Vector512<byte> Shuffle(Vector512<byte> x, Vector512<byte> control) => Vector512.Create(
+                System.Runtime.Intrinsics.X86.Avx2.Shuffle(x.GetLower(), control.GetLower()),
+                System.Runtime.Intrinsics.X86.Avx2.Shuffle(x.GetUpper(), control.GetUpper()));
+        }
+        """;
+
+    [ThreadStatic]
+    private static delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> t_code;
+
+    [Fact]
+    public void The_kernels_for_messages_pass_their_self_test()
+    {
+        string source = File.ReadAllText(Repository.PathOf("src/JobNode/Hashing/Avx512MessageKernels.g.cs"));
+        string[] libraries = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator);
+        var compilation = CSharpCompilation.Create(
+            "emulated",
+            [CSharpSyntaxTree.ParseText(source), CSharpSyntaxTree.ParseText(Instructions)],
+            libraries.Where(path => Path.GetFileName(path).StartsWith("System.", StringComparison.Ordinal))
+                .Select(path => MetadataReference.CreateFromFile(path)),
+            new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, allowUnsafe: true));
+        using var assembly = new MemoryStream();
+        Assert.DoesNotContain(compilation.Emit(assembly).Diagnostics, found => found.Severity == DiagnosticSeverity.Error);
+
+        Type kernels = Assembly.Load(assembly.ToArray()).GetType("JobNode.Hashing.Avx512MessageKernels")!;
+        foreach (int lanes in new[] { 4, 8, 16 })
+        {
+            // These call other methods, so they must be called as managed code.
+            t_code = (delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void>)
+                kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
+            delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Enter;
+            Assert.Null(new MessageKernel(lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
+        }
+    }
+
+    [UnmanagedCallersOnly]
+    private static void Enter(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
+        t_code(state, scratch, constants, blocks, steps);
+}

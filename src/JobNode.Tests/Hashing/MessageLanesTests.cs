@@ -1,0 +1,163 @@
+using System.Buffers;
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using JobNode.Hashing;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Hashing;
+
+public sealed unsafe class MessageLanesTests
+{
+    /// <summary>Blocks that the counting kernel has absorbed on this thread, in all its lanes.</summary>
+    [ThreadStatic]
+    private static long t_blocksInLanes;
+
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 12)];
+
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    public void Uploads_of_any_length_and_chunking_have_the_right_digest_while_others_are_aborted(int seed)
+    {
+        var random = new Random(seed);
+        MessageKernel[] kernels = [.. ChainKernel.Create(null).Paths.SelectMany(path => path.MessageKernels)];
+        var pool = new ManualQueue(threads: random.Next(1, 4));
+        var lanes = new MessageLanes(new([kernels[seed % kernels.Length]]), pool);
+        List<Upload> uploads = [.. Enumerable.Range(0, 40).Select(_ => new Upload(random))];
+        int finished = 0;
+        while (uploads.Count > 0)
+        {
+            Upload upload = uploads[random.Next(uploads.Count)];
+            pool.HasOtherWork = random.Next(2) == 0;
+            if (!upload.Message.IsCompleted)
+            {
+                Assert.True(pool.RunNext(), "bytes wait, but no turn is queued");
+            }
+            else if (upload.Sent == upload.Bytes.Length)
+            {
+                Assert.Equal(SHA512.HashData(upload.Bytes), upload.Message.Result.Finish().Bytes.ToArray());
+                uploads.Remove(upload);
+                finished++;
+            }
+            else
+            {
+                upload.SendMore(lanes, random);
+                if (random.Next(30) == 0)
+                {
+                    uploads.Remove(upload);
+                }
+            }
+        }
+
+        Assert.InRange(finished, 20, 40);
+    }
+
+    [Fact]
+    public void A_lone_upload_is_hashed_at_once_on_the_callers_thread()
+    {
+        var pool = new ManualQueue(threads: 2);
+        Task<BodyHasher> message = Append(CreateLanes(pool), new byte[100_000], mayBlock: true);
+        Assert.True(message.IsCompletedSuccessfully);
+        Assert.False(pool.RunNext());
+        Assert.Equal(0, t_blocksInLanes);
+    }
+
+    [Fact]
+    public void Uploads_that_arrive_while_the_pool_is_busy_share_the_lanes_and_finish_in_order()
+    {
+        const int Blocks = 800;
+        var pool = new ManualQueue(threads: 1) { HasOtherWork = true };
+        MessageLanes lanes = CreateLanes(pool);
+        Task<BodyHasher>[] messages =
+            [.. Enumerable.Range(0, 12).Select(_ => Append(lanes, new byte[Blocks * 128], mayBlock: true))];
+        while (pool.RunNext())
+        {
+            bool[] areDone = [.. messages.Select(message => message.IsCompleted)];
+            Assert.Equal(areDone.OrderDescending(), areDone);
+        }
+
+        Assert.All(messages, message => Assert.True(message.IsCompletedSuccessfully));
+        Assert.Equal(12 * Blocks, t_blocksInLanes);
+    }
+
+    [Fact]
+    public void A_small_upload_does_not_wait_for_the_end_of_large_ones()
+    {
+        var pool = new ManualQueue(threads: 1) { HasOtherWork = true };
+        MessageLanes lanes = CreateLanes(pool);
+        Task<BodyHasher> large = Append(lanes, new byte[1 << 20], mayBlock: true);
+        pool.RunNext();
+        Task<BodyHasher> small = Append(lanes, new byte[16_000], mayBlock: true);
+        while (!small.IsCompleted)
+        {
+            Assert.True(pool.RunNext());
+        }
+
+        Assert.False(large.IsCompleted);
+    }
+
+    private static Task<BodyHasher> Append(MessageLanes lanes, byte[] bytes, bool mayBlock) =>
+        lanes.AppendAsync(new BodyHasher(), new(bytes), mayBlock).AsTask();
+
+    private static MessageLanes CreateLanes(WorkQueue pool)
+    {
+        t_blocksInLanes = 0;
+        var one = new MessageKernel(1, 1, &StreamKernels.Absorb1) { SecondsPerStep = 1 };
+        delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &AbsorbAndCount;
+        var four = new MessageKernel(4, 4, (nint)counting) { SecondsPerStep = 1.5 };
+        return new MessageLanes(new([one, four]), pool);
+    }
+
+    [UnmanagedCallersOnly]
+    private static void AbsorbAndCount(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
+    {
+        Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
+        t_blocksInLanes += 4 * (long)steps;
+    }
+
+    private sealed class Upload
+    {
+        public Upload(Random random)
+        {
+            Bytes = new byte[random.Next(4) == 0 ? random.Next(400) : random.Next(300_000)];
+            random.NextBytes(Bytes);
+        }
+
+        public byte[] Bytes { get; }
+
+        public int Sent { get; private set; }
+
+        public Task<BodyHasher> Message { get; private set; } = Task.FromResult(new BodyHasher());
+
+        public void SendMore(MessageLanes lanes, Random random)
+        {
+            int length = Math.Min(Bytes.Length - Sent, random.Next(100_000));
+            ReadOnlySequence<byte> piece = Segments.Split(Bytes.AsMemory(Sent, length), random);
+            Message = lanes.AppendAsync(Message.Result, piece, mayBlock: random.Next(2) == 0).AsTask();
+            Sent += length;
+        }
+    }
+
+    private sealed class ManualQueue(int threads) : WorkQueue
+    {
+        private readonly Queue<IThreadPoolWorkItem> _work = new();
+
+        public bool HasOtherWork { get; set; }
+
+        public override int Threads => threads;
+
+        public override bool HasBacklog => HasOtherWork || _work.Count > 0;
+
+        public override void Enqueue(IThreadPoolWorkItem work)
+        {
+            _work.Enqueue(work);
+            Assert.InRange(_work.Count, 1, threads);
+        }
+
+        public bool RunNext()
+        {
+            _work.TryDequeue(out IThreadPoolWorkItem? work);
+            work?.Execute();
+            return work is not null;
+        }
+    }
+}

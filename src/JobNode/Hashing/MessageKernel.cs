@@ -1,0 +1,80 @@
+using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.Arm;
+using static JobNode.Hashing.Sha512;
+
+namespace JobNode.Hashing;
+
+/// <summary>A multi-buffer kernel: it absorbs blocks of a different message in each lane.</summary>
+/// <param name="lanes">See <see cref="Kernel"/>.</param>
+/// <param name="setLanes">See <see cref="Kernel"/>.</param>
+/// <param name="code">A native function. Its arguments are the hash values, space for the message schedules, the round constants,
+/// a pointer to each lane's blocks and the number of blocks per lane.</param>
+internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) : Kernel(lanes, setLanes)
+{
+    /// <summary>The fastest kernel for a single message.</summary>
+    public static readonly MessageKernel Single = AdvSimd.Arm64.IsSupported
+        ? ArmSha512.FindPath()?.MessageKernels[0] ?? new(1, 1, &ArmMessageKernels.Absorb1)
+        : new(1, 1, &StreamKernels.Absorb1);
+
+    /// <summary>Creates a kernel from a generated method.</summary>
+    public MessageKernel(int lanes, int setLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
+        : this(lanes, setLanes, (nint)code)
+    {
+        // The first call must be an ordinary one, because that is when the JIT compiles the code.
+        code(null, null, null, null, 0);
+    }
+
+    /// <summary>Absorbs the same number of blocks of up to <see cref="Kernel.Lanes"/> messages.</summary>
+    /// <param name="states">The hash value of each message, eight words each.</param>
+    /// <param name="messages">The address of each message's next block, which must be pinned.</param>
+    /// <param name="blocks">How many blocks to absorb of each.</param>
+    [SkipLocalsInit]
+    public void Absorb(Span<ulong> states, ReadOnlySpan<nint> messages, int blocks)
+    {
+        // Unused lanes need valid memory, too.
+        nint* pointers = stackalloc nint[Lanes];
+        for (int lane = 0; lane < Lanes; lane++)
+        {
+            pointers[lane] = messages[lane < messages.Length ? lane : 0];
+        }
+
+        byte* room = stackalloc byte[RoomBytes];
+        ulong* state = Align(room);
+        Scatter(states, state);
+        fixed (ulong* constants = RoundConstants)
+        {
+            ((delegate* unmanaged<ulong*, ulong*, ulong*, nint*, ulong, void>)code)(
+                state, state + ScratchOffset, constants, pointers, (ulong)blocks);
+        }
+
+        Gather(state, states);
+    }
+
+    protected override void RunBoth(Span<ulong> actual, Span<ulong> expected, int steps)
+    {
+        ulong[] words = Pattern(Lanes * steps * BlockWords, steps + 1);
+        for (int block = 0; block < Lanes * steps; block++)
+        {
+            Compress(expected.Slice(block / steps * DigestWords, DigestWords), words.AsSpan(block * BlockWords, BlockWords));
+        }
+
+        BinaryPrimitives.ReverseEndianness(words, words);
+        Span<nint> messages = stackalloc nint[Lanes];
+        fixed (ulong* first = words)
+        {
+            for (int lane = 0; lane < Lanes; lane++)
+            {
+                messages[lane] = (nint)(first + (lane * steps * BlockWords));
+            }
+
+            Absorb(actual, messages, steps);
+        }
+    }
+
+    protected override void RunAnything(Span<ulong> states, int steps)
+    {
+        byte* message = stackalloc byte[steps * BlockBytes];
+        Absorb(states, [(nint)message], steps);
+    }
+}
