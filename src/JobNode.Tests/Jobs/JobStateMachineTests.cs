@@ -324,7 +324,7 @@ public sealed class JobStateMachineTests
                 var added = new List<JobRecord>();
                 foreach (int queue in tables.Pending.Used)
                 {
-                    tables.ReadPending(cursor, queue, int.MaxValue, 1_000_000, added);
+                    tables.ReadPending(cursor, queue, int.MaxValue, added);
                 }
 
                 unfinished.UnionWith(added.Select(job => new JobId(job.Id)));

@@ -31,6 +31,6 @@ public sealed class ClusterSpeedTests
         old.LaneShares.Clear();
         Assert.Equal(15_000_000, new ClusterSpeed([old]).RateOf(3));
         Assert.Equal(20_000_000, new ClusterSpeed([old]).RateOf(8));
-        Assert.Equal(26_000_000, new ClusterSpeed([old, _node]).RateOf(6), tolerance: 10.0);
+        Assert.Equal(30_000_000, new ClusterSpeed([old, _node]).RateOf(6), tolerance: 10.0);
     }
 }

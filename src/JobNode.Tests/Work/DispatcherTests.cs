@@ -135,21 +135,48 @@ public sealed class DispatcherTests
     [Fact]
     public void A_node_that_joins_gets_the_waiting_jobs_at_once_and_then_its_share_of_the_running_ones()
     {
-        WorkerHand first = Join("a", threads: 1, lanes: 16);
-        Enqueue(26, Long);
+        WorkerHand first = Join("a", threads: 1, lanes: 16, isOneCore: true);
+        Enqueue(24, Long);
         Assign();
-        WorkerHand second = Join("b", threads: 1, lanes: 16);
+        WorkerHand second = Join("b", threads: 1, lanes: 16, isOneCore: true);
         Assign();
-        Assert.Equal((16, 10), (first.Jobs.Count, second.Jobs.Count));
+        Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
 
         first.TakeOutbox();
         Rearrange();
         Return(first, 7_000_000);
         Assign();
-        Assert.Equal((13, 13), (first.Jobs.Count, second.Jobs.Count));
+        Assert.Equal((13, 11), (first.Jobs.Count, second.Jobs.Count));
         Assert.Equal(3, second.TakeOutbox()!.Assigned.Count(job => job.Done == 7_000_000));
         Rearrange();
         Assert.Null(second.TakeOutbox());
+    }
+
+    [Fact]
+    public void A_starved_worker_loses_all_jobs_even_if_it_never_reports_them_and_gets_new_ones_once_it_has_recovered()
+    {
+        WorkerHand starved = Join("a", threads: 2, lanes: 2);
+        Enqueue(1, Long);
+        Enqueue(1, 1_000);
+        Assign();
+        starved.TakeOutbox();
+        WorkerHand other = Join("b", threads: 2, lanes: 2);
+        Member well = starved.Member;
+        starved.Member = new Member(well) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
+        for (int tick = 0; tick <= WorkRules.ReturnTimeoutTicks + 2; tick++)
+        {
+            Rearrange();
+        }
+
+        Assert.Equal((0, 2), (starved.Jobs.Count, other.Jobs.Count));
+        Enqueue(5, Long);
+        Assign();
+        Assert.Empty(starved.Jobs);
+
+        starved.Member = well;
+        Rearrange();
+        Assign();
+        Assert.Equal(2, starved.Jobs.Count);
     }
 
     [Fact]
@@ -198,47 +225,6 @@ public sealed class DispatcherTests
         WorkerHand hand = Join("a", threads: 1, lanes: 4);
         Assign();
         Assert.Equal([4, 3, 2, 1], hand.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
-    }
-
-    [Fact]
-    public void The_time_until_all_is_done_includes_the_longest_job_while_others_overtake_it()
-    {
-        Enqueue(1, 100 * Long);
-        Join("a", threads: 1, lanes: 1);
-        Enqueue(10, Long, priority: 9);
-        Assign();
-        Assert.Equal(10_000, _dispatcher.EstimateSeconds(0), precision: 3);
-        Assert.Equal(12_000, _dispatcher.EstimateSeconds(120 * Long));
-    }
-
-    [Fact]
-    public void The_time_left_of_a_job_follows_its_own_speed_and_hardly_changes_when_that_varies()
-    {
-        // Its worker is slower than it believes.
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
-        Enqueue(1, 1_001 * Long);
-        Assign();
-        for (int second = 0; second <= 100; second++)
-        {
-            Advance(hand, 1, (ulong)(2 + (500_000 * second) + (second % 2 == 0 ? 0 : 100_000)), second);
-            if (second > 20)
-            {
-                double left = _dispatcher.FindProgress([JobId.From(RandomCommands.Number(1))]).Values.Single().SecondsLeft!.Value;
-                Assert.InRange(left, 195_000, 205_000);
-                Assert.Equal(left, _dispatcher.EstimateSeconds(0));
-            }
-        }
-    }
-
-    [Fact]
-    public void A_job_that_hardly_got_ahead_in_its_first_second_is_not_expected_to_take_for_ever()
-    {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
-        Enqueue(1, 101 * Long);
-        Assign();
-        Advance(hand, 1, 2, 0);
-        Advance(hand, 1, 1_002, 1);
-        Assert.InRange(_dispatcher.EstimateSeconds(0), 10_000, 20_000);
     }
 
     [Theory]
@@ -297,23 +283,13 @@ public sealed class DispatcherTests
         Assert.Single(hand.Jobs, job => job.IsShort);
     }
 
-    [Theory]
-    [InlineData(999_999, 0)]
-    [InlineData(1_000_000, 1)]
-    [InlineData(7_999_999, 1)]
-    [InlineData(8_000_000, 2)]
-    [InlineData(4_096_000_000, 5)]
-    public void Each_time_its_work_grows_eightfold_a_job_lets_a_thousand_newer_ones_go_first(ulong done, int eightfolds)
-    {
-        var job = new DispatchedJob(new JobRecord { Done = done, Iterations = ulong.MaxValue }, new Client(), order: 7);
-        Assert.Equal(7 + (1_000 * eightfolds), job.Place);
-    }
-
     [Fact]
-    public void A_job_makes_room_for_a_newer_one_after_its_slice_and_later_continues_where_it_was()
+    public void A_job_makes_room_for_a_smaller_one_after_its_slice_and_later_continues_where_it_was()
     {
         WorkerHand hand = Join("a", threads: 1, lanes: 1);
-        Enqueue(2, Long);
+        Enqueue(1, Long);
+        Assign();
+        Enqueue(1, Long / 2);
         Assign();
         hand.TakeOutbox();
         Rearrange();
@@ -377,7 +353,7 @@ public sealed class DispatcherTests
     [Fact]
     public void A_job_reassigned_before_it_was_sent_is_sent_only_to_its_new_worker()
     {
-        WorkerHand busy = Join("a", threads: 1, lanes: 4);
+        WorkerHand busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
         Enqueue(2, Long);
         Assign();
         WorkerHand idle = Join("b", threads: 1, lanes: 4);
@@ -441,14 +417,14 @@ public sealed class DispatcherTests
 
     private static int Number(Google.Protobuf.ByteString id) => (int)JobId.From(id).Value;
 
-    private WorkerHand Join(string node, uint threads, uint lanes, bool isLocal = false)
+    private WorkerHand Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
     {
         var hand = new WorkerHand(new Member
         {
             Id = node,
             Threads = threads,
             Lanes = lanes,
-            FullRate = 1_000_000 * lanes,
+            FullRate = 1_000_000 * (isOneCore ? 1 : lanes),
             ChainRate = 1_000_000,
             Protocol = 1,
         })
@@ -500,18 +476,16 @@ public sealed class DispatcherTests
 
     private void Rearrange() => _decisions = _dispatcher.Decide(rearranges: true);
 
-    private void Advance(WorkerHand hand, int id, ulong done, int second = 0) => _dispatcher.Advance(
+    private void Advance(WorkerHand hand, int id, ulong done) => _dispatcher.Advance(
         hand,
         [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
-        isReturn: false,
-        TimeSpan.FromSeconds(second));
+        isReturn: false);
 
     /// <summary>The worker reports the progress of all jobs that were taken from it.</summary>
     private void Return(WorkerHand hand, ulong done) => _dispatcher.Advance(
         hand,
         [.. hand.Returning.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
-        isReturn: true,
-        TimeSpan.Zero);
+        isReturn: true);
 
     private static WorkModel Run(int seed, double verifyShare, int wrongEvery)
     {

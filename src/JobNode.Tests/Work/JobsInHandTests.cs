@@ -86,6 +86,16 @@ public sealed class JobsInHandTests
     }
 
     [Fact]
+    public async Task Short_jobs_that_need_several_slices_end_in_the_order_assigned()
+    {
+        int lanes = Kernel.Best.Lanes;
+        Hand hand = Create(threads: 1);
+        hand.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, (ulong)(3 * SliceTurns * QuantumSteps))));
+        TurnOften(hand, (3 * SliceTurns) + 2);
+        Assert.Equal(Enumerable.Range(1, lanes), (await TakeFinishedAsync(hand)).Finished.Select(Number).Order());
+    }
+
+    [Fact]
     public void A_stream_of_short_jobs_does_not_stop_the_long_ones()
     {
         Hand hand = Create(threads: 1);

@@ -24,7 +24,7 @@ internal sealed class SimulatedCluster
 
     public JobTables Tables => _machine.Tables;
 
-    public Dispatcher Dispatcher { get; } = new(0, new Random(1));
+    public Dispatcher Dispatcher { get; private set; } = new(0, new Random(1));
 
     /// <summary>Seconds since the start.</summary>
     public double Now => _steps * Step;
@@ -61,6 +61,16 @@ internal sealed class SimulatedCluster
 
     /// <summary>Lets other programs leave only this part of the processor time to the hash threads of all nodes.</summary>
     public void Slow(double share) => _nodes.ForEach(node => node.Share = share);
+
+    /// <summary>The same for one node.</summary>
+    public void Slow(int node, double share) => _nodes[node].Share = share;
+
+    /// <summary>Loses all nodes, and all that is not in the log.</summary>
+    public void Crash()
+    {
+        _nodes.Clear();
+        Dispatcher = new(0, new Random(1));
+    }
 
     /// <param name="client">The number of its client.</param>
     /// <param name="iterations">Its length.</param>
@@ -102,11 +112,10 @@ internal sealed class SimulatedCluster
                 finished.ForEach(job => Find(job).EndedAt = Now);
                 Dispatcher.Finish(node.Hand, finished);
                 hasFinished |= finished.Count > 0;
-                Dispatcher.Advance(node.Hand, node.TakeDropped(), isReturn: true, TimeSpan.FromSeconds(Now));
+                Dispatcher.Advance(node.Hand, node.TakeDropped(), isReturn: true);
                 if (_steps % StepsPerReport == 0)
                 {
-                    var now = TimeSpan.FromSeconds(Now);
-                    Dispatcher.Advance(node.Hand, node.Report(now), isReturn: false, now);
+                    Dispatcher.Advance(node.Hand, node.Report(TimeSpan.FromSeconds(Now)), isReturn: false);
                 }
             }
 
@@ -128,9 +137,8 @@ internal sealed class SimulatedCluster
         }
 
         var outlook = Outlook.Create(state, backlog, TimeSpan.FromSeconds(Now), last);
-        for (int slot = 0; slot >= 0;)
+        while (outlook.ReadBatches(Tables))
         {
-            slot = outlook.ReadBatches(Tables, last, slot);
         }
 
         return outlook;
@@ -160,6 +168,7 @@ internal sealed class SimulatedCluster
                 foreach (Job job in message.Assigned)
                 {
                     Find(job).StartedAt ??= Now;
+                    Find(job).Assignments++;
                 }
             }
         }
@@ -196,4 +205,7 @@ internal sealed class SimulatedJob(int client, int batch, int priority, double i
     public double? StartedAt { get; set; }
 
     public double? EndedAt { get; set; }
+
+    /// <summary>How often it was given to a worker.</summary>
+    public int Assignments { get; set; }
 }

@@ -14,12 +14,14 @@ internal sealed class SimulatedNode(WorkerHand hand)
 
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Queue<Chain> _waiting = new();
+    private readonly PriorityQueue<Chain, long> _waitingShort = new();
     private readonly List<Chain> _lanes = [];
     private readonly List<Job> _dropped = [];
     private readonly double _fullRate = hand.Member.FullRate;
     private readonly double _chainRate = hand.Member.ChainRate;
     private readonly RateMeter _meter = new(hand.Member.FullRate, hand.Member.ChainRate, (int)hand.Member.Threads);
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
+    private long _added;
 
     public WorkerHand Hand => hand;
 
@@ -39,9 +41,9 @@ internal sealed class SimulatedNode(WorkerHand hand)
 
         foreach (Job job in message.Assigned)
         {
-            var chain = new Chain(job);
+            var chain = new Chain(job, _added++);
             _chains.Add(JobId.From(job.Id), chain);
-            _waiting.Enqueue(chain);
+            LineUp(chain);
         }
     }
 
@@ -105,7 +107,7 @@ internal sealed class SimulatedNode(WorkerHand hand)
                 _lanes[lane] = next;
                 if (!isFinished)
                 {
-                    _waiting.Enqueue(chain);
+                    LineUp(chain);
                 }
             }
             else if (isFinished)
@@ -121,10 +123,20 @@ internal sealed class SimulatedNode(WorkerHand hand)
         }
     }
 
+    private void LineUp(Chain chain)
+    {
+        _waiting.Enqueue(chain);
+        if (WorkRules.IsShort(chain.Job.Iterations))
+        {
+            _waitingShort.Enqueue(chain, chain.Order);
+        }
+    }
+
     private Chain? TakeWaiting()
     {
         while (_waiting.TryDequeue(out Chain? chain))
         {
+            chain = WorkRules.IsShort(chain.Job.Iterations) ? _waitingShort.Dequeue() : chain;
             if (!chain.IsDropped)
             {
                 chain.Slice = 0;
@@ -135,8 +147,10 @@ internal sealed class SimulatedNode(WorkerHand hand)
         return null;
     }
 
-    private sealed class Chain(Job job)
+    private sealed class Chain(Job job, long order)
     {
+        public long Order => order;
+
         public Job Job => job;
 
         public double Done { get; set; } = job.Done;

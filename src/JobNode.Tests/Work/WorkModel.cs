@@ -18,7 +18,6 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     private readonly Dictionary<string, Worker> _workers = [];
     private Dispatcher _dispatcher = null!;
     private int _jobs;
-    private TimeSpan _now;
 
     public HashSet<string> Quarantined { get; } = [];
 
@@ -285,8 +284,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
         {
-            _now += TimeSpan.FromMilliseconds(100);
-            _dispatcher.Advance(worker.Hand!, message.Progress, isReturn: message.Me is null, _now);
+            _dispatcher.Advance(worker.Hand!, message.Progress, isReturn: message.Me is null);
             _dispatcher.Finish(worker.Hand!, message.Finished);
         }
     }

@@ -107,8 +107,8 @@ internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 /// <param name="IterationsPerSecondNow">Throughput over the last seconds.</param>
 /// <param name="IterationsRemaining">Work left, in iterations, as old as the numbers in <paramref name="Queue"/>.</param>
 /// <param name="EtaSeconds">Estimated seconds until no work is left; null if unknown.</param>
-/// <param name="NodesWanted">How many nodes like these are needed to empty the queue within <c>--drain-target</c>, but not more
-/// than have a thread for each unfinished job.</param>
+/// <param name="NodesWanted">How many nodes like these are needed to empty the queue within <c>--drain-target</c>. A job that
+/// takes longer than that counts as one lane, because more nodes do not finish it sooner.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,

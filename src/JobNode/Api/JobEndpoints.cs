@@ -303,9 +303,6 @@ internal static class JobEndpoints
             job.Job is { State: JobState.Pending, IsPaused: false } ? forecaster.OfJob(job.Job) : Times.Unknown));
     }
 
-    /// <summary>A running job may have to make room for others, or be slower than its node could be.</summary>
-    private static double? Later(double? first, double? second) => first > second ? first : second ?? first;
-
     private static JobView View(NamedJob named, JobProgress? running, Times times)
     {
         (JobRecord job, JobLabel label, string? client) = named;
@@ -318,7 +315,7 @@ internal static class JobEndpoints
             job.Iterations,
             done,
             (double)done / job.Iterations,
-            Later(times.SecondsToEnd, running?.SecondsLeft),
+            times.SecondsToEnd,
             job.Priority,
             Query.Iso(job.EnqueuedMs),
             job.FinishedMs == 0 ? null : Query.Iso(job.FinishedMs),

@@ -104,7 +104,11 @@ internal sealed class StatusView(
             totals.Rate,
             iterations,
             cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
-            CountWanted(cluster.IterationsLeft, cluster.Pending + cluster.Running, totals, options.DrainTarget));
+            CountWanted(
+                cluster.HasIterationsDue ? cluster.IterationsDue : cluster.IterationsLeft,
+                cluster.Pending + cluster.Running,
+                totals,
+                options.DrainTarget));
     }
 
     /// <summary>Counts the jobs and the iterations left. Without word from the leader, a voter knows the jobs on its disk, and

@@ -35,7 +35,8 @@ internal static class StatusText
         ];
         if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
         {
-            parts.Add(new Text($"target  {status.NodesWanted} nodes would empty the queue within --drain-target"));
+            parts.Add(new Text(
+                $"target  {status.NodesWanted} nodes would finish each job within --drain-target, or give it a lane"));
         }
 
         parts.Add(new Text(""));

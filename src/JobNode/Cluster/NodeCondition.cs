@@ -25,6 +25,10 @@ internal sealed partial class NodeCondition(
     /// <summary>A disk may be slow for moments, because of a backup for example.</summary>
     private const int LooksBeforeSlow = 5;
 
+    /// <summary>With less than this share of the CPU time for that many looks, other programs are in the way.</summary>
+    private const double CpuShareLow = 0.25;
+    private const int LooksBeforeCpuLow = 10;
+
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan FailureShown = TimeSpan.FromSeconds(20);
 
@@ -56,6 +60,12 @@ internal sealed partial class NodeCondition(
     /// <summary>Whether this process uses more memory than <c>--max-memory</c>.</summary>
     public bool IsMemoryLow { get; private set; }
 
+    /// <summary>The speed of the hash threads as a share of that at start.</summary>
+    public double HashSpeedShare { get; set; } = 1;
+
+    /// <summary>Whether hashing has been slow for a while, and not because this process uses the CPU otherwise.</summary>
+    public bool IsCpuLow { get; private set; }
+
     /// <summary>What is wrong with this node, and what to do.</summary>
     public IReadOnlyList<string> Warnings =>
     [
@@ -76,6 +86,9 @@ internal sealed partial class NodeCondition(
                 : $"jobnode is using more than {_memoryMax >> 20} MiB of memory, so "
                     + (formation.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
                         : "this node refuses new jobs. Send them to another one, or use a larger machine."),
+            !IsCpuLow ? null
+                : "Other programs leave jobnode little CPU time, so jobs are slow here, or go to other nodes. Stop those "
+                    + "programs, or give jobnode cores of its own.",
             _oldJobs,
         }.OfType<string>(),
         .. findExpiry(),
@@ -115,7 +128,8 @@ internal sealed partial class NodeCondition(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         long started = Stopwatch.GetTimestamp();
-        int slowLooks = 0;
+        int slowLooks = 0, cpuLowLooks = 0;
+        TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
         var garbage = new Garbage(log);
         var seen = new Dictionary<string, int>();
         for (; ; await Task.Delay(Pause, stoppingToken))
@@ -131,6 +145,12 @@ internal sealed partial class NodeCondition(
             IsDiskLow = !options.ComputeOnly && new DriveInfo(folder.Root).AvailableFreeSpace < options.FreeDiskBytesMin;
             slowLooks = formation.IsVoter && log.WriteTime > SlowWrite ? slowLooks + 1 : 0;
             IsDiskSlow = slowLooks >= LooksBeforeSlow;
+            TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
+            cpuTime += used;
+            bool isCpuLow = HashSpeedShare < CpuShareLow
+                && used / Pause < CpuShareLow * Math.Min(Threads, Environment.ProcessorCount);
+            cpuLowLooks = isCpuLow ? cpuLowLooks + 1 : 0;
+            IsCpuLow = cpuLowLooks >= LooksBeforeCpuLow;
             seen = Warnings.ToDictionary(warning => warning, warning => seen.GetValueOrDefault(warning) + 1);
             foreach (string warning in seen.Keys.Where(warning => seen[warning] == LooksBeforeLogged))
             {

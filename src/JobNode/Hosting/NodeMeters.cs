@@ -203,7 +203,9 @@ internal sealed class NodeMeters : IDisposable
             .Where(group => group.Value > 0);
         });
         Gauge(
-            "nodes_wanted", "Nodes needed to empty the queue within --drain-target", () => view.Describe().NodesWanted);
+            "nodes_wanted",
+            "Nodes needed to finish each job within --drain-target, or give it a lane",
+            () => view.Describe().NodesWanted);
         Gauges("entries_behind", "Log entries that a voter has not received yet", () =>
             view.Describe().Nodes.Where(node => node is { Alive: true, EntriesBehind: not null }).Select(
                 node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.ApiAddress ?? node.Address))));

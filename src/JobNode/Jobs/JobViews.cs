@@ -103,26 +103,19 @@ internal static class JobViews
         return slot < 0 ? null : tables.Find(new JobId(tables.Keys[slot].Job));
     }
 
-    /// <summary>Appends pending jobs of one queue to a list, starting at the cursor, and advances the cursor. Skips paused jobs,
-    /// and those that the cursor is not for.</summary>
+    /// <summary>Appends pending jobs of one queue to a list, starting at the cursor, and advances the cursor. Skips paused
+    /// jobs.</summary>
     /// <returns>True at the end of the queue.</returns>
-    public static bool ReadPending(
-        this JobTables tables, PendingCursor cursor, int queue, int lookMax, int max, List<JobRecord> into)
+    public static bool ReadPending(this JobTables tables, PendingCursor cursor, int queue, int max, List<JobRecord> into)
     {
-        int end = into.Count + max;
-        for (int left = lookMax; left > 0 && into.Count < end; left--)
+        for (int left = max; left > 0; left--)
         {
             if (!tables.Pending[queue]!.TryNext(cursor[queue], out ulong place, out int slot, isFree: true))
             {
                 return true;
             }
 
-            ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (cursor.IsFor(job.Iterations))
-            {
-                into.Add(job);
-            }
-
+            into.Add(tables.Jobs[slot]);
             cursor[queue] = place + 1;
         }
 
@@ -136,11 +129,9 @@ internal readonly record struct JobLabel(string Name, string Batch);
 /// <summary>
 /// A reader's position in each queue of pending jobs. It stays valid when jobs are removed, and new jobs come after it.
 /// </summary>
-internal sealed class PendingCursor(ulong iterationsMin = 0, ulong iterationsMax = ulong.MaxValue)
+internal sealed class PendingCursor
 {
     private readonly ulong[] _next = new ulong[PendingQueue.QueueCount];
 
     public ref ulong this[int queue] => ref _next[queue];
-
-    public bool IsFor(ulong iterations) => iterations >= iterationsMin && iterations <= iterationsMax;
 }

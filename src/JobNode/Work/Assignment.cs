@@ -1,6 +1,6 @@
 namespace JobNode.Work;
 
-/// <summary>The rules by which workers get jobs that wait, make room for others, and share the long ones.</summary>
+/// <summary>The rules by which workers get jobs that wait, make room for others, and pass jobs on to faster ones.</summary>
 internal static class Assignment
 {
     /// <summary>Assigns as many jobs as the workers have room for. The clients take turns.</summary>
@@ -43,7 +43,7 @@ internal static class Assignment
     }
 
     /// <summary>Replaces long jobs that have had their slice with others (<see cref="FindNewcomer"/>).</summary>
-    public static void MakeRoom(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs)
+    public static void MakeRoom(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs, long tick)
     {
         if (!jobs.NextLong.Any())
         {
@@ -51,53 +51,84 @@ internal static class Assignment
         }
 
         IEnumerable<DispatchedJob> served = hands
-            .Where(hand => hand.CanWork && double.IsPositiveInfinity(hand.Load(isShort: false)))
+            .Where(hand => hand.TakesJobs && double.IsPositiveInfinity(hand.Load(isShort: false)))
             .SelectMany(hand => hand.LongJobs)
             .Where(job => job.HadSlice)
             .OrderBy(job => job.Rank)
             .ThenBy(job => job.Priority)
-            .ThenByDescending(job => job.Place);
+            .ThenByDescending(job => job.Key);
         foreach (DispatchedJob old in served.ToArray())
         {
             if (FindNewcomer(jobs, old) is { } next)
             {
                 WorkerHand hand = old.Hand!;
                 jobs.Take(next);
-                TakeBack(old);
+                TakeBack(old, tick);
                 hand.Give(next);
             }
         }
     }
 
-    /// <summary>Takes long jobs from workers whose threads share themselves between several, as long as other workers would
-    /// compute them faster, for example after a node has joined.</summary>
-    public static void Spread(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs)
+    /// <summary>Takes all jobs from starved workers that are far slower than others, and gives them none until they have
+    /// recovered.</summary>
+    public static void AvoidStragglers(IReadOnlyCollection<WorkerHand> hands, long tick)
     {
-        WorkerHand[] able = [.. hands.Where(hand => hand.CanWork)];
-        if (able.Length < 2 || jobs.NextLong.Any() || hands.Any(hand => hand.Returning.Count > 0))
+        double fastest = FastestChainRate(hands);
+        foreach (WorkerHand hand in hands)
+        {
+            double factor = hand.IsStraggler ? WorkRules.StragglerFactor / 2 : WorkRules.StragglerFactor;
+            hand.IsStraggler = hand.Member.IsStarved && hand.Member.ChainRate * factor < fastest;
+            foreach (DispatchedJob job in hand.IsStraggler ? hand.Jobs.ToArray() : [])
+            {
+                TakeBack(job, tick);
+            }
+        }
+    }
+
+    /// <summary>Takes long jobs from their workers if free lanes elsewhere would finish them much sooner. <see cref="Fill"/> then
+    /// assigns them there.</summary>
+    public static void Migrate(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs, long tick)
+    {
+        if (hands.Count < 2 || jobs.NextLong.Any() || hands.Any(hand => hand.Returning.Count > 0))
         {
             return;
         }
 
-        Dictionary<WorkerHand, int> counts = able.ToDictionary(hand => hand, hand => hand.LongJobs.Count);
-        while (true)
+        var targets = new PriorityQueue<(WorkerHand Hand, int Chains), double>(hands
+            .Where(hand => double.IsFinite(hand.Load(isShort: false)))
+            .Select(hand => ((hand, hand.LongJobs.Count + 1), -hand.ChainRate(hand.LongJobs.Count + 1))));
+        var sources = new PriorityQueue<WorkerHand, double>(hands
+            .Where(hand => hand.CanWork && hand.LongJobs.Count > 0)
+            .Select(hand => (hand, hand.ChainRate(hand.LongJobs.Count))));
+        while (sources.TryDequeue(out WorkerHand? from, out double slow)
+            && targets.TryPeek(out (WorkerHand Hand, int Chains) to, out double negated)
+            && -negated >= WorkRules.MigrationSpeedup * slow)
         {
-            WorkerHand from = able.MaxBy(hand => hand.Crowding(counts[hand]))!;
-            WorkerHand to = able.MinBy(hand => hand.Crowding(counts[hand] + 1))!;
-            if (to.Crowding(counts[to] + 1) >= from.Crowding(counts[from]))
+            if (to.Hand == from
+                || from.LongJobs.Where(job => job.StaysUntil <= tick).MaxBy(job => job.Left) is not { } job
+                || (job.Left / slow) - (job.Left / -negated) < WorkRules.MigrationGainSeconds)
             {
-                return;
+                continue;
             }
 
-            counts[from]--;
-            counts[to]++;
-            TakeBack(from.LongJobs.MaxBy(job => job.Left)!);
+            job.StaysUntil = tick + WorkRules.MigrationCooldownTicks;
+            TakeBack(job, tick);
+            targets.Dequeue();
+            if (to.Chains < to.Hand.Member.Lanes)
+            {
+                targets.Enqueue((to.Hand, to.Chains + 1), -to.Hand.ChainRate(to.Chains + 1));
+            }
+
+            if (from.LongJobs.Count > 0)
+            {
+                sources.Enqueue(from, from.ChainRate(from.LongJobs.Count));
+            }
         }
     }
 
     /// <summary>
     /// Finds a waiting job that should replace one that has had its slice: one with a higher rank, one of a client with less work
-    /// in progress, or, of the same client, one with a higher priority or an earlier place.
+    /// in progress, or, of the same client, one with a higher priority or at least a slice less work left.
     /// </summary>
     private static DispatchedJob? FindNewcomer(KnownJobs jobs, DispatchedJob old)
     {
@@ -109,18 +140,21 @@ internal static class Assignment
             return next;
         }
 
-        next = old.Client.Ready(isShort: false).PeekBest();
-        return next is not null && (-next.Priority, next.Place).CompareTo((-old.Priority, old.Place)) < 0 ? next : null;
+        next = old.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
+        return next is not null
+            && (-next.Priority, next.Key.Left + WorkRules.SliceIterations).CompareTo((-old.Priority, old.Key.Left)) < 0
+            ? next
+            : null;
     }
 
     /// <summary>Takes a job from its worker. It is ready again once the worker has reported how far it got, so that nothing is
     /// computed twice.</summary>
-    public static void TakeBack(DispatchedJob job)
+    public static void TakeBack(DispatchedJob job, long tick)
     {
         WorkerHand hand = job.Hand!;
         if (hand.TakeBack(job) && hand.Member.Protocol > 0)
         {
-            job.ReturnFrom(hand);
+            job.ReturnFrom(hand, tick);
         }
         else
         {
@@ -128,19 +162,34 @@ internal static class Assignment
         }
     }
 
-    /// <summary>The workers with room for another short job, or for a long one.</summary>
-    private sealed class Room(IEnumerable<WorkerHand> hands, bool isShort)
-    {
-        private readonly PriorityQueue<WorkerHand, double> _hands = new(hands.Select(hand => (hand, hand.Load(isShort))));
+    private static double FastestChainRate(IEnumerable<WorkerHand> hands) =>
+        hands.Max(hand => hand.CanWork ? hand.Member.ChainRate : (double?)null) ?? 0;
 
-        /// <summary>The worker with the most room, or null if none has any.</summary>
+    /// <summary>The workers with room for another short job, or for a long one: by speed, then by load.</summary>
+    private sealed class Room
+    {
+        /// <summary>Speeds within these ratios count as equal. For a short job, an idle thread matters more than speed.</summary>
+        private const double LongSpeedStep = 1.1;
+        private const double ShortSpeedStep = 4;
+
+        private readonly PriorityQueue<WorkerHand, (double Slowness, double Load)> _hands;
+        private readonly bool _isShort;
+        private readonly double _fastest;
+
+        public Room(IReadOnlyCollection<WorkerHand> hands, bool isShort)
+        {
+            (_isShort, _fastest) = (isShort, FastestChainRate(hands));
+            _hands = new(hands.Where(hand => double.IsFinite(hand.Load(isShort))).Select(hand => (hand, RankOf(hand))));
+        }
+
+        /// <summary>The best worker, or null if none has room.</summary>
         public WorkerHand? First
         {
             get
             {
                 while (_hands.TryPeek(out WorkerHand? hand, out _))
                 {
-                    if (!double.IsPositiveInfinity(hand.Load(isShort)))
+                    if (!double.IsPositiveInfinity(hand.Load(_isShort)))
                     {
                         return hand;
                     }
@@ -156,7 +205,13 @@ internal static class Assignment
         {
             WorkerHand hand = _hands.Peek();
             hand.Give(job);
-            _hands.DequeueEnqueue(hand, hand.Load(isShort));
+            _hands.DequeueEnqueue(hand, RankOf(hand));
         }
+
+        private (double Slowness, double Load) RankOf(WorkerHand hand) => (
+            Math.Truncate(_isShort
+                ? Math.Log(_fastest / hand.Member.ChainRate, ShortSpeedStep)
+                : Math.Log(_fastest / hand.ChainRate(hand.LongJobs.Count + 1), LongSpeedStep)),
+            hand.Load(_isShort));
     }
 }

@@ -1,14 +1,15 @@
+using System.Numerics;
 using System.Runtime.InteropServices;
 using JobNode.Jobs;
 
 namespace JobNode.Work;
 
 /// <summary>
-/// Reads all pending jobs for a forecast, in short parts, because everybody else waits meanwhile. If there are many, neighbours
-/// in a queue that are about as long count as one job.
+/// Reads all pending jobs for a forecast, in short parts, because everybody else waits meanwhile. If there are many, those of
+/// a queue that are about as long count as one job.
 /// </summary>
-/// <param name="known">The long jobs that the dispatcher has read.</param>
-internal sealed class Backlog(IReadOnlyDictionary<JobId, LongJob> known)
+/// <param name="known">The long jobs that the dispatcher has started.</param>
+internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOverdue)> known)
 {
     /// <summary>The most jobs to look at under the lock, which takes less than a millisecond.</summary>
     private const int JobsPerRead = 4_096;
@@ -16,19 +17,17 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, LongJob> known)
     /// <summary>The forecast takes some milliseconds for this many.</summary>
     private const int PortionsMax = 10_000;
 
-    private readonly Dictionary<(int Queue, int Length), List<Portion>> _portions = [];
+    private readonly Dictionary<(int Queue, int Size), List<Portion>> _portions = [];
     private int[]? _queues;
     private int _at;
     private ulong _place;
     private int _jobsPerPortion;
 
     /// <summary>Mostly also those of the next job.</summary>
-    private ((int Queue, int Length) Key, List<Portion> Portions) _last = ((-1, 0), []);
+    private ((int Queue, int Size) Key, List<Portion> Portions) _last = ((-1, 0), []);
 
-    public IReadOnlyCollection<Portion> Portions => [.. _portions.Values.SelectMany(portions => portions)];
-
-    /// <summary>Number of queues with jobs.</summary>
-    public int Queues => _queues?.Length ?? 0;
+    /// <summary>Only valid once all jobs are read.</summary>
+    public IReadOnlyCollection<Portion> Portions => field ??= [.. _portions.Values.SelectMany(portions => portions)];
 
     /// <summary>Reads the next part.</summary>
     /// <returns>False at the end.</returns>
@@ -56,10 +55,20 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, LongJob> known)
         return _at < _queues.Length;
     }
 
+    /// <summary>The queue of a job, and its size class. Classes are about 1% wide, and wider with many queues, so that their
+    /// number stays small.</summary>
+    public (int Queue, int Size) KeyOf(in JobRecord job)
+    {
+        const int MantissaBits = 52;
+        int bits = Math.Max(0, 7 - (BitOperations.Log2((uint)_queues!.Length) * 2 / 3));
+        int size = (int)(BitConverter.DoubleToInt64Bits(job.Iterations) >> (MantissaBits - bits));
+        return (PendingQueue.NumberOf(job), WorkRules.IsShort(job.Iterations) ? -size : size);
+    }
+
     /// <summary>Finds the portion with a job, or null if it came later.</summary>
-    /// <param name="key">See <see cref="Portion.KeyOf"/>.</param>
+    /// <param name="key">See <see cref="KeyOf"/>.</param>
     /// <param name="place">The job's place in its queue.</param>
-    public Portion? Find((int Queue, int Length) key, ulong place)
+    public Portion? Find((int Queue, int Size) key, ulong place)
     {
         if (!_portions.TryGetValue(key, out List<Portion>? portions))
         {
@@ -78,32 +87,27 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, LongJob> known)
 
     private void Add(in JobRecord job)
     {
-        (int Queue, int Length) key = Portion.KeyOf(job);
+        (int Queue, int Size) key = KeyOf(job);
         if (key != _last.Key)
         {
             _last = (key, CollectionsMarshal.GetValueRefOrAddDefault(_portions, key, out _) ??= []);
         }
 
-        LongJob longJob = default;
-        bool isKnown = job.Iterations > WorkRules.ShortIterationsMax && known.TryGetValue(new JobId(job.Id), out longJob);
+        (ulong Left, bool IsOverdue) started = default;
+        bool isKnown = !WorkRules.IsShort(job.Iterations) && known.TryGetValue(new JobId(job.Id), out started);
+        bool isUnstarted = !isKnown && job.Done == 1;
         List<Portion> portions = _last.Portions;
-        if (!isKnown
-            && portions.Count > 0
-            && portions[^1] is { Order: null } last
-            && last.Jobs < _jobsPerPortion
-            && last.Rank == job.Rank)
+        if (isUnstarted && portions is [.., { IsOpen: true } last] && last.Jobs < _jobsPerPortion && last.Rank == job.Rank)
         {
             last.Add(job);
             return;
         }
 
-        portions.Add(new Portion(job.Client, job.Priority, job.Rank, job.Iterations)
+        portions.Add(new Portion(job, isKnown ? started.Left : job.Iterations - job.Done)
         {
-            Done = isKnown ? longJob.Done : job.Done,
-            Order = isKnown ? longJob.Order : null,
             Key = key,
-            FirstPlace = job.Place,
-            LastPlace = job.Place,
+            IsOpen = isUnstarted,
+            IsOverdue = started.IsOverdue,
         });
     }
 }

@@ -8,7 +8,7 @@ namespace JobNode.Work;
 /// A job assigned to this node. It belongs to the hash thread that has it in a lane, or else to <see cref="JobsInHand"/>, whose
 /// lock also protects its reported progress.
 /// </summary>
-internal sealed class Chain(Job job)
+internal sealed class Chain(Job job, long order)
 {
     private ChainPart _reported = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations);
     private ulong _shown = job.Done;
@@ -16,6 +16,9 @@ internal sealed class Chain(Job job)
     public JobId Id { get; } = JobId.From(job.Id);
 
     public ulong Iterations { get; } = job.Iterations;
+
+    /// <summary>Ascends in the order in which the leader has assigned the chains.</summary>
+    public long Order => order;
 
     /// <summary>The digest after <see cref="Done"/> iterations. Out of date while the chain is in a lane.</summary>
     public Digest512 Digest = Digest512.From(job.Digest.Span);

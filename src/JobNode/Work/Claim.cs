@@ -6,11 +6,13 @@ internal sealed class Claim
     /// <summary>The longest jobs have more iterations than a double has digits.</summary>
     private const double Rounding = 1e-12;
 
-    private readonly Queue<Portion> _short;
-    private readonly Queue<Portion> _unread;
-    private readonly PriorityQueue<Portion, (int Priority, long Place)> _ready = new();
+    /// <summary><see cref="Lanes"/> comes from a bisection.</summary>
+    private const double LanesRounding = 1e-6;
 
-    /// <summary>By the value of <see cref="_clock"/> at which their segments end.</summary>
+    private readonly Queue<Portion> _short;
+    private readonly Queue<Portion> _long;
+
+    /// <summary>By the value of <see cref="_clock"/> at which they end.</summary>
     private readonly PriorityQueue<Portion, double> _running = new();
 
     /// <summary>Iterations that each lane of this client has done since the start.</summary>
@@ -20,23 +22,21 @@ internal sealed class Claim
     public Claim(int rank, IEnumerable<Portion> portions)
     {
         Rank = rank;
-        Portion[] inOrder = [.. portions.OrderByDescending(portion => portion.Priority).ThenBy(portion => portion.FirstPlace)];
+        Portion[] inOrder =
+        [
+            .. portions.OrderBy(portion => (-portion.Priority, portion.IsOverdue ? 0 : portion.Left, portion.FirstPlace)),
+        ];
         _short = new(inOrder.Where(portion => portion.IsShort));
-        _unread = new(inOrder.Where(portion => !portion.IsShort && portion.Order is null));
-        foreach (Portion portion in inOrder.Where(portion => !portion.IsShort && portion.Order is not null))
-        {
-            _ready.Enqueue(portion, (-portion.Priority, portion.Place));
-        }
-
+        _long = new(inOrder.Where(portion => !portion.IsShort));
         BeginShort(0);
     }
 
     public int Rank { get; }
 
-    public int LongCount => _unread.Count + _ready.Count + _running.Count;
+    public int LongCount => _long.Count + _running.Count;
 
     /// <summary>Iterations of its next short job; 0 if there is none.</summary>
-    public double ShortLength => _short.TryPeek(out Portion? next) ? next.Iterations : 0;
+    public double ShortLength => _short.TryPeek(out Portion? next) ? next.Left : 0;
 
     /// <summary>The lanes that its long jobs share. It may be a part of one.</summary>
     public double Lanes { get; set; }
@@ -56,31 +56,13 @@ internal sealed class Claim
 
     /// <summary>Lets as many long jobs run as it has lanes for.</summary>
     /// <param name="now">Seconds since the start.</param>
-    /// <param name="readyLow">If fewer jobs are ready, the dispatcher reads more.</param>
-    /// <param name="order">The order of the next job that it reads.</param>
     /// <returns>How many run.</returns>
-    public int Run(double now, int readyLow, ref long order)
+    public int Run(double now)
     {
-        while (_running.Count < Lanes)
+        while (_running.Count < Lanes - LanesRounding && _long.TryDequeue(out Portion? portion))
         {
-            if (_ready.Count < readyLow
-                || (_unread.TryPeek(out Portion? first) && _ready.Peek().Priority < first.Priority))
-            {
-                for (int read = 0; read < 2 * readyLow && _unread.TryDequeue(out Portion? next); read += next.Jobs)
-                {
-                    next.Order = order;
-                    order += next.Jobs;
-                    _ready.Enqueue(next, (-next.Priority, next.Place));
-                }
-            }
-
-            if (!_ready.TryDequeue(out Portion? portion, out _))
-            {
-                break;
-            }
-
             portion.Begin(now);
-            _running.Enqueue(portion, _clock + (portion.SegmentLeft * portion.Jobs));
+            _running.Enqueue(portion, _clock + (portion.Left * portion.Jobs));
         }
 
         return _running.Count;
@@ -96,8 +78,7 @@ internal sealed class Claim
         _shortLeft -= seconds * ShortRate;
         if (_short.Count > 0 && _shortLeft <= 1)
         {
-            Portion done = _short.Dequeue();
-            done.EndSegment(now);
+            _short.Dequeue().Finish(now);
             BeginShort(now);
             needsLess |= _short.Count == 0;
         }
@@ -106,15 +87,8 @@ internal sealed class Claim
         while (_running.TryPeek(out Portion? portion, out double end) && end <= _clock + 1 + (end * Rounding))
         {
             _running.Dequeue();
-            portion.EndSegment(now);
-            if (portion.Done < portion.Iterations)
-            {
-                _ready.Enqueue(portion, (-portion.Priority, portion.Place));
-            }
-            else
-            {
-                needsLess |= LongCount < Lanes;
-            }
+            portion.Finish(now);
+            needsLess |= LongCount < Lanes;
         }
 
         return needsLess;
@@ -125,7 +99,7 @@ internal sealed class Claim
         if (_short.TryPeek(out Portion? next))
         {
             next.Begin(now);
-            _shortLeft = (next.Iterations - next.Done) * next.Jobs;
+            _shortLeft = next.Left * next.Jobs;
         }
     }
 }

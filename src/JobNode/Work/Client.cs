@@ -8,8 +8,8 @@ namespace JobNode.Work;
 /// </summary>
 internal sealed class Client
 {
-    private readonly ReadyJobs _short = new();
-    private readonly ReadyJobs _long = new();
+    private readonly RunQueue?[] _short = new RunQueue?[Limits.PriorityMax + 1];
+    private readonly RunQueue?[] _long = new RunQueue?[Limits.PriorityMax + 1];
 
     /// <summary>Iterations of its jobs that are assigned to workers.</summary>
     public long InHand { get; set; }
@@ -18,53 +18,26 @@ internal sealed class Client
     /// next.</summary>
     public long LastTurn { get; set; }
 
-    public ReadyJobs Ready(bool isShort) => isShort ? _short : _long;
+    public RunQueue QueueOf(bool isShort, int priority) => (isShort ? _short : _long)[priority] ??= new RunQueue(isShort);
 
     /// <summary>Returns its next job of the kinds that workers have room for: by priority, then short before long.</summary>
     public DispatchedJob? PeekBest(bool hasRoomForShort, bool hasRoomForLong)
     {
-        DispatchedJob? first = hasRoomForShort ? _short.PeekBest() : null;
-        DispatchedJob? second = hasRoomForLong ? _long.PeekBest() : null;
+        DispatchedJob? first = hasRoomForShort ? FirstOf(_short) : null;
+        DispatchedJob? second = hasRoomForLong ? FirstOf(_long) : null;
         return first is null || second?.Priority > first.Priority ? second : first;
     }
-}
 
-/// <summary>A client's jobs that are ready to be assigned, by priority, then by <see cref="DispatchedJob.Place"/>.</summary>
-internal sealed class ReadyJobs
-{
-    private readonly PriorityQueue<DispatchedJob, long>[] _queues =
-        [.. Enumerable.Range(0, Limits.PriorityMax + 1).Select(_ => new PriorityQueue<DispatchedJob, long>())];
-
-    /// <summary>Includes jobs that are no longer ready but have not been removed yet.</summary>
-    public int CountOf(int priority) => _queues[priority].Count;
-
-    public void Add(DispatchedJob job) => _queues[job.Priority].Enqueue(job, job.Place);
-
-    /// <summary>Returns the next job with the highest priority, or null.</summary>
-    public DispatchedJob? PeekBest()
+    private static DispatchedJob? FirstOf(RunQueue?[] queues)
     {
         for (int priority = Limits.PriorityMax; priority >= 0; priority--)
         {
-            PriorityQueue<DispatchedJob, long> queue = _queues[priority];
-            while (queue.TryPeek(out DispatchedJob? job, out _))
+            if (queues[priority]?.First is { } job)
             {
-                // Its priority may have changed since it was added here.
-                if (job.IsReady && job.Priority == priority)
-                {
-                    return job;
-                }
-
-                queue.Dequeue();
+                return job;
             }
         }
 
         return null;
-    }
-
-    public void Take(DispatchedJob job)
-    {
-        job.Withdraw();
-        DispatchedJob first = _queues[job.Priority].Dequeue();
-        Invariant.That(first == job, "the next job is taken");
     }
 }

@@ -2,48 +2,50 @@ using JobNode.Protocol;
 
 namespace JobNode.Work;
 
-/// <summary>How fast the nodes compute together, depending on how many chains they share.</summary>
-/// <param name="nodes">The nodes that get work.</param>
-internal sealed class ClusterSpeed(IReadOnlyCollection<Member> nodes)
+/// <summary>How fast the nodes compute together, if each chain runs where it is fastest.</summary>
+internal sealed class ClusterSpeed
 {
-    private readonly double[] _rates = new double[1 + nodes.Sum(node => (int)node.Lanes)];
+    private readonly List<double> _rates = [0];
 
-    public int Nodes => nodes.Count;
-
-    public int Threads { get; } = nodes.Sum(node => (int)node.Threads);
-
-    public int Lanes => _rates.Length - 1;
-
-    /// <summary>Iterations of short jobs that the nodes have in hand while enough are waiting.</summary>
-    public double ShortInHand { get; } = nodes.Sum(node => Math.Max(
-        node.FullRate * WorkRules.ShortSecondsInHand, WorkRules.ShortIterationsPerLaneMin * node.Lanes));
-
-    /// <summary>Iterations per second of this many chains together. They first spread over all threads, then over all
-    /// lanes.</summary>
-    public double RateOf(int chains)
+    /// <param name="nodes">The nodes that get work.</param>
+    public ClusterSpeed(IReadOnlyCollection<Member> nodes)
     {
-        chains = Math.Clamp(chains, 1, Lanes);
-        if (_rates[chains] == 0)
+        ShortInHand = nodes.Sum(node => Math.Max(
+            node.FullRate * WorkRules.ShortSecondsInHand, WorkRules.ShortIterationsPerLaneMin * node.Lanes));
+        var free = new PriorityQueue<(Member Node, int Chains), double>(
+            nodes.Where(node => node.Lanes > 0).Select(node => ((node, 0), -ChainRateOf(node, 1))));
+        while (free.TryDequeue(out (Member Node, int Chains) next, out _))
         {
-            double inThreads = Math.Min(1, (double)chains / Threads);
-            double inLanes = Lanes == Threads ? 0 : Math.Max(0, (double)(chains - Threads) / (Lanes - Threads));
-            _rates[chains] = nodes.Sum(node => RateOf(
-                node, inThreads + ((((double)node.Lanes / node.Threads) - 1) * inLanes)));
+            (Member node, int chains) = next;
+            _rates.Add(_rates[^1] + RateOf(node, chains + 1) - RateOf(node, chains));
+            if (chains + 1 < node.Lanes)
+            {
+                free.Enqueue((node, chains + 1), -ChainRateOf(node, chains + 2));
+            }
         }
-
-        return _rates[chains];
     }
 
-    /// <summary>Iterations per second of a node with this many chains in each of its threads, on average.</summary>
-    private static double RateOf(Member node, double chains)
+    public int Lanes => _rates.Count - 1;
+
+    /// <summary>Iterations of short jobs that the nodes have in hand while enough are waiting.</summary>
+    public double ShortInHand { get; }
+
+    /// <summary>Iterations per second of each of this many chains on a node, on average.</summary>
+    public static double ChainRateOf(Member node, int chains) => RateOf(node, chains) / chains;
+
+    /// <summary>Iterations per second of this many chains together.</summary>
+    public double RateOf(int chains) => _rates[Math.Clamp(chains, 1, Lanes)];
+
+    /// <summary>Chains first spread over all threads of a node, then over their lanes.</summary>
+    private static double RateOf(Member node, int chains)
     {
         if (node.LaneShares.Count == 0)
         {
-            return Math.Min(node.FullRate, node.ChainRate * node.Threads * chains);
+            return Math.Min(node.FullRate, node.ChainRate * chains);
         }
 
-        int fewer = (int)chains;
-        return node.FullRate * double.Lerp(ShareOf(fewer), ShareOf(fewer + 1), chains - fewer);
+        (int each, int more) = Math.DivRem(chains, (int)node.Threads);
+        return node.FullRate * double.Lerp(ShareOf(each), ShareOf(each + 1), (double)more / node.Threads);
 
         double ShareOf(int count) => count == 0 ? 0 : node.LaneShares[Math.Min(count, node.LaneShares.Count) - 1];
     }

@@ -15,13 +15,12 @@ internal sealed partial class DispatchLoop(
     Roster roster,
     ReplicatedJobs jobs,
     Proposer proposer,
+    Action<Report> addEstimates,
     TimeProvider time,
     ILogger logger)
 {
     private const int CommandsPerProposal = 4_096;
     private const int TicksPerReport = 10;
-
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 
     private readonly Channel<(Action<Dispatcher> Action, bool CanWait)> _actions =
         Channel.CreateUnbounded<(Action<Dispatcher>, bool)>();
@@ -35,7 +34,20 @@ internal sealed partial class DispatchLoop(
     public Sessions Sessions => sessions;
 
     /// <summary>The last report, with all nodes and the current numbers of jobs, or null if there was none yet.</summary>
-    public Report? Report => _report is { } last ? jobs.Read(last.Renew) : null;
+    public Report? Report
+    {
+        get
+        {
+            if (_report is not { } last)
+            {
+                return null;
+            }
+
+            Report report = jobs.Read(last.Renew);
+            addEstimates(report);
+            return report;
+        }
+    }
 
     /// <param name="action">What the loop should do.</param>
     /// <param name="canWait">Whether this gives no reason to assign jobs before the next tick.</param>
@@ -64,7 +76,7 @@ internal sealed partial class DispatchLoop(
 
     public async Task RunAsync(CancellationToken leading)
     {
-        await using ITimer ticks = time.CreateTimer(_ => Tell(_ => _isTick = true), null, TimeSpan.Zero, Tick);
+        await using ITimer ticks = time.CreateTimer(_ => Tell(_ => _isTick = true), null, TimeSpan.Zero, WorkRules.Tick);
         try
         {
             while (await _actions.Reader.WaitToReadAsync(leading))
@@ -165,7 +177,7 @@ internal sealed partial class DispatchLoop(
     {
         if (session.IsConnected)
         {
-            dispatcher.Advance(session.Hand, message.Progress, isReturn, time.GetElapsedTime(0));
+            dispatcher.Advance(session.Hand, message.Progress, isReturn);
             dispatcher.Finish(session.Hand, message.Finished);
             if (message.Me is { Draining: true })
             {
@@ -310,7 +322,7 @@ internal sealed partial class DispatchLoop(
             return (tables.Quarantined.ToDictionary(known => known.Node, known => known.Reason), LogProtocol.NeededBy(tables));
         });
         report.IterationsLeft = Math.Max(0, report.IterationsLeft - dispatcher.SinceCheckpoints().Sum(job => job.Iterations));
-        report.SecondsLeft = dispatcher.EstimateSeconds(report.IterationsLeft);
+        addEstimates(report);
         report.Members.Add(sessions.Describe(quarantined));
         Agreement.Judge(report.Members);
         string differing = string.Join(", ", report.Members

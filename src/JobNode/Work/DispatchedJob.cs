@@ -1,4 +1,3 @@
-using System.Numerics;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -6,14 +5,12 @@ using JobNode.Protocol;
 namespace JobNode.Work;
 
 /// <summary>A pending job in the leader's dispatcher.</summary>
-internal sealed class DispatchedJob(JobRecord job, Client client, long order)
+internal sealed class DispatchedJob(JobRecord job, Client client)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (job.Digest, job.Done);
     private string[] _computedBy = [];
     private ulong _doneWhenGiven;
-    private (ulong Done, TimeSpan At)? _measured;
-    private double _measuredSeconds;
-    private double _speed;
+    private RunQueue? _readyIn;
 
     public JobId Id { get; } = new(job.Id);
 
@@ -68,84 +65,81 @@ internal sealed class DispatchedJob(JobRecord job, Client client, long order)
     /// <summary>The number of pieces from which <see cref="Piece"/> was chosen.</summary>
     public int Pieces { get; set; }
 
-    public bool IsReady { get; private set; }
-
-    public bool IsShort => Iterations <= WorkRules.ShortIterationsMax;
+    public bool IsShort => WorkRules.IsShort(Iterations);
 
     public ulong Left => Iterations - Done;
-
-    /// <summary>How long its worker will need for the rest, from the speed observed so far; null while it waits.</summary>
-    public double? SecondsLeft => IsFinished ? 0
-        : Hand is null ? null
-        : Left / (_measuredSeconds >= WorkRules.SpeedSecondsMin ? _speed : Hand.ChainRate);
 
     /// <summary>Whether its worker has spent a full slice on it, so that it should make room for a waiting job.</summary>
     public bool HadSlice => !IsShort && Done - _doneWhenGiven >= WorkRules.SliceIterations;
 
-    /// <summary>When the dispatcher read it, as a number.</summary>
-    public long Order => order;
+    /// <summary>Its place in the replicated queue of its client and priority.</summary>
+    public ulong Place { get; private set; } = job.Place;
 
-    /// <summary>How many times the work spent on it has grown eightfold; 0 for less than a slice.</summary>
-    public int Level => LevelOf(Done);
+    /// <summary>Whether it has been overtaken enough, and goes first (<see cref="RunQueue"/>).</summary>
+    public bool IsOverdue { get; private set; }
 
-    /// <summary>Lower goes first.</summary>
-    public long Place => order + (Level * WorkRules.PlacesPerLevel);
+    public SortKey Key => new(IsOverdue ? 0 : Left, Place);
 
-    /// <summary>The <see cref="Level"/> after this many iterations.</summary>
-    public static int LevelOf(ulong done) =>
-        done < WorkRules.SliceIterations ? 0 : 1 + (BitOperations.Log2(done / WorkRules.SliceIterations) / 3);
+    /// <summary>Its <see cref="Key"/> when it became ready. A late report must not change the key of a sorted item.</summary>
+    public SortKey ReadyKey { get; private set; }
+
+    public RunQueue Queue => client.QueueOf(IsShort, Priority);
+
+    /// <summary>Whether the replicated state says all about it.</summary>
+    public bool IsUnstarted => Done == FoundAt && ChainId == Id && !IsOverdue && !IsFinished;
+
+    /// <summary>The tick at which it was last taken from a worker.</summary>
+    public long TakenAt { get; private set; }
+
+    /// <summary>Before this tick, it does not move to a faster worker again.</summary>
+    public long StaysUntil { get; set; }
 
     public void GiveTo(WorkerHand? hand)
     {
         // A long job soon makes room for others, so it counts as a single slice.
         long work = (long)Math.Min(Iterations, WorkRules.SliceIterations);
         client.InHand += (hand is null ? 0 : work) - (Hand is null ? 0 : work);
-        (Hand, _doneWhenGiven, _measured) = (hand, Done, null);
+        (Hand, _doneWhenGiven) = (hand, Done);
     }
 
     /// <summary>Takes over what a client has changed.</summary>
     public void Change(JobRecord pending) =>
-        (Priority, Rank, IsPaused) = (pending.Priority, pending.Rank, pending.IsPaused);
+        (Priority, Rank, IsPaused, Place) = (pending.Priority, pending.Rank, pending.IsPaused, pending.Place);
+
+    public void MakeOverdue()
+    {
+        IsOverdue = true;
+        if (_readyIn is not null)
+        {
+            MakeReady();
+        }
+    }
 
     /// <summary>Lets it wait for a worker, unless it is paused.</summary>
     public void MakeReady()
     {
         Invariant.That(!IsFinished && Hand is null, "a ready job needs somebody to compute it");
-        bool wasReady = IsReady;
         Withdraw();
-        IsReady = !IsPaused;
-        if (IsReady && !wasReady)
+        if (!IsPaused)
         {
-            client.Ready(IsShort).Add(this);
+            (ReadyKey, _readyIn) = (Key, Queue);
+            _readyIn.Add(this);
         }
     }
 
     /// <summary>Makes it neither ready nor on its way back from a worker.</summary>
     public void Withdraw()
     {
-        IsReady = false;
+        _readyIn?.Remove(this);
+        _readyIn = null;
         ReturnsFrom?.Returning.Remove(this);
         ReturnsFrom = null;
     }
 
-    public void ReturnFrom(WorkerHand hand)
+    public void ReturnFrom(WorkerHand hand, long tick)
     {
-        ReturnsFrom = hand;
+        (ReturnsFrom, TakenAt) = (hand, tick);
         hand.Returning.Add(this);
-    }
-
-    /// <summary>Updates its speed, which is averaged over the last seconds, so that estimates are steady.</summary>
-    /// <param name="now">When its progress was reported.</param>
-    public void Measure(TimeSpan now)
-    {
-        if (_measured is { } last && now > last.At)
-        {
-            double seconds = (now - last.At).TotalSeconds;
-            _measuredSeconds = Math.Min(_measuredSeconds + seconds, WorkRules.SpeedSeconds);
-            _speed += ((Done - last.Done) / seconds - _speed) * Math.Min(1, seconds / _measuredSeconds);
-        }
-
-        _measured = (Done, now);
     }
 
     /// <returns>False if this is not progress.</returns>

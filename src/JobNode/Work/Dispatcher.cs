@@ -9,7 +9,11 @@ namespace JobNode.Work;
 /// </summary>
 internal sealed class Dispatcher(double verifyShare, Random random)
 {
+    /// <summary>Jobs that may have progress that is not in the log.</summary>
+    private readonly HashSet<DispatchedJob> _unsaved = [];
+
     private Decisions _decisions = new();
+    private long _tick;
 
     public KnownJobs Jobs { get; } = new();
 
@@ -49,6 +53,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
             job.Hand?.TakeBack(job);
             job.Withdraw();
             job.Advance(message, hand);
+            _unsaved.Add(job);
             hand.Add(job);
         }
     }
@@ -72,19 +77,18 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     }
 
     /// <summary>Assigns jobs, and returns everything that was decided since the last call.</summary>
-    /// <param name="rearranges">Whether to look for running jobs that should make room or move.</param>
+    /// <param name="rearranges">True once per <see cref="WorkRules.Tick"/>.</param>
     public Decisions Decide(bool rearranges)
     {
         Assignment.Fill(Hands, Jobs);
         if (rearranges)
         {
-            Assignment.MakeRoom(Hands, Jobs);
-            Assignment.Spread(Hands, Jobs);
-            foreach (WorkerHand hand in Hands)
-            {
-                double laneRate = Math.Min(hand.Member.ChainRate, hand.Member.FullRate / Math.Max(1, hand.Member.Lanes));
-                _decisions.Commands.AddRange(TakeCheckpoints(hand, WorkRules.CheckpointSeconds * laneRate));
-            }
+            _tick++;
+            EndOverdueReturns();
+            Assignment.AvoidStragglers(Hands, _tick);
+            Assignment.MakeRoom(Hands, Jobs, _tick);
+            Assignment.Migrate(Hands, Jobs, _tick);
+            Checkpoint();
         }
 
         Decisions decisions = _decisions;
@@ -112,6 +116,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
 
         if (change.Kind == JobEventKind.Finished)
         {
+            job.Queue.Credit(job);
             Forget(job);
         }
         else if (change.Kind == JobEventKind.Recalled
@@ -125,7 +130,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     }
 
     /// <summary>Handles a worker's progress report. If that is a return, the worker has dropped these jobs.</summary>
-    public void Advance(WorkerHand hand, IEnumerable<Job> progress, bool isReturn, TimeSpan now)
+    public void Advance(WorkerHand hand, IEnumerable<Job> progress, bool isReturn)
     {
         foreach (Job message in progress)
         {
@@ -143,7 +148,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
             (Digest512 start, ulong startDone) = (job.Digest, job.Done);
             if (job.Advance(message, hand))
             {
-                job.Measure(now);
+                _unsaved.Add(job);
                 if (job.IsPaused)
                 {
                     _decisions.Commands.Add(job.Save());
@@ -280,10 +285,39 @@ internal sealed class Dispatcher(double verifyShare, Random random)
         }
     }
 
+    private void EndOverdueReturns()
+    {
+        foreach (DispatchedJob job in Hands.SelectMany(hand => hand.Returning)
+            .Where(job => _tick - job.TakenAt > WorkRules.ReturnTimeoutTicks).ToArray())
+        {
+            job.MakeReady();
+        }
+    }
+
+    /// <summary>Bounds the work that a crash loses. Preempted jobs are saved together, because those that take turns in a lane
+    /// would otherwise fill the log.</summary>
+    private void Checkpoint()
+    {
+        foreach (WorkerHand hand in Hands)
+        {
+            double laneRate = Math.Min(hand.Member.ChainRate, hand.Member.FullRate / Math.Max(1, hand.Member.Lanes));
+            _decisions.Commands.AddRange(TakeCheckpoints(hand, WorkRules.CheckpointSeconds * laneRate));
+        }
+
+        _unsaved.RemoveWhere(job => job.IsFinished || job.SinceCheckpoint == 0);
+        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Hand is null)];
+        if (preempted.Sum(job => job.SinceCheckpoint)
+            > WorkRules.PreemptedCheckpointSeconds * Hands.Sum(hand => hand.Member.FullRate))
+        {
+            _decisions.Commands.AddRange(preempted.Select(job => job.Save()));
+        }
+    }
+
     /// <summary>Handles a pending job that was paused or resumed, or has another priority. A short one that runs is finished
     /// sooner than it could be taken back.</summary>
     private void Change(JobRecord pending)
     {
+        Jobs.QueueOf(pending).Rewind(pending.Place);
         if (Jobs.Find(new JobId(pending.Id)) is not { } job)
         {
             Jobs.ReadAgain(pending);
@@ -303,7 +337,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
         }
         else if (job is { IsPaused: true, IsShort: false })
         {
-            Assignment.TakeBack(job);
+            Assignment.TakeBack(job, _tick);
         }
 
         if (job.IsPaused && job.SinceCheckpoint > 0)
@@ -315,6 +349,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     private void Forget(DispatchedJob job)
     {
         Jobs.Remove(job);
+        _unsaved.Remove(job);
         job.Hand?.TakeBack(job);
         job.Withdraw();
         job.Piece = null;
@@ -349,7 +384,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     {
         if (job.Piece is { } piece
             && Hands.Where(hand => hand.CanWork && hand.Member.Id != piece.By.Member.Id)
-                .MinBy(hand => hand.Jobs.Count) is { } other)
+                .MinBy(hand => (hand.IsStraggler, hand.Jobs.Count)) is { } other)
         {
             other.Give(piece);
         }

@@ -5,20 +5,13 @@ namespace JobNode.Work;
 
 /// <summary>What a forecast needs to know of the dispatcher.</summary>
 /// <param name="Nodes">The nodes that get work.</param>
-/// <param name="LongJobs">The long jobs that it has read. Only it knows their latest progress.</param>
-/// <param name="NextOrder">The <see cref="DispatchedJob.Order"/> of the next job that it reads.</param>
+/// <param name="LongJobs">The long jobs that it has started. Only it knows their latest progress.</param>
 internal sealed record DispatcherState(
-    IReadOnlyCollection<Member> Nodes, IReadOnlyDictionary<JobId, LongJob> LongJobs, long NextOrder)
+    IReadOnlyCollection<Member> Nodes, IReadOnlyDictionary<JobId, (ulong Left, bool IsOverdue)> LongJobs)
 {
     public static DispatcherState Of(Dispatcher dispatcher) => new(
-        [.. dispatcher.Hands.Where(hand => hand.CanWork).Select(hand => hand.Member)],
-        dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsFinished).ToDictionary(
+        [.. dispatcher.Hands.Where(hand => hand.TakesJobs).Select(hand => hand.Member)],
+        dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
             job => job.Id,
-            job => new LongJob(job.Done, job.Order)),
-        dispatcher.Jobs.NextOrder);
+            job => (job.IsFinished ? 0 : job.Left, job.IsOverdue)));
 }
-
-/// <summary>A long job that the dispatcher has read.</summary>
-/// <param name="Done">Iterations done.</param>
-/// <param name="Order">See <see cref="DispatchedJob.Order"/>.</param>
-internal readonly record struct LongJob(double Done, long Order);

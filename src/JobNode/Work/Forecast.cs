@@ -1,24 +1,17 @@
 namespace JobNode.Work;
 
 /// <summary>
-/// Estimates when waiting jobs start and when they are done, by replaying the dispatcher's rules in a coarse form: clients have
-/// equal shares, and within a client, priority and then least attained service decide.
+/// Estimates when jobs start and end. Each client's jobs run to completion in a known order, so a job ends when its client's
+/// share of the lanes has done the sum of the work up to it. The shares change whenever a client runs out of jobs.
 /// </summary>
 /// <param name="speed">The speed of the nodes.</param>
-/// <param name="queues">The number of queues, which share what the dispatcher reads in advance.</param>
-/// <param name="order">The order of the next job that it reads.</param>
 /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
-internal sealed class Forecast(ClusterSpeed speed, int queues, long order, double overhead)
+internal sealed class Forecast(ClusterSpeed speed, double overhead)
 {
-    /// <summary>No job has more <see cref="DispatchedJob.Level"/>s.</summary>
-    private const int SegmentsMax = 24;
-
     /// <summary>The shares of short and of long jobs depend on each other.</summary>
     private const int SharingRounds = 3;
 
-    private readonly int _readyLow = Math.Max(WorkRules.ReadyLow / Math.Max(1, queues), WorkRules.ReadyLowOfQueue);
     private Claim[] _claims = [];
-    private long _order = order;
 
     /// <summary>Short jobs per second at the beginning.</summary>
     public double ShortJobsPerSecond { get; private set; }
@@ -39,7 +32,7 @@ internal sealed class Forecast(ClusterSpeed speed, int queues, long order, doubl
         ];
         bool hasChanged = true;
         double now = 0;
-        for (int left = portions.Count * SegmentsMax; left > 0; left--)
+        for (int left = 2 * portions.Count; left > 0; left--)
         {
             for (int i = 0; hasChanged && i < SharingRounds; i++)
             {
@@ -158,7 +151,7 @@ internal sealed class Forecast(ClusterSpeed speed, int queues, long order, doubl
         foreach (Claim claim in _claims)
         {
             claim.ShortRate = shortInHand == 0 ? 0 : shortRate * claim.ShortInHand / shortInHand;
-            int running = claim.Run(now, _readyLow, ref _order);
+            int running = claim.Run(now);
             claim.LongRate = rate * inLane * claim.Lanes / Math.Max(1, running);
         }
     }

@@ -20,16 +20,15 @@ internal sealed partial class Forecaster(
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(1);
 
     private readonly JobOverhead _overhead = new();
-    private volatile Outlook? _outlook;
 
     /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
-    public Times OfJob(in JobRecord job) => _outlook?.OfJob(job, Now) ?? Times.Unknown;
+    public Times OfJob(in JobRecord job) => desk.Outlook?.OfJob(job, Now) ?? Times.Unknown;
 
     /// <summary>Estimates in how many seconds a batch is done.</summary>
-    public double? OfBatch(UInt128 key) => (_outlook?.OfBatch(key, Now) ?? Times.Unknown).SecondsToEnd;
+    public double? OfBatch(UInt128 key) => (desk.Outlook?.OfBatch(key, Now) ?? Times.Unknown).SecondsToEnd;
 
     /// <summary>Estimates in how many seconds all jobs of a client are done.</summary>
-    public double? OfClient(int client) => (_outlook?.OfClient(client, Now) ?? Times.Unknown).SecondsToEnd;
+    public double? OfClient(int client) => (desk.Outlook?.OfClient(client, Now) ?? Times.Unknown).SecondsToEnd;
 
     /// <summary>Renews the outlook again and again, as long as this node leads.</summary>
     public async Task ForecastAsync(CancellationToken leading)
@@ -46,7 +45,7 @@ internal sealed partial class Forecaster(
                 catch (Exception error) when (error is not OperationCanceledException)
                 {
                     // Without estimates, a leader still does all that matters.
-                    _outlook = null;
+                    desk.Outlook = null;
                     LogFailed(logger, error);
                 }
 
@@ -55,7 +54,7 @@ internal sealed partial class Forecaster(
         }
         finally
         {
-            _outlook = null;
+            desk.Outlook = null;
         }
     }
 
@@ -67,11 +66,11 @@ internal sealed partial class Forecaster(
         if (jobs.Read(tables => tables.Pending.Count) == 0
             || await desk.AskAsync(DispatcherState.Of, leading) is not { } state)
         {
-            _outlook = null;
+            desk.Outlook = null;
             return TimeSpan.Zero;
         }
 
-        Outlook? last = _outlook;
+        Outlook? last = desk.Outlook;
         TimeSpan now = Now;
         ulong finished = jobs.Read(tables => tables.Completed.Next);
         var work = new Stopwatch();
@@ -82,12 +81,12 @@ internal sealed partial class Forecaster(
         }
 
         Outlook outlook = Measure(() => Outlook.Create(state, backlog, now, last, _overhead.Seconds));
-        for (int slot = 0; (slot = Measure(() => jobs.Read(tables => outlook.ReadBatches(tables, last, slot)))) >= 0;)
+        while (Measure(() => jobs.Read(outlook.ReadBatches)))
         {
             await Task.Delay(Pause, leading);
         }
 
-        _outlook = outlook;
+        desk.Outlook = outlook;
         _overhead.Learn(now, finished, outlook.ShortJobsPerSecond);
         return work.Elapsed;
 
@@ -112,7 +111,7 @@ internal sealed partial class Forecaster(
         while (Now - begin < rest && await CountNodesAsync() == nodes);
 
         async Task<int> CountNodesAsync() => await desk.AskAsync(
-            dispatcher => dispatcher.Hands.Count(hand => hand.CanWork), leading);
+            dispatcher => dispatcher.Hands.Count(hand => hand.TakesJobs), leading);
     }
 
     [LoggerMessage(1, LogLevel.Error, "Jobs have no estimates now")]

@@ -21,6 +21,10 @@ internal class JobsInHand(int threads)
     /// <summary>Includes dropped chains, which are skipped when their turn comes.</summary>
     private readonly Queue<Chain> _waiting = new();
 
+    /// <summary>The short chains in <see cref="_waiting"/>. Whenever it is the turn of one, the earliest runs, so that they end
+    /// in the leader's order instead of all at once.</summary>
+    private readonly PriorityQueue<Chain, long> _waitingShort = new();
+
     /// <summary>Contains an item while there is something to send.</summary>
     private readonly Channel<bool> _news = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
@@ -31,6 +35,7 @@ internal class JobsInHand(int threads)
     /// <summary>Results, and the progress of dropped jobs.</summary>
     private FromWorker _outbox = new();
     private volatile int _waitingCount;
+    private long _added;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
 
     public int LanesBusy => _active.Sum();
@@ -69,7 +74,7 @@ internal class JobsInHand(int threads)
                 }
                 else if (!_chains.ContainsKey(id))
                 {
-                    var chain = new Chain(job);
+                    var chain = new Chain(job, _added++);
                     _chains.Add(id, chain);
                     LineUp(chain);
                 }
@@ -199,6 +204,7 @@ internal class JobsInHand(int threads)
 
             while (lanes.Free > 0 && lanes.Active < share && _waiting.TryDequeue(out Chain? chain))
             {
+                chain = WorkRules.IsShort(chain.Iterations) ? _waitingShort.Dequeue() : chain;
                 if (chain.IsWaiting)
                 {
                     chain.IsWaiting = false;
@@ -217,6 +223,10 @@ internal class JobsInHand(int threads)
         chain.IsWaiting = true;
         _waiting.Enqueue(chain);
         _waitingCount++;
+        if (WorkRules.IsShort(chain.Iterations))
+        {
+            _waitingShort.Enqueue(chain, chain.Order);
+        }
     }
 
     private void Accept(Chain chain)

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using JobNode.Jobs;
 
 namespace JobNode.Work;
@@ -7,16 +8,14 @@ namespace JobNode.Work;
 /// </summary>
 internal sealed class KnownJobs
 {
+    private const int BlocksPerLoad = 128;
+
     /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
 
     private readonly Dictionary<int, Client> _clients = [];
-    private readonly PendingCursor _shortCursor = new(iterationsMax: WorkRules.ShortIterationsMax);
-    private readonly PendingCursor _longCursor = new(iterationsMin: WorkRules.ShortIterationsMax + 1);
+    private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
-
-    /// <summary>The <see cref="DispatchedJob.Order"/> of the next job.</summary>
-    public long NextOrder { get; private set; }
 
     /// <summary>Number of times that a client was served.</summary>
     public long Turns { get; private set; }
@@ -27,26 +26,21 @@ internal sealed class KnownJobs
 
     /// <summary>The next long job of each client.</summary>
     public IEnumerable<DispatchedJob> NextLong =>
-        _clients.Values.Select(client => client.Ready(isShort: false).PeekBest()).OfType<DispatchedJob>();
+        _clients.Values.Select(client => client.PeekBest(hasRoomForShort: false, hasRoomForLong: true)).OfType<DispatchedJob>();
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
     /// <summary>Takes the next job of a client, which is then the last to get another turn.</summary>
     public void Take(DispatchedJob job)
     {
-        job.Client.Ready(job.IsShort).Take(job);
+        job.Withdraw();
         job.Client.LastTurn = ++Turns;
     }
 
     /// <summary>Adds a job, which is not ready yet.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        if (!_clients.TryGetValue(pending.Client, out Client? client))
-        {
-            _clients.Add(pending.Client, client = new Client());
-        }
-
-        var job = new DispatchedJob(pending, client, NextOrder++);
+        var job = new DispatchedJob(pending, ClientOf(pending.Client));
         _jobs.Add(job.Id, job);
         return job;
     }
@@ -65,16 +59,19 @@ internal sealed class KnownJobs
         _jobs.Add(job.ChainId, job);
     }
 
-    /// <summary>Reads this job again, because it was paused when its place was read.</summary>
+    /// <summary>Indexes this job again, because it may have been paused when its place was read.</summary>
     public void ReadAgain(in JobRecord pending)
     {
-        ref ulong next = ref (pending.Iterations <= WorkRules.ShortIterationsMax ? _shortCursor : _longCursor)[
-            PendingQueue.NumberOf(pending)];
-        next = Math.Min(next, pending.Place);
+        if (!pending.IsPaused && pending.Place < _indexed[PendingQueue.NumberOf(pending)])
+        {
+            QueueOf(pending).Unloaded.Add(SortKey.Of(pending));
+        }
     }
 
-    /// <summary>Reads more jobs from the replicated queues if few are ready.</summary>
-    /// <returns>False if it must continue, because a short job may be behind a million long ones.</returns>
+    public RunQueue QueueOf(in JobRecord job) => ClientOf(job.Client).QueueOf(WorkRules.IsShort(job.Iterations), job.Priority);
+
+    /// <summary>Indexes new jobs, and loads the best ones of each queue, in parts because the state is locked.</summary>
+    /// <returns>False if it must continue, because the smallest job may be behind a million others.</returns>
     public bool Refill(JobTables tables)
     {
         bool isDone = true;
@@ -82,29 +79,68 @@ internal sealed class KnownJobs
         int readyLow = Math.Max(WorkRules.ReadyLow / Math.Max(1, queues.Length), WorkRules.ReadyLowOfQueue);
         foreach (int queue in queues)
         {
-            isDone &= Refill(tables, queue, isShort: true, readyLow);
-            isDone &= Refill(tables, queue, isShort: false, readyLow);
+            _read.Clear();
+            isDone &= tables.ReadPending(_indexed, queue, WorkRules.JobsPerRead, _read);
+            foreach (JobRecord job in _read)
+            {
+                QueueOf(job).Unloaded.Add(SortKey.Of(job));
+            }
+
+            (int client, int priority) = PendingQueue.OwnerOf(queue);
+            foreach (bool isShort in (ReadOnlySpan<bool>)[true, false])
+            {
+                RunQueue waiting = ClientOf(client).QueueOf(isShort, priority);
+                isDone &= Load(tables, tables.Pending[queue]!, waiting, readyLow);
+                while (waiting.TakeOverdue(tables, tables.Pending[queue]!) is { } overdue)
+                {
+                    Load(overdue).MakeOverdue();
+                }
+            }
         }
 
         return isDone;
     }
 
-    private bool Refill(JobTables tables, int queue, bool isShort, int readyLow)
+    private Client ClientOf(int number) => CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new Client();
+
+    /// <summary>Loads jobs while few are ready, or while they go before a ready one, and unloads what is then too much.</summary>
+    private bool Load(JobTables tables, SequenceQueue pending, RunQueue queue, int readyLow)
     {
-        PendingCursor cursor = isShort ? _shortCursor : _longCursor;
-        (int client, int priority) = PendingQueue.OwnerOf(queue);
-        if (_clients.TryGetValue(client, out Client? known) && known.Ready(isShort).CountOf(priority) >= readyLow)
+        if (queue.Unloaded.Min is null)
         {
             return true;
         }
 
         _read.Clear();
-        bool isAtEnd = tables.ReadPending(cursor, queue, WorkRules.JobsPerRead, 2 * readyLow, _read);
-        foreach (JobRecord job in _read.Where(job => !_jobs.ContainsKey(new JobId(job.Id))))
+        SortKey last = queue.LastUnstarted?.ReadyKey ?? default;
+        for (int blocks = 0; blocks < BlocksPerLoad && _read.Count < readyLow && IsWanted(); blocks++)
         {
-            Add(job).MakeReady();
+            queue.Unloaded.TakeSmallest(tables, pending, _read);
         }
 
-        return isAtEnd;
+        _read.ForEach(job => Load(job));
+        _read.Clear();
+        while (queue.ReadyCount > (2 * readyLow) + SizeIndex.BlockPlaces && queue.LastUnstarted is { } surplus)
+        {
+            surplus.Withdraw();
+            Remove(surplus);
+            queue.Unloaded.Add(surplus.Key);
+        }
+
+        return !IsWanted();
+
+        bool IsWanted() =>
+            queue.Unloaded.Min is { } next && (queue.ReadyCount + _read.Count < readyLow || next.CompareTo(last) < 0);
+    }
+
+    private DispatchedJob Load(in JobRecord pending)
+    {
+        if (Find(new JobId(pending.Id)) is not { } job)
+        {
+            job = Add(pending);
+            job.MakeReady();
+        }
+
+        return job;
     }
 }

@@ -3,24 +3,26 @@ using JobNode.Protocol;
 
 namespace JobNode.Work;
 
-/// <summary>When pending jobs, batches and clients are done, according to one forecast.</summary>
+/// <summary>When pending jobs are done, according to one forecast. A batch, a client and the queue end with their last
+/// job.</summary>
 /// <param name="backlog">The jobs with their times.</param>
 /// <param name="at">When the forecast began, from a monotonic clock.</param>
 internal sealed class Outlook(Backlog backlog, TimeSpan at)
 {
-    /// <summary>The most jobs of all batches to look at, and those of one batch.</summary>
-    private const int LooksMax = 50_000;
-    private const int LooksPerBatchMax = 500;
-    private const int LooksPerBatchMin = 8;
-
     /// <summary>The most jobs to look at under the lock, which takes less than a millisecond.</summary>
     private const int LooksPerRead = 2_048;
 
-    private readonly Dictionary<UInt128, Times> _batches = [];
-    private readonly Dictionary<int, Times> _clients = backlog.Portions
-        .Where(portion => !double.IsNaN(portion.Last.End))
+    private readonly Dictionary<UInt128, double> _batches = [];
+    private readonly Dictionary<int, double> _clients = backlog.Portions
+        .Where(portion => !double.IsNaN(portion.End))
         .GroupBy(portion => portion.Client)
-        .ToDictionary(group => group.Key, group => new Times(0, group.Max(portion => portion.Last.End)));
+        .ToDictionary(group => group.Key, group => group.Max(portion => portion.End));
+
+    /// <summary>Where <see cref="ReadBatches"/> continues.</summary>
+    private (int Slot, ulong Place) _next;
+
+    /// <summary>Iterations per second of a lane while all are busy.</summary>
+    private double LaneRate { get; init; }
 
     /// <summary>Short jobs per second that the forecast expects at first; 0 if there are none.</summary>
     public double ShortJobsPerSecond { get; private init; }
@@ -33,87 +35,68 @@ internal sealed class Outlook(Backlog backlog, TimeSpan at)
     /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
     public static Outlook Create(DispatcherState state, Backlog backlog, TimeSpan at, Outlook? last, double overhead = 0)
     {
-        var forecast = new Forecast(new ClusterSpeed(state.Nodes), backlog.Queues, state.NextOrder, overhead);
+        var speed = new ClusterSpeed(state.Nodes);
+        var forecast = new Forecast(speed, overhead);
         forecast.Replay(backlog.Portions);
-        var outlook = new Outlook(backlog, at) { ShortJobsPerSecond = forecast.ShortJobsPerSecond };
-        if (last is not null)
+        last?.Steady(backlog, at);
+        return new Outlook(backlog, at)
         {
-            outlook.Follow(last);
-        }
-
-        return outlook;
+            ShortJobsPerSecond = forecast.ShortJobsPerSecond,
+            LaneRate = speed.Lanes == 0 ? 0 : speed.RateOf(speed.Lanes) / speed.Lanes,
+        };
     }
 
     /// <summary>Estimates when a pending job starts and ends.</summary>
-    public Times OfJob(in JobRecord job, TimeSpan now) =>
-        (backlog.Find(Portion.KeyOf(job), job.Place)?.At(job.Place) ?? Times.Unknown).After(SecondsTo(now));
+    public Times OfJob(in JobRecord job, TimeSpan now) => At(backlog.KeyOf(job), job.Place).After(SecondsTo(now));
 
     /// <summary>Estimates when a batch is done.</summary>
-    public Times OfBatch(UInt128 key, TimeSpan now) => _batches.GetValueOrDefault(key, Times.Unknown).After(SecondsTo(now));
+    public Times OfBatch(UInt128 key, TimeSpan now) => Until(_batches.GetValueOrDefault(key, double.NaN), now);
 
     /// <summary>Estimates when all jobs of a client are done.</summary>
-    public Times OfClient(int client, TimeSpan now) =>
-        _clients.GetValueOrDefault(client, Times.Unknown).After(SecondsTo(now));
+    public Times OfClient(int client, TimeSpan now) => Until(_clients.GetValueOrDefault(client, double.NaN), now);
 
-    /// <summary>Lets the times follow from those that were shown before (<see cref="Times.Steady"/>).</summary>
-    private void Follow(Outlook last)
+    /// <summary>Estimates when all jobs are done.</summary>
+    public Times OfQueue(TimeSpan now) => Until(_clients.Values.DefaultIfEmpty(double.NaN).Max(), now);
+
+    /// <summary>The work that any number of nodes could do in this time, given that a chain runs in one lane.</summary>
+    public double IterationsWithin(TimeSpan time) =>
+        backlog.Portions.Sum(portion => portion.Jobs * Math.Min(portion.Left, LaneRate * time.TotalSeconds));
+
+    /// <summary>Looks at the next pending jobs of the batches, to find the last one of each.</summary>
+    /// <returns>False at the end.</returns>
+    public bool ReadBatches(JobTables tables)
     {
-        double age = last.SecondsTo(at);
-        foreach (Portion portion in backlog.Portions)
+        for (int left = LooksPerRead; left > 0 && _next.Slot < tables.Labels.Batches.SlotsEnd; left--)
         {
-            portion.First = portion.First.Steady(last.At(portion.Key, portion.FirstPlace).After(age), age);
-            portion.Last = portion.Last.Steady(last.At(portion.Key, portion.LastPlace).After(age), age);
-        }
-
-        foreach ((int client, Times times) in _clients)
-        {
-            _clients[client] = times.Steady(last.OfClient(client, at), age);
-        }
-    }
-
-    /// <summary>Finds out when some batches are done: with the last of their jobs.</summary>
-    /// <param name="tables">The state.</param>
-    /// <param name="last">What was shown before, if anything.</param>
-    /// <param name="slot">The slot of the first batch.</param>
-    /// <returns>The slot of the next batch, or -1 at the end.</returns>
-    public int ReadBatches(JobTables tables, Outlook? last, int slot)
-    {
-        int looks = Math.Clamp(LooksMax / Math.Max(1, tables.Labels.Batches.Count), LooksPerBatchMin, LooksPerBatchMax);
-        for (int left = LooksPerRead; left > 0 && slot < tables.Labels.Batches.SlotsEnd; slot++, left--)
-        {
-            UInt128 key = tables.Labels.Batches[slot].Key;
-            if (tables.Labels.FindBatch(key) is { } batch && batch[JobState.Pending] > 0)
+            UInt128 key = tables.Labels.Batches[_next.Slot].Key;
+            if (tables.Labels.FindBatch(key) is not { } batch
+                || !batch.Jobs.TryStep(isBackward: false, ref _next.Place, out int slot, JobState.Pending))
             {
-                var times = new Times(0, FindEnd(tables, batch.Jobs, Math.Min(looks, batch[JobState.Pending])));
-                _batches[key] = last is null ? times : times.Steady(last.OfBatch(key, at), last.SecondsTo(at));
-                left -= looks;
+                _next = (_next.Slot + 1, 0);
+            }
+            else if (tables.Jobs[slot] is { IsPaused: false } job && OfJob(job, at).End is var end && !double.IsNaN(end))
+            {
+                _batches[key] = Math.Max(end, _batches.GetValueOrDefault(key, end));
             }
         }
 
-        return slot < tables.Labels.Batches.SlotsEnd ? slot : -1;
+        return _next.Slot < tables.Labels.Batches.SlotsEnd;
     }
 
-    /// <summary>Looks at some jobs of a batch, which lie evenly between its first and its last one.</summary>
-    private double FindEnd(JobTables tables, SequenceQueue jobs, int looks)
+    /// <summary>Lets the times of a newer forecast follow from these (<see cref="Times.Steady"/>).</summary>
+    private void Steady(Backlog newer, TimeSpan now)
     {
-        jobs.TryNext(0, out ulong first, out _, JobState.Pending);
-        ulong last = ulong.MaxValue;
-        jobs.TryStep(isBackward: true, ref last, out int slot, JobState.Pending);
-        double end = EndOf(tables.Jobs[slot]);
-        ulong step = Math.Max(1, (last - first) / (ulong)looks);
-        for (ulong next = first; jobs.TryNext(next, out ulong place, out slot, JobState.Pending);)
+        double age = SecondsTo(now);
+        foreach (Portion portion in newer.Portions)
         {
-            next = Math.Max(place + 1, next + step);
-            double jobEnd = EndOf(tables.Jobs[slot]);
-            end = double.IsNaN(end) || jobEnd > end ? jobEnd : end;
+            portion.First = portion.First.Steady(At(portion.Key, portion.FirstPlace).After(age), age);
+            portion.Last = portion.Last.Steady(At(portion.Key, portion.LastPlace).After(age), age);
         }
-
-        return end;
     }
 
-    private double EndOf(in JobRecord job) => At(Portion.KeyOf(job), job.Place).End;
+    private Times At((int Queue, int Size) key, ulong place) => backlog.Find(key, place)?.At(place) ?? Times.Unknown;
 
-    private Times At((int Queue, int Length) key, ulong place) => backlog.Find(key, place)?.At(place) ?? Times.Unknown;
+    private Times Until(double end, TimeSpan now) => new Times(0, end).After(SecondsTo(now));
 
     private double SecondsTo(TimeSpan now) => (now - at).TotalSeconds;
 }

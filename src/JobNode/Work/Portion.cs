@@ -1,55 +1,39 @@
-using System.Numerics;
 using JobNode.Jobs;
 
 namespace JobNode.Work;
 
-/// <summary>
-/// Work in a forecast: a job, or neighbours in a queue that are about as long, which count as one job that is as long as all of
-/// them.
-/// </summary>
-/// <param name="client">The number of the client.</param>
-/// <param name="priority">Its priority among the jobs of its client.</param>
-/// <param name="rank">Its priority among the jobs of all clients.</param>
-/// <param name="iterations">Iterations of the first job.</param>
-internal sealed class Portion(int client, int priority, int rank, double iterations)
+/// <summary>Work in a forecast: a job, or jobs of a queue that are about as long and run one after another.</summary>
+/// <param name="first">Its first job.</param>
+/// <param name="left">The iterations left of that job.</param>
+internal sealed class Portion(in JobRecord first, double left)
 {
-    private double _begun;
+    public int Client { get; } = first.Client;
 
-    public int Client => client;
+    /// <summary>Its priority among the jobs of its client.</summary>
+    public int Priority { get; } = first.Priority;
 
-    public int Priority => priority;
+    /// <summary>Its priority among the jobs of all clients.</summary>
+    public int Rank { get; } = first.Rank;
 
-    public int Rank => rank;
+    public bool IsShort { get; } = WorkRules.IsShort(first.Iterations);
 
-    /// <summary>The average of its jobs.</summary>
-    public double Iterations { get; private set; } = iterations;
+    public bool IsOverdue { get; init; }
 
-    /// <summary>Iterations done of each job.</summary>
-    public double Done { get; set; }
+    /// <summary>Whether more jobs may be added.</summary>
+    public bool IsOpen { get; init; }
+
+    /// <summary>Its queue and size class.</summary>
+    public (int Queue, int Size) Key { get; init; }
+
+    /// <summary>Iterations left of each job, on average.</summary>
+    public double Left { get; private set; } = left;
 
     public int Jobs { get; private set; } = 1;
 
-    public bool IsShort => Iterations <= WorkRules.ShortIterationsMax;
-
-    /// <summary>See <see cref="KeyOf"/>.</summary>
-    public (int Queue, int Length) Key { get; init; }
-
     /// <summary>The place of the first job in its queue.</summary>
-    public ulong FirstPlace { get; init; }
+    public ulong FirstPlace { get; } = first.Place;
 
-    public ulong LastPlace { get; set; }
-
-    /// <summary>See <see cref="DispatchedJob.Order"/>; null if the dispatcher has not read it yet.</summary>
-    public long? Order { get; set; }
-
-    /// <summary>See <see cref="DispatchedJob.Level"/>.</summary>
-    public int Level => DispatchedJob.LevelOf((ulong)Done);
-
-    /// <summary>Lower goes first (<see cref="DispatchedJob.Place"/>).</summary>
-    public long Place => Order!.Value + (Level * WorkRules.PlacesPerLevel);
-
-    /// <summary>Iterations of each job until it is done, or until newer ones may overtake it.</summary>
-    public double SegmentLeft => Math.Min(Iterations, WorkRules.SliceIterations * Math.Pow(8, Level)) - Done;
+    public ulong LastPlace { get; private set; } = first.Place;
 
     /// <summary>When its first job starts and ends.</summary>
     public Times First { get; set; } = Times.Unknown;
@@ -57,42 +41,28 @@ internal sealed class Portion(int client, int priority, int rank, double iterati
     /// <summary>When its last job starts and ends.</summary>
     public Times Last { get; set; } = Times.Unknown;
 
-    /// <summary>The queue of a job, and a number that is the same for long jobs of similar length. Short ones are served in the
-    /// order of their places, whatever their length.</summary>
-    public static (int Queue, int Length) KeyOf(in JobRecord job) => (
-        PendingQueue.NumberOf(job),
-        job.Iterations <= WorkRules.ShortIterationsMax ? 0 : BitOperations.Log2(job.Iterations));
+    /// <summary>None of its jobs ends later.</summary>
+    public double End => Math.Max(First.End, Last.End);
 
     public void Add(in JobRecord job)
     {
-        Iterations += (job.Iterations - Iterations) / ++Jobs;
+        Left += (job.Iterations - job.Done - Left) / ++Jobs;
         LastPlace = job.Place;
     }
 
-    /// <summary>Notes that it gets a lane.</summary>
-    public void Begin(double now)
-    {
-        if (double.IsNaN(First.Start))
-        {
-            First = new Times(now, double.NaN);
-        }
+    public void Begin(double now) => First = new Times(now, double.NaN);
 
-        _begun = now;
-    }
-
-    /// <summary>Notes that all its jobs have reached the end of their segment.</summary>
-    public void EndSegment(double now)
+    public void Finish(double now)
     {
-        Done += SegmentLeft;
-        double each = (now - _begun) / Jobs;
-        First = First with { End = _begun + each };
-        Last = new Times(double.IsNaN(Last.Start) ? now - each : Last.Start, now);
+        double each = (now - First.Start) / Jobs;
+        First = First with { End = First.Start + each };
+        Last = new Times(now - each, now);
     }
 
     /// <summary>When the job at this place of the queue starts and ends.</summary>
     public Times At(ulong place)
     {
         double part = LastPlace == FirstPlace ? 0 : (double)(place - FirstPlace) / (LastPlace - FirstPlace);
-        return new Times(double.Lerp(First.Start, Last.Start, part), double.Lerp(First.End, Last.End, part));
+        return new Times(double.Lerp(First.Start, Last.Start, part), Math.Min(End, double.Lerp(First.End, Last.End, part)));
     }
 }

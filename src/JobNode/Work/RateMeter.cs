@@ -26,11 +26,13 @@ internal sealed class RateMeter(double fullAtStart, double chainAtStart, int thr
 
     /// <summary>How long the latest kernel calls of all threads have taken, and how long they should have.</summary>
     private (double Taken, double Expected) _lately;
-    private double _speed = 1;
 
-    public double Full => fullAtStart * _speed;
+    /// <summary>The current speed as a share of that at start.</summary>
+    public double Share { get; private set; } = 1;
 
-    public double Chain => chainAtStart * _speed;
+    public double Full => fullAtStart * Share;
+
+    public double Chain => chainAtStart * Share;
 
     public double Now { get; private set; }
 
@@ -45,7 +47,7 @@ internal sealed class RateMeter(double fullAtStart, double chainAtStart, int thr
             double kept = Math.Exp(-taken / (SpeedSeconds * threads));
             _lately = ((_lately.Taken * kept) + taken, (_lately.Expected * kept) + expected);
             double missing = Math.Max(0, (FirstSeconds * threads) - _lately.Taken);
-            _speed = (_lately.Expected + missing) / (_lately.Taken + missing);
+            Share = (_lately.Expected + missing) / (_lately.Taken + missing);
         }
 
         _last = work;

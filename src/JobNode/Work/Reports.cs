@@ -17,6 +17,7 @@ internal static class Reports
             Cancelled = report.Cancelled,
             IterationsLeft = report.IterationsLeft,
             SecondsLeft = report.SecondsLeft,
+            IterationsDue = report.IterationsDue,
             Totals = report.Totals,
             Paused = report.Paused,
             PausedWork = report.PausedWork,
@@ -45,6 +46,14 @@ internal static class Reports
         report.Cancelled = (ulong)tables.Cancelled.Count;
         report.Paused = (ulong)tables.Pending.PausedCount;
         report.PausedWork = string.Join("; ", tables.Pauses.All.Select(pause => pause.Name));
+    }
+
+    /// <summary>Sets the estimates. The numbers of jobs must be set.</summary>
+    public static void Estimate(this Report report, Outlook? outlook, TimeSpan now, TimeSpan drainTarget)
+    {
+        bool isIdle = report.Pending + report.Running <= report.Paused;
+        report.SecondsLeft = isIdle ? 0 : outlook?.OfQueue(now).SecondsToEnd ?? -1;
+        report.IterationsDue = Math.Min(report.IterationsLeft, outlook?.IterationsWithin(drainTarget) ?? 0);
     }
 
     public static Totals Sum(this IReadOnlyCollection<Member> members)

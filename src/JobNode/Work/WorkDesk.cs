@@ -36,6 +36,7 @@ internal sealed class WorkDesk
             roster,
             jobs,
             proposer,
+            report => report.Estimate(Outlook, time.GetElapsedTime(0), options.DrainTarget),
             time,
             logger);
         jobs.Changed += changes =>
@@ -49,6 +50,9 @@ internal sealed class WorkDesk
 
     /// <summary>The last report, with all nodes, or null if this node is not the leader.</summary>
     public Report? Report => _loop?.Report;
+
+    /// <summary>The source of all estimates, which the <see cref="Forecaster"/> renews; null if there are none.</summary>
+    public Outlook? Outlook { get; set; }
 
     /// <summary>Lets workers join, and assigns jobs to them, as long as this node leads.</summary>
     public async Task AssignAsync(CancellationToken leading)

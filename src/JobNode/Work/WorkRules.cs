@@ -22,11 +22,8 @@ internal static class WorkRules
     /// <summary>Iterations after which a long job may have to make room for others.</summary>
     public const ulong SliceIterations = ShortIterationsMax;
 
-    /// <summary>
-    /// Least attained service: each time the work spent on a job grows eightfold, this many newer jobs may overtake it. It never
-    /// waits for more than those, so it does not starve.
-    /// </summary>
-    public const long PlacesPerLevel = 1_000;
+    /// <summary>Newer jobs may do this many times the work of the oldest one before it goes first.</summary>
+    public const double OvertakingFactor = 16;
 
     /// <summary>If fewer jobs are ready, more are read from the replicated state.</summary>
     public const int ReadyLow = 4_096;
@@ -39,14 +36,32 @@ internal static class WorkRules
     /// <summary>Work between two checkpoints of a job, in seconds of one lane.</summary>
     public const double CheckpointSeconds = 10;
 
-    /// <summary>The speed of a job is averaged over this time.</summary>
-    public const double SpeedSeconds = 20;
+    /// <summary>The unsaved work of all preempted jobs together, in seconds of the whole cluster.</summary>
+    public const double PreemptedCheckpointSeconds = 1;
 
-    /// <summary>Until it is known for this long, the speed of its worker says more.</summary>
-    public const double SpeedSecondsMin = 3;
+    /// <summary>A running job moves only to a worker that is this many times as fast.</summary>
+    public const double MigrationSpeedup = 1.25;
+
+    /// <summary>A running job moves only if it then ends this much sooner.</summary>
+    public const double MigrationGainSeconds = 2;
+
+    /// <summary>A job that has moved stays for half a minute, which is how long measured speeds take to follow.</summary>
+    public const int MigrationCooldownTicks = 300;
+
+    /// <summary>A starved worker may need many seconds to report a job that it has dropped. After two, the job continues from
+    /// its last report.</summary>
+    public const int ReturnTimeoutTicks = 20;
+
+    /// <summary>A starved worker gets no jobs if another is this many times as fast, and until the ratio has halved.</summary>
+    public const double StragglerFactor = 10;
+
+    /// <summary>How often the dispatcher looks for jobs to preempt, move or checkpoint.</summary>
+    public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 
     /// <summary>A worker that sends nothing for this long loses its jobs.</summary>
     public static readonly TimeSpan Lease = TimeSpan.FromSeconds(3);
 
     public static readonly TimeSpan ReportEvery = TimeSpan.FromMilliseconds(500);
+
+    public static bool IsShort(ulong iterations) => iterations <= ShortIterationsMax;
 }

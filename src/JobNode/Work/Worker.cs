@@ -27,6 +27,9 @@ internal sealed partial class Worker(
 {
     private const int JobsPerMessage = 4_096;
 
+    /// <summary>Below this share of its speed at start, a node is starved. Hyperthreads alone cost up to half.</summary>
+    private const double StarvedShare = 0.4;
+
     private static readonly TimeSpan PauseBetweenLeaders = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(2);
@@ -234,7 +237,10 @@ internal sealed partial class Worker(
         while (true)
         {
             bool isLast = _leaving.Task.IsCompleted;
-            _rates.Sample(time.GetElapsedTime(0), pool.Work);
+            (ulong iterations, TimeSpan hashing, double expected) = pool.Work;
+            _rates.Sample(time.GetElapsedTime(0), (iterations, hashing + pool.Stalled, expected));
+            condition.HashSpeedShare = _rates.Share;
+            pool.IsProbing = _rates.Share < StarvedShare;
             var message = new FromWorker { Me = Describe(), Progress = { pool.Show() } };
 
             // While nothing changes, every other message is enough to show that this node is alive.
@@ -284,6 +290,7 @@ internal sealed partial class Worker(
         me.ChainRate = _rates.Chain;
         me.LaneShares.Add(_laneShares);
         me.Rate = _rates.Now;
+        me.IsStarved = pool.IsProbing;
         return me;
     }
 

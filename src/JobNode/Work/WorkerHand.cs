@@ -36,21 +36,22 @@ internal sealed class WorkerHand(Member member)
 
     public bool CanWork => Member is { Threads: > 0, Draining: false } && !IsQuarantined;
 
+    /// <summary>Whether other programs slow it down so much that a job is better off waiting for another worker.</summary>
+    public bool IsStraggler { get; set; }
+
+    public bool TakesJobs => CanWork && !IsStraggler;
+
     /// <summary>The next message to it, without the newly assigned jobs.</summary>
     public FromLeader Outbox { get; private set; } = new();
 
-    /// <summary>The speed of each of its chains, according to its own measurements.</summary>
-    public double ChainRate =>
-        Math.Min(Member.ChainRate, Member.FullRate / Math.Clamp(Jobs.Count, 1, Math.Max(1, (int)Member.Lanes)));
-
     /// <summary>
-    /// Workers with the lowest load get the next job: first those with an idle thread (a chain alone in a thread is
-    /// fastest), then those with a free lane, then, for short jobs only, those with room in their queue. Infinite if the worker
+    /// Of equally fast workers, the one with the lowest load gets the next job: first those with an idle thread,
+    /// then those with a free lane, then, for short jobs only, those with room in their queue. Infinite if the worker
     /// has enough. A short job goes to the leader's own worker if that is idle.
     /// </summary>
     public double Load(bool isShort)
     {
-        if (!CanWork || Jobs.Count + Unsettled >= WorkRules.JobsInHandMax)
+        if (!TakesJobs || Jobs.Count + Unsettled >= WorkRules.JobsInHandMax)
         {
             return double.PositiveInfinity;
         }
@@ -71,8 +72,8 @@ internal sealed class WorkerHand(Member member)
         return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
 
-    /// <summary>How much this many long jobs would slow each other down: not at all while each has its own thread.</summary>
-    public double Crowding(int jobs) => jobs <= Member.Threads ? 0 : (double)jobs / Member.Lanes;
+    /// <summary>Iterations per second of each chain if it had this many, according to its own measurements.</summary>
+    public double ChainRate(int chains) => ClusterSpeed.ChainRateOf(Member, chains);
 
     /// <summary>Adds a job that the worker already has.</summary>
     public void Add(DispatchedJob job)
