@@ -22,6 +22,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
     private int _at;
     private ulong _place;
     private int _jobsPerPortion;
+    private int _longJobs;
 
     /// <summary>Mostly also those of the next job.</summary>
     private ((int Queue, int Size) Key, List<Portion> Portions) _last = ((-1, 0), []);
@@ -85,6 +86,12 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
         return low < portions.Count && portions[low].FirstPlace <= place ? portions[low] : null;
     }
 
+    /// <summary>Short jobs of mixed sizes stay together, because they run by size. A portion of long jobs has a single lane, so
+    /// they are bundled only if there are many.</summary>
+    private bool HasRoom(Portion portion) => portion.IsShort
+        ? portion.Run.Jobs < _jobsPerPortion
+        : portion.Jobs < Math.Min(_jobsPerPortion, 1 + (2 * _longJobs / PortionsMax));
+
     private void Add(in JobRecord job)
     {
         (int Queue, int Size) key = KeyOf(job);
@@ -96,8 +103,9 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
         (ulong Left, bool IsOverdue) started = default;
         bool isKnown = !WorkRules.IsShort(job.Iterations) && known.TryGetValue(new JobId(job.Id), out started);
         bool isUnstarted = !isKnown && job.Done == 1;
+        _longJobs += WorkRules.IsShort(job.Iterations) ? 0 : 1;
         List<Portion> portions = _last.Portions;
-        if (isUnstarted && portions is [.., { IsOpen: true } last] && last.Jobs < _jobsPerPortion && last.Rank == job.Rank)
+        if (isUnstarted && portions is [.., { IsOpen: true } last] && last.Rank == job.Rank && HasRoom(last))
         {
             last.Add(job);
             return;

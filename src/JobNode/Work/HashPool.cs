@@ -38,7 +38,19 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
 
     /// <summary>Whether threads without jobs keep measuring their speed. A starved node gets no jobs, and could otherwise not
     /// notice that it has recovered.</summary>
-    public bool IsProbing { get; set; }
+    public bool IsProbing
+    {
+        get;
+        set
+        {
+            bool begins = value && !field;
+            field = value;
+            if (begins)
+            {
+                Array.ForEach(WakeUps, wakeUp => wakeUp.Release());
+            }
+        }
+    }
 
     /// <summary>The time so far of kernel calls that are stalled. On a starved node, one call can take many seconds.</summary>
     public TimeSpan Stalled => _calledAt
@@ -94,7 +106,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
 
                 if (lanes.Active == 0)
                 {
-                    if (!WakeUps[thread].Wait(ProbeInterval) && IsProbing)
+                    if (!WakeUps[thread].Wait(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
                     {
                         Probe(thread, kernel, lanes, idle);
                     }

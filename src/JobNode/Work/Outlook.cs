@@ -47,7 +47,8 @@ internal sealed class Outlook(Backlog backlog, TimeSpan at)
     }
 
     /// <summary>Estimates when a pending job starts and ends.</summary>
-    public Times OfJob(in JobRecord job, TimeSpan now) => At(backlog.KeyOf(job), job.Place).After(SecondsTo(now));
+    public Times OfJob(in JobRecord job, TimeSpan now) =>
+        At(backlog.KeyOf(job), job.Place, job.Iterations).After(SecondsTo(now));
 
     /// <summary>Estimates when a batch is done.</summary>
     public Times OfBatch(UInt128 key, TimeSpan now) => Until(_batches.GetValueOrDefault(key, double.NaN), now);
@@ -89,12 +90,13 @@ internal sealed class Outlook(Backlog backlog, TimeSpan at)
         double age = SecondsTo(now);
         foreach (Portion portion in newer.Portions)
         {
-            portion.First = portion.First.Steady(At(portion.Key, portion.FirstPlace).After(age), age);
-            portion.Last = portion.Last.Steady(At(portion.Key, portion.LastPlace).After(age), age);
+            portion.First = portion.First.Steady(At(portion.Key, portion.FirstPlace, portion.Sizes.Min).After(age), age);
+            portion.Last = portion.Last.Steady(At(portion.Key, portion.LastPlace, portion.Sizes.Max).After(age), age);
         }
     }
 
-    private Times At((int Queue, int Size) key, ulong place) => backlog.Find(key, place)?.At(place) ?? Times.Unknown;
+    private Times At((int Queue, int Size) key, ulong place, ulong size) =>
+        backlog.Find(key, place)?.At(place, size) ?? Times.Unknown;
 
     private Times Until(double end, TimeSpan now) => new Times(0, end).After(SecondsTo(now));
 

@@ -35,6 +35,12 @@ internal sealed class Portion(in JobRecord first, double left)
 
     public ulong LastPlace { get; private set; } = first.Place;
 
+    /// <summary>Iterations of its smallest and of its largest job.</summary>
+    public (ulong Min, ulong Max) Sizes { get; private set; } = (first.Iterations, first.Iterations);
+
+    /// <summary>The iterations of the latest job, and how many in a row had as many.</summary>
+    public (ulong Size, int Jobs) Run { get; private set; } = (first.Iterations, 1);
+
     /// <summary>When its first job starts and ends.</summary>
     public Times First { get; set; } = Times.Unknown;
 
@@ -48,6 +54,8 @@ internal sealed class Portion(in JobRecord first, double left)
     {
         Left += (job.Iterations - job.Done - Left) / ++Jobs;
         LastPlace = job.Place;
+        Sizes = (Math.Min(Sizes.Min, job.Iterations), Math.Max(Sizes.Max, job.Iterations));
+        Run = (job.Iterations, job.Iterations == Run.Size ? Run.Jobs + 1 : 1);
     }
 
     public void Begin(double now) => First = new Times(now, double.NaN);
@@ -59,10 +67,12 @@ internal sealed class Portion(in JobRecord first, double left)
         Last = new Times(now - each, now);
     }
 
-    /// <summary>When the job at this place of the queue starts and ends.</summary>
-    public Times At(ulong place)
+    /// <summary>When one of its jobs starts and ends: by size, or by place if all are equal.</summary>
+    public Times At(ulong place, ulong size)
     {
-        double part = LastPlace == FirstPlace ? 0 : (double)(place - FirstPlace) / (LastPlace - FirstPlace);
+        double part = Sizes.Min < Sizes.Max ? Math.Clamp(((double)size - Sizes.Min) / (Sizes.Max - Sizes.Min), 0, 1)
+            : FirstPlace < LastPlace ? (double)(place - FirstPlace) / (LastPlace - FirstPlace)
+            : 0;
         return new Times(double.Lerp(First.Start, Last.Start, part), Math.Min(End, double.Lerp(First.End, Last.End, part)));
     }
 }
