@@ -22,7 +22,6 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
     private int _at;
     private ulong _place;
     private int _jobsPerPortion;
-    private int _longJobs;
 
     /// <summary>Mostly also those of the next job.</summary>
     private ((int Queue, int Size) Key, List<Portion> Portions) _last = ((-1, 0), []);
@@ -44,7 +43,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
             if (tables.Pending[queue]!.TryNext(_place, out ulong place, out int slot, isFree: true))
             {
                 _place = place + 1;
-                Add(tables.Jobs[slot]);
+                Add(tables.Jobs[slot], tables.Pending[queue]!.Count);
             }
             else
             {
@@ -87,12 +86,12 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
     }
 
     /// <summary>Short jobs of mixed sizes stay together, because they run by size. A portion of long jobs has a single lane, so
-    /// they are bundled only if there are many.</summary>
-    private bool HasRoom(Portion portion) => portion.IsShort
+    /// they are bundled only if many are in their queue.</summary>
+    private bool HasRoom(Portion portion, int queued) => portion.IsShort
         ? portion.Run.Jobs < _jobsPerPortion
-        : portion.Jobs < Math.Min(_jobsPerPortion, 1 + (2 * _longJobs / PortionsMax));
+        : portion.Jobs < Math.Min(_jobsPerPortion, 1 + ((long)queued * _queues!.Length / (4 * PortionsMax)));
 
-    private void Add(in JobRecord job)
+    private void Add(in JobRecord job, int queued)
     {
         (int Queue, int Size) key = KeyOf(job);
         if (key != _last.Key)
@@ -103,9 +102,8 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
         (ulong Left, bool IsOverdue) started = default;
         bool isKnown = !WorkRules.IsShort(job.Iterations) && known.TryGetValue(new JobId(job.Id), out started);
         bool isUnstarted = !isKnown && job.Done == 1;
-        _longJobs += WorkRules.IsShort(job.Iterations) ? 0 : 1;
         List<Portion> portions = _last.Portions;
-        if (isUnstarted && portions is [.., { IsOpen: true } last] && last.Rank == job.Rank && HasRoom(last))
+        if (isUnstarted && portions is [.., { IsOpen: true } last] && last.Rank == job.Rank && HasRoom(last, queued))
         {
             last.Add(job);
             return;
