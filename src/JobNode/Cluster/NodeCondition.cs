@@ -25,10 +25,6 @@ internal sealed partial class NodeCondition(
     /// <summary>A disk may be slow for moments, because of a backup for example.</summary>
     private const int LooksBeforeSlow = 5;
 
-    /// <summary>With less than this share of the CPU time for that many looks, other programs are in the way.</summary>
-    private const double CpuShareLow = 0.25;
-    private const int LooksBeforeCpuLow = 10;
-
     private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan FailureShown = TimeSpan.FromSeconds(20);
 
@@ -63,7 +59,7 @@ internal sealed partial class NodeCondition(
     /// <summary>The speed of the hash threads as a share of that at start.</summary>
     public double HashSpeedShare { get; set; } = 1;
 
-    /// <summary>Whether hashing has been slow for a while, and not because this process uses the CPU otherwise.</summary>
+    /// <summary>See <see cref="CpuContention"/>.</summary>
     public bool IsCpuLow { get; private set; }
 
     /// <summary>What is wrong with this node, and what to do.</summary>
@@ -128,7 +124,8 @@ internal sealed partial class NodeCondition(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         long started = Stopwatch.GetTimestamp();
-        int slowLooks = 0, cpuLowLooks = 0;
+        int slowLooks = 0;
+        var contention = new CpuContention(Math.Min(Threads, Environment.ProcessorCount));
         TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
         var garbage = new Garbage(log);
         var seen = new Dictionary<string, int>();
@@ -147,10 +144,8 @@ internal sealed partial class NodeCondition(
             IsDiskSlow = slowLooks >= LooksBeforeSlow;
             TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
             cpuTime += used;
-            bool isCpuLow = HashSpeedShare < CpuShareLow
-                && used / Pause < CpuShareLow * Math.Min(Threads, Environment.ProcessorCount);
-            cpuLowLooks = isCpuLow ? cpuLowLooks + 1 : 0;
-            IsCpuLow = cpuLowLooks >= LooksBeforeCpuLow;
+            contention.Sample(HashSpeedShare, used / Pause);
+            IsCpuLow = contention.IsHigh;
             seen = Warnings.ToDictionary(warning => warning, warning => seen.GetValueOrDefault(warning) + 1);
             foreach (string warning in seen.Keys.Where(warning => seen[warning] == LooksBeforeLogged))
             {
