@@ -47,7 +47,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
             field = value;
             if (begins)
             {
-                Array.ForEach(WakeUps, wakeUp => wakeUp.Release());
+                Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
             }
         }
     }
@@ -61,7 +61,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
     public void Stop()
     {
         _isStopping = true;
-        Array.ForEach(WakeUps, wakeUp => wakeUp.Release());
+        Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
         Array.ForEach(_threads, thread => thread.Join());
     }
 
@@ -106,7 +106,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
 
                 if (lanes.Active == 0)
                 {
-                    if (!WakeUps[thread].Wait(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
+                    if (!WakeUps[thread].WaitOne(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
                     {
                         Probe(thread, kernel, lanes, idle);
                     }

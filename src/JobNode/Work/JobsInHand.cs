@@ -55,8 +55,9 @@ internal class JobsInHand(int threads)
 
     protected bool HasWaiting => _waitingCount > 0;
 
-    /// <summary>One per thread, released if the thread is idle and a chain is waiting.</summary>
-    protected SemaphoreSlim[] WakeUps { get; } = [.. Enumerable.Range(0, threads).Select(_ => new SemaphoreSlim(0))];
+    /// <summary>One per thread, set if the thread is idle and a chain is waiting. A SemaphoreSlim would spin before it sleeps,
+    /// which takes 3% of the CPU time of a job with few iterations.</summary>
+    protected AutoResetEvent[] WakeUps { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
     /// <summary>Adds jobs. If a job is already here, nothing changes; if it is already finished, its result is sent
     /// again.</summary>
@@ -262,9 +263,9 @@ internal class JobsInHand(int threads)
     {
         for (int thread = 0; thread < _active.Length && _waitingCount > 0; thread++)
         {
-            if (_active[thread] == 0 && WakeUps[thread].CurrentCount == 0)
+            if (_active[thread] == 0)
             {
-                WakeUps[thread].Release();
+                WakeUps[thread].Set();
             }
         }
     }
