@@ -27,11 +27,13 @@ internal static class BatchEndpoint
     /// <summary>The jobs of a form begin after this many files, because fields with settings may follow the files.</summary>
     private const int FilesTogetherMax = 4096;
     private const int WrongLinesMax = 10;
+    private const int ReadAheadLineBytesMax = 512 << 10;
 
     /// <summary>The longest pause, in multiples of the time that the last jobs took. So a long call takes at most half of the
     /// cluster's time from clients that send single jobs, and is at most twice as slow beside them.</summary>
     private const int BackOff = 1;
     private static readonly TimeSpan QuickAnswer = TimeSpan.FromMilliseconds(8);
+    private static readonly TimeSpan ReadAheadTimeMax = TimeSpan.FromMilliseconds(5);
 
     public static void MapBatch(this IEndpointRouteBuilder routes) =>
         routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
@@ -258,19 +260,21 @@ internal static class BatchEndpoint
             // Waits for at least one complete job, and sends all that have arrived. Returns false at the end of the body.
             async Task<bool> BeginJobsAsync()
             {
-                var hashed = new List<Task<Job>>();
+                var lines = new List<(byte[] Text, int Number)>();
+                long firstAt = 0;
                 bool isEnd = false;
-                while (hashed.Count == 0 && !isEnd)
+                while (!isEnd && (lines.Count == 0 || ReadsAhead(lines, firstAt)))
                 {
                     ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
-                    while (hashed.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
+                    firstAt = lines.Count == 0 ? Stopwatch.GetTimestamp() : firstAt;
+                    while (lines.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
                     {
-                        hashed.Add(HashAsync(job, line, ++jobs));
+                        lines.Add((job, line));
                     }
 
-                    if (hashed.Count == 0 && rest.Length > LineBytesMax)
+                    if (lines.Count == 0 && rest.Length > LineBytesMax)
                     {
                         body.AdvanceTo(rest.End);
                         throw new ProblemException(Problems.LineInvalid(
@@ -278,14 +282,24 @@ internal static class BatchEndpoint
                             .InLine(json.Line));
                     }
 
-                    body.AdvanceTo(rest.Start, hashed.Count > 0 ? rest.Start : rest.End);
+                    body.AdvanceTo(rest.Start, lines.Count == JobsTogetherMax ? rest.Start : rest.End);
                 }
+
+                Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++jobs))];
 
                 // The lanes finish in any order, but the jobs must enter the log in that of their lines.
                 await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 together.AddRange(hashed.Select(SendAsync));
                 return together.Count > 0;
             }
+
+            // One read rarely has enough long lines to fill the lanes. A client that has announced its length does not wait for
+            // an answer before it sends more.
+            bool ReadsAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
+                http.Request.ContentLength is not null
+                && lines[0].Text.Length is >= MessageLanes.BytesMin and <= ReadAheadLineBytesMax
+                && lines.Count < 4 * lanes.Lanes
+                && Stopwatch.GetElapsedTime(firstAt) < ReadAheadTimeMax;
 
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {

@@ -69,8 +69,8 @@ internal static unsafe partial class HashBenchmark
         }
 
         rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), "a lone upload", null, stream.Rate * PieceBytes));
-        rows.Add(new(
-            "uploads", widest.Lanes, null, uploads.RatioTo(openSslStream), "an upload per lane", null, uploads.Rate * PieceBytes));
+        double? gain = uploads.RatioTo(openSslStream);
+        rows.Add(new("uploads", widest.Lanes, null, gain, "an upload per lane", null, uploads.Rate * PieceBytes));
         rows.AddRange(kernel.Warnings.Select(warning => new HashBenchmarkRow("none", 0, null, null, warning)));
         return new HashBenchmarkReport(Avx512Library.ProcessorInfo("model name"), threads, rows);
     }

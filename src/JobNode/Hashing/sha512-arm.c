@@ -110,13 +110,15 @@ INLINE void absorb(uint64_t *values, const uint64_t *constants, const uint8_t *c
             vst1q_u64(values + 8 * message + 2 * i, state[message][i]);
 }
 
-static void absorb_one(uint64_t *value, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
+static void absorb_one(
+    uint64_t *value, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
 {
     (void)scratch;
     absorb(value, constants, blocks, count, 1);
 }
 
-static void absorb_two(uint64_t *values, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
+static void absorb_two(
+    uint64_t *values, uint64_t *scratch, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count)
 {
     (void)scratch;
     absorb(values, constants, blocks, count, 2);
