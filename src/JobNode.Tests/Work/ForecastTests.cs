@@ -113,6 +113,19 @@ public sealed class ForecastTests
     }
 
     [Fact]
+    public void A_running_job_has_the_speed_of_its_own_node()
+    {
+        _cluster.Join(threads: 1, lanes: 1, Chain, Chain);
+        _cluster.Join(threads: 1, lanes: 1, Chain / 2, Chain / 2);
+        Enqueue(2, client: 1, 10 * Minute);
+        _cluster.Run(10);
+        Outlook outlook = _cluster.Foresee();
+        double[] ends = [.. Enumerable.Range(0, 2).Select(job => _cluster.Ask(outlook, job).End).Order()];
+        Assert.InRange(ends[0], 570, 610);
+        Assert.True(ends[1] > 800, $"the job on the slow node is expected in {ends[1]} s");
+    }
+
+    [Fact]
     public void A_paused_job_has_no_estimate_and_does_not_delay_others()
     {
         Join();

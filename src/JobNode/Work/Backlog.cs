@@ -9,7 +9,7 @@ namespace JobNode.Work;
 /// a queue that are about as long count as one job.
 /// </summary>
 /// <param name="known">The long jobs that the dispatcher has started.</param>
-internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOverdue)> known)
+internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
 {
     /// <summary>The most jobs to look at under the lock, which takes less than a millisecond.</summary>
     private const int JobsPerRead = 4_096;
@@ -99,7 +99,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
             _last = (key, CollectionsMarshal.GetValueRefOrAddDefault(_portions, key, out _) ??= []);
         }
 
-        (ulong Left, bool IsOverdue) started = default;
+        StartedJob started = default;
         bool isKnown = !WorkRules.IsShort(job.Iterations) && known.TryGetValue(new JobId(job.Id), out started);
         bool isUnstarted = !isKnown && job.Done == 1;
         List<Portion> portions = _last.Portions;
@@ -114,6 +114,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, (ulong Left, bool IsOve
             Key = key,
             IsOpen = isUnstarted,
             IsOverdue = started.IsOverdue,
+            Slowdown = isKnown ? started.Slowdown : 1,
         });
     }
 }

@@ -62,7 +62,7 @@ internal sealed class Claim
         while (_running.Count < Lanes - LanesRounding && _long.TryDequeue(out Portion? portion))
         {
             portion.Begin(now);
-            _running.Enqueue(portion, _clock + (portion.Left * portion.Jobs));
+            _running.Enqueue(portion, _clock + (portion.Left * portion.Jobs * portion.Slowdown));
         }
 
         return _running.Count;

@@ -19,6 +19,9 @@ internal sealed class Portion(in JobRecord first, double left)
 
     public bool IsOverdue { get; init; }
 
+    /// <summary>See <see cref="StartedJob.Slowdown"/>.</summary>
+    public double Slowdown { get; init; } = 1;
+
     /// <summary>Whether more jobs may be added.</summary>
     public bool IsOpen { get; init; }
 
