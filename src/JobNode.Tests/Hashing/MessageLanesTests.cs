@@ -80,6 +80,14 @@ public sealed unsafe class MessageLanesTests
     }
 
     [Fact]
+    public void Uploads_do_not_pile_up_while_the_pool_only_receives()
+    {
+        MessageLanes lanes = CreateLanes(new ManualQueue(threads: 2) { HasOtherWork = true });
+        Task<BodyHasher>[] messages = [.. Enumerable.Range(0, 500).Select(_ => Append(lanes, new byte[50_000], mayBlock: true))];
+        Assert.InRange(messages.Count(message => !message.IsCompleted), 1, 24);
+    }
+
+    [Fact]
     public void A_small_upload_does_not_wait_for_the_end_of_large_ones()
     {
         var pool = new ManualQueue(threads: 1) { HasOtherWork = true };

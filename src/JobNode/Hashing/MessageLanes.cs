@@ -22,11 +22,14 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     /// <summary>Blocks per lane before the thread returns to the pool, about 0.4 ms: how long other requests wait.</summary>
     private const int TurnBlocks = 1024;
 
+    /// <summary>Backpressure: above this, callers hash before they return to the pool, which would only receive more.</summary>
+    private const int WaitingPerLaneMax = 3;
+
     /// <summary>Guards the queue and the count. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
     private readonly LinkedList<Piece> _waiting = [];
 
-    /// <summary>Turns that are queued or running: at least one while pieces wait, and at most one per thread.</summary>
+    /// <summary>Turns that are queued or running: at least one while pieces wait. At most one per thread is queued.</summary>
     private int _turns;
 
     /// <summary>Hashes one message per thread, and so needs no measurement of the kernels.</summary>
@@ -57,15 +60,16 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             return new(piece.Message);
         }
 
-        bool isFirst;
+        bool isFirst, isOverloaded;
         lock (_lock)
         {
             _waiting.AddLast(piece.Node);
             isFirst = _turns == 0;
-            _turns += isFirst ? 1 : 0;
+            isOverloaded = _waiting.Count > WaitingPerLaneMax * plan.Lanes * pool.Threads;
+            _turns += isFirst || isOverloaded ? 1 : 0;
         }
 
-        if (isFirst && mayBlock && !pool.HasBacklog)
+        if (isOverloaded || (isFirst && mayBlock && !pool.HasBacklog))
         {
             RunTurn(until: piece);
         }
@@ -97,7 +101,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         lock (_lock)
         {
             PutBack(lanes);
-            if (_waiting.Count == 0)
+            if (_waiting.Count == 0 || _turns > pool.Threads)
             {
                 _turns--;
                 return;
@@ -127,7 +131,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
                 _waiting.RemoveFirst();
             }
 
-            if (_waiting.Count == 0 || _turns == pool.Threads)
+            if (_waiting.Count == 0 || _turns >= pool.Threads)
             {
                 return kernel;
             }
