@@ -109,8 +109,9 @@ public sealed class MultipartPipeReaderTests
     }
 
     /// <summary>A body of which a few more bytes arrive whenever all have been examined.</summary>
-    private sealed class ArrivingBody(ReadOnlySequence<byte> rest, Random random) : PipeReader, IRequestBodyPipeFeature
+    private sealed class ArrivingBody(ReadOnlySequence<byte> body, Random random) : PipeReader, IRequestBodyPipeFeature
     {
+        private ReadOnlySequence<byte> _rest = body;
         private long _arrived;
         private long _examined;
 
@@ -118,17 +119,17 @@ public sealed class MultipartPipeReaderTests
 
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
         {
-            _arrived = Math.Min(rest.Length, _arrived + (_examined == _arrived ? random.Next(1, 30) : 0));
-            return new(new ReadResult(rest.Slice(0, _arrived), isCanceled: false, isCompleted: _arrived == rest.Length));
+            _arrived = Math.Min(_rest.Length, _arrived + (_examined == _arrived ? random.Next(1, 30) : 0));
+            return new(new ReadResult(_rest.Slice(0, _arrived), isCanceled: false, isCompleted: _arrived == _rest.Length));
         }
 
         public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
 
         public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
         {
-            _examined = rest.Slice(consumed, examined).Length;
-            _arrived -= rest.Slice(0, consumed).Length;
-            rest = rest.Slice(consumed);
+            _examined = _rest.Slice(consumed, examined).Length;
+            _arrived -= _rest.Slice(0, consumed).Length;
+            _rest = _rest.Slice(consumed);
         }
 
         public override bool TryRead(out ReadResult result) => throw new NotSupportedException();

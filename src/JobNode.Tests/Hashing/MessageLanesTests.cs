@@ -34,7 +34,7 @@ public sealed unsafe class MessageLanesTests
             }
             else if (upload.Sent == upload.Bytes.Length)
             {
-                Assert.Equal(SHA512.HashData(upload.Bytes), upload.Message.Result.Finish().Bytes.ToArray());
+                Assert.Equal(SHA512.HashData(upload.Bytes), upload.Finish());
                 uploads.Remove(upload);
                 finished++;
             }
@@ -135,6 +135,8 @@ public sealed unsafe class MessageLanesTests
         public int Sent { get; private set; }
 
         public Task<BodyHasher> Message { get; private set; } = Task.FromResult(new BodyHasher());
+
+        public byte[] Finish() => Message.Result.Finish().Bytes.ToArray();
 
         public void SendMore(MessageLanes lanes, Random random)
         {
