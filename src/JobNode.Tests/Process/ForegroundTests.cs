@@ -4,10 +4,12 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests the commands that compute on this machine. Only the native binary can have SCHED_IDLE threads.</summary>
+/// <summary>Tests the commands that compute on this machine. Only the native binary can have SCHED_IDLE threads. They take all
+/// cores, so no other test runs beside them.</summary>
+[Collection(nameof(ManyClusters))]
 public sealed class ForegroundTests
 {
-    /// <summary>Without job control, bash makes background commands ignore SIGINT.</summary>
+    /// <summary>Without job control, bash makes background commands ignore SIGINT. With it, bash reports their end.</summary>
     private const string Prelude = """
         set -m
         jobnode=$PWD/artifacts/jobnode
@@ -26,6 +28,7 @@ public sealed class ForegroundTests
         string output = await Shell.RunAsync($"""
             {Prelude}
             "$jobnode" {command} >log 2>&1 &
+            set +m
             until [ "$(cut -d' ' -f14 /proc/$!/stat)" -ge 100 ]; do sleep 0.1; done
             sed 's/(.*)/name/' /proc/$!/task/*/stat 2>log | cut -d' ' -f41 | sort -u
             kill -INT $!
@@ -48,6 +51,7 @@ public sealed class ForegroundTests
             exec 3<>pipe
             echo >&3
             "$jobnode" {command} <&3 >log 2>&1 &
+            set +m
             while read -t 0 -u 3; do sleep 0.1; done
             kill -INT $!
             wait $! || echo $?
