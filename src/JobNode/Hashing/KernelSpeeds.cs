@@ -10,6 +10,9 @@ internal static class KernelSpeeds
 {
     private const int Rounds = 25;
 
+    /// <summary>For about 2 ms after a core wakes up, kernels with a scalar lane are a quarter slower than later.</summary>
+    private const int WarmUpRounds = 8;
+
     /// <summary>30 to 80 µs: long against the cost of a call, and short against a time slice.</summary>
     private const int BlocksPerSample = 512;
     private const int StepsMax = 192;
@@ -20,8 +23,8 @@ internal static class KernelSpeeds
     /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
     public static void Measure(IReadOnlyList<Kernel> kernels)
     {
-        double[][] samples = [.. kernels.Select(_ => new double[Rounds])];
-        for (int round = 0; round < Rounds; round++)
+        double[][] samples = [.. kernels.Select(_ => new double[WarmUpRounds + Rounds])];
+        for (int round = 0; round < WarmUpRounds + Rounds; round++)
         {
             for (int i = 0; i < kernels.Count; i++)
             {
@@ -31,7 +34,7 @@ internal static class KernelSpeeds
 
         for (int i = 0; i < kernels.Count; i++)
         {
-            kernels[i].SecondsPerStep = Estimate(samples[i]);
+            kernels[i].SecondsPerStep = Estimate(samples[i][WarmUpRounds..]);
         }
     }
 
