@@ -9,6 +9,7 @@ using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
 
@@ -33,7 +34,8 @@ public sealed class JobWaitersTests : IDisposable
         };
         await log.Raft.AppendAsync(new LogEntryProducer<BinaryLogEntry>([entry]), 1, skipCommitted: true);
         await log.CommitAsync(1);
-        var waiters = new JobWaiters(log.Jobs, new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance));
+        var waiters = new JobWaiters(
+            log.Jobs, new ApplicationLifetime(NullLogger<ApplicationLifetime>.Instance), new FakeTimeProvider());
 
         Task waiting = waiters.WaitAsync(id, TimeSpan.FromMinutes(5), CancellationToken.None);
         Assert.False(waiting.IsCompleted);

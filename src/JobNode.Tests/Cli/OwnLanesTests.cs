@@ -7,7 +7,7 @@ namespace JobNode.Tests.Cli;
 
 public sealed class OwnLanesTests
 {
-    private readonly OwnLanes _lanes = new(ChainKernel.Create(null));
+    private readonly OwnLanes _lanes = new(ChainKernel.Create(null), TimeProvider.System);
 
     [Theory]
     [InlineData(0, 1)]

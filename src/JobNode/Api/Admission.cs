@@ -5,18 +5,17 @@ using JobNode.Settings;
 namespace JobNode.Api;
 
 /// <summary>Refuses new jobs while the cluster has no room for them, before reading their bodies.</summary>
-internal sealed class Admission(NodeOptions options, Formation formation, NodeCondition condition, Roster roster)
+internal sealed class Admission(NodeOptions options, Formation formation, NodeCondition condition, Roster roster, TimeProvider time)
 {
-    private const int MomentMs = 1_000;
-
-    private long _singleJobAt = -MomentMs;
+    /// <summary>The timestamp of one second after the last single job.</summary>
+    private long _singleJobsUntil = long.MinValue;
 
     /// <summary>True while clients send jobs one by one to this node. Batches make room for them.</summary>
-    public bool HasSingleJobs => Environment.TickCount64 - Volatile.Read(ref _singleJobAt) < MomentMs;
+    public bool HasSingleJobs => time.GetTimestamp() < Volatile.Read(ref _singleJobsUntil);
 
     public void CheckSingleJob()
     {
-        Volatile.Write(ref _singleJobAt, Environment.TickCount64);
+        Volatile.Write(ref _singleJobsUntil, time.GetTimestamp() + time.TimestampFrequency);
         Check();
     }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Diagnostics;
 using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
@@ -54,7 +53,8 @@ internal static class BatchEndpoint
         Enqueuer cluster,
         Admission admission,
         MessageLanes lanes,
-        NodeOptions options)
+        NodeOptions options,
+        TimeProvider time)
     {
         admission.Check();
         PipeReader unread = http.Request.BodyReader;
@@ -115,7 +115,7 @@ internal static class BatchEndpoint
             {
                 // Now the client has no more to send, and must read.
                 last = sent;
-                await Task.WhenAny(sending, Task.Delay(options.SilenceMax, http.RequestAborted));
+                await Task.WhenAny(sending, Task.Delay(options.SilenceMax, time, http.RequestAborted));
             }
 
             if (!sending.IsCompleted)
@@ -227,7 +227,7 @@ internal static class BatchEndpoint
             var together = new List<Task<(string Line, int Status)>>();
             while (!isRefused && await BeginJobsAsync())
             {
-                var watch = Stopwatch.StartNew();
+                long began = time.GetTimestamp();
                 foreach (Task<(string Line, int Status)> answer in together)
                 {
                     (string line, int status) = await answer;
@@ -251,9 +251,10 @@ internal static class BatchEndpoint
                 // Clients that send one job at a time must not wait for those that send thousands. They may be at other nodes;
                 // then slow answers show that the cluster is busy.
                 TimeSpan free = admission.HasSingleJobs ? TimeSpan.Zero : QuickAnswer;
-                if (watch.Elapsed > free)
+                TimeSpan took = time.GetElapsedTime(began);
+                if (took > free)
                 {
-                    await Task.Delay(BackOff * (watch.Elapsed - free), http.RequestAborted);
+                    await Task.Delay(BackOff * (took - free), time, http.RequestAborted);
                 }
             }
 
@@ -268,7 +269,7 @@ internal static class BatchEndpoint
                     ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
-                    firstAt = lines.Count == 0 ? Stopwatch.GetTimestamp() : firstAt;
+                    firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
                     while (lines.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
                     {
                         lines.Add((job, line));
@@ -299,7 +300,7 @@ internal static class BatchEndpoint
                 http.Request.ContentLength is not null
                 && lines[0].Text.Length is >= MessageLanes.BytesMin and <= ReadAheadLineBytesMax
                 && lines.Count < 4 * lanes.Lanes
-                && Stopwatch.GetElapsedTime(firstAt) < ReadAheadTimeMax;
+                && time.GetElapsedTime(firstAt) < ReadAheadTimeMax;
 
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {

@@ -11,10 +11,11 @@ internal sealed class JobWaiters
     private readonly Dictionary<JobId, List<TaskCompletionSource>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
     private readonly IHostApplicationLifetime _node;
+    private readonly TimeProvider _time;
 
-    public JobWaiters(ReplicatedJobs jobs, IHostApplicationLifetime node)
+    public JobWaiters(ReplicatedJobs jobs, IHostApplicationLifetime node, TimeProvider time)
     {
-        (_jobs, _node) = (jobs, node);
+        (_jobs, _node, _time) = (jobs, node, time);
         jobs.Changed += Note;
     }
 
@@ -24,8 +25,7 @@ internal sealed class JobWaiters
     /// <summary>Waits until the job is finished, the time is up, the client has gone or this node stops.</summary>
     public async Task WaitAsync(JobId id, TimeSpan patience, CancellationToken gone)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(gone, _node.ApplicationStopping);
-        end.CancelAfter(patience);
+        using var end = new TimeLimit(patience, _time, gone, _node.ApplicationStopping);
         var finished = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_gate)
         {

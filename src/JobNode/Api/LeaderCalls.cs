@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DotNext.IO.Log;
 using JobNode.Cluster;
 using Microsoft.AspNetCore.Http.Features;
@@ -10,7 +9,7 @@ namespace JobNode.Api;
 /// unchanged, with the caller's token, to the leader's cluster port.
 /// </summary>
 internal sealed class LeaderCalls(
-    Leadership leadership, LeaderFinder leaders, ClusterNetwork network, IHostApplicationLifetime node)
+    Leadership leadership, LeaderFinder leaders, ClusterNetwork network, IHostApplicationLifetime node, TimeProvider time)
 {
     /// <summary>Path of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -38,12 +37,10 @@ internal sealed class LeaderCalls(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         HttpContext http = context.HttpContext;
-        long began = Stopwatch.GetTimestamp();
-        using var impatience = CancellationTokenSource.CreateLinkedTokenSource(
-            http.RequestAborted, node.ApplicationStopping);
+        long began = time.GetTimestamp();
+        using var impatience = new TimeLimit(Patience, time, http.RequestAborted, node.ApplicationStopping);
         try
         {
-            impatience.CancelAfter(Patience);
             while (true)
             {
                 string leader = await leaders.FindAsync(impatience.Token);
@@ -54,7 +51,7 @@ internal sealed class LeaderCalls(
                         return await next(context);
                     }
 
-                    await Task.Delay(PauseBetweenTries, impatience.Token);
+                    await Task.Delay(PauseBetweenTries, time, impatience.Token);
                     continue;
                 }
 
@@ -64,18 +61,18 @@ internal sealed class LeaderCalls(
                 }
 
                 // The call itself may take minutes. A connection that fails takes seconds.
-                long tried = Stopwatch.GetTimestamp();
-                impatience.CancelAfter(Timeout.InfiniteTimeSpan);
+                long tried = time.GetTimestamp();
+                impatience.Restart(Timeout.InfiniteTimeSpan);
                 if (await TryPassOnAsync(http, leader, impatience.Token))
                 {
                     return Results.Empty;
                 }
 
                 leaders.Forget(leader);
-                began = Stopwatch.GetElapsedTime(tried) > Patience ? Stopwatch.GetTimestamp() : began;
-                TimeSpan left = Patience - Stopwatch.GetElapsedTime(began);
-                impatience.CancelAfter(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-                await Task.Delay(PauseBetweenTries, impatience.Token);
+                began = time.GetElapsedTime(tried) > Patience ? time.GetTimestamp() : began;
+                TimeSpan left = Patience - time.GetElapsedTime(began);
+                impatience.Restart(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+                await Task.Delay(PauseBetweenTries, time, impatience.Token);
             }
         }
         catch (Exception error) when (

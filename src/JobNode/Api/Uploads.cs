@@ -208,9 +208,8 @@ internal static class Uploads
     /// answer.</summary>
     public static async Task PassOverRestAsync(this HttpContext http, PipeReader body)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(
-            http.RequestAborted, http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping);
-        end.CancelAfter(TimeSpan.FromMinutes(1));
+        CancellationToken stopping = http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+        using var end = new TimeLimit(TimeSpan.FromMinutes(1), http.Time, http.RequestAborted, stopping);
         try
         {
             await http.Response.CompleteAsync();
@@ -219,7 +218,7 @@ internal static class Uploads
                 ReadResult rest = await body.ReadAsync(end.Token);
                 body.AdvanceTo(rest.Buffer.End);
                 isEnd = rest.IsCompleted;
-                await (isEnd ? Task.CompletedTask : Task.Delay(10, end.Token));
+                await (isEnd ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, end.Token));
             }
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or InvalidOperationException)
@@ -235,7 +234,7 @@ internal static class Uploads
 
     private static async ValueTask<T> CutIfSilentAsync<T>(ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax)
     {
-        await using var silence = new Timer(
+        await using ITimer silence = http.Time.CreateTimer(
             static http => ((HttpContext)http!).Abort(), http, silenceMax, Timeout.InfiniteTimeSpan);
         return await transfer;
     }

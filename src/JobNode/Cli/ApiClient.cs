@@ -33,8 +33,9 @@ internal sealed class ApiClient : IDisposable
     /// <summary>The first one gets the next call. Never changed in place, since uploads run in parallel.</summary>
     private IReadOnlyList<Uri> _nodes;
 
-    private ApiClient(Uri node, string? token, X509Certificate2Collection? authorities, TextWriter errors)
+    private ApiClient(Uri node, string? token, X509Certificate2Collection? authorities, TextWriter errors, TimeProvider time)
     {
+        Time = time;
         _named = node;
         _errors = errors;
         _nodes = [node];
@@ -54,6 +55,8 @@ internal sealed class ApiClient : IDisposable
         _http.DefaultRequestHeaders.Accept.Add(new("*/*", 0.1));
         _http.DefaultRequestHeaders.Authorization = token is null ? null : new("Bearer", token);
     }
+
+    public TimeProvider Time { get; }
 
     /// <summary>The node that the next call goes to, as <c>--node</c> reads it.</summary>
     public string Node => NameOf(_nodes[0]);
@@ -95,7 +98,7 @@ internal sealed class ApiClient : IDisposable
                 $"{TokenVariable} is not a token: it may only have letters, digits and -._~+/=. Copy it again, or use "
                 + "--token-file.")
             : null;
-        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Error);
+        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Error, parsed.Time);
     }
 
     /// <summary>Also learns where the other nodes are.</summary>
@@ -129,8 +132,7 @@ internal sealed class ApiClient : IDisposable
     public async Task<string> TextAsync(
         HttpMethod method, string path, CancellationToken cancellation, string? key = null, HttpContent? body = null)
     {
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(Patience);
+        using var patience = new TimeLimit(Patience, Time, cancellation);
         Uri asked = _nodes[0];
         try
         {
@@ -272,7 +274,7 @@ internal sealed class ApiClient : IDisposable
         {
             Task<HttpResponseMessage> answer = _http.SendAsync(
                 request, HttpCompletionOption.ResponseHeadersRead, cancellation);
-            if (path != StatusPath && await Task.WhenAny(answer, Task.Delay(Moment, cancellation)) != answer)
+            if (path != StatusPath && await Task.WhenAny(answer, Task.Delay(Moment, Time, cancellation)) != answer)
             {
                 await ExplainAsync(asked, answer, cancellation);
             }
@@ -313,7 +315,7 @@ internal sealed class ApiClient : IDisposable
         Uri asked = _nodes[0];
         try
         {
-            return await LongCall.WaitAsync(transfer, _http, new Uri(asked, "livez"), TimeProvider.System, cancellation);
+            return await LongCall.WaitAsync(transfer, _http, new Uri(asked, "livez"), Time, cancellation);
         }
         catch (TimeoutException)
         {
@@ -331,8 +333,7 @@ internal sealed class ApiClient : IDisposable
             return;
         }
 
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(Moment);
+        using var patience = new TimeLimit(Moment, Time, cancellation);
         try
         {
             string json = await _http.GetStringAsync(new Uri(asked, StatusPath[1..]), patience.Token);

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using JobNode.Api;
 using JobNode.Hashing;
 
@@ -24,18 +23,18 @@ internal static class BurnInVerb
     {
         TimeSpan time = parsed.GetValue<TimeSpan?>("--for") ?? TimeSpan.FromMinutes(10);
         ChainKernel kernel = OwnLanes.CreateKernel();
-        long begin = Stopwatch.GetTimestamp();
+        long begin = parsed.Time.GetTimestamp();
         Task<TestedCore[]> test = BurnIn.RunAsync(kernel, time, cancellation);
         await parsed.WithProgressAsync("burn-in", time.TotalSeconds, async progress =>
         {
-            while (await Task.WhenAny(test, Task.Delay(Pause, CancellationToken.None)) != test)
+            while (await Task.WhenAny(test, Task.Delay(Pause, parsed.Time, CancellationToken.None)) != test)
             {
-                progress.Value = Stopwatch.GetElapsedTime(begin).TotalSeconds;
+                progress.Value = parsed.Time.GetElapsedTime(begin).TotalSeconds;
             }
 
             return await test;
         });
-        var report = new BurnInReport(Stopwatch.GetElapsedTime(begin).TotalSeconds, await test);
+        var report = new BurnInReport(parsed.Time.GetElapsedTime(begin).TotalSeconds, await test);
         await parsed.WriteAsync(Describe(report), report, CliJson.Default.BurnInReport);
         return report.Cores.Any(core => core.Wrong > 0) ? ExitCode.Failed
             : cancellation.IsCancellationRequested ? ExitCode.Interrupted

@@ -69,6 +69,12 @@ internal sealed class Verb(string name, string description, params string[] exam
     }
 }
 
+/// <summary>What a verb gets besides its arguments: the two outputs, and the clock.</summary>
+internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguration
+{
+    public TimeProvider Time => time;
+}
+
 /// <summary>Reads the command line and the environment, runs the verb, and turns failures into exit codes.</summary>
 /// <param name="serve">Runs a node until the token is cancelled.</param>
 internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>> serve)
@@ -85,6 +91,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
 
     public Variables Variables { get; init; } = Variables.OfProcess();
 
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
     public async Task<int> RunAsync(IReadOnlyList<string> arguments)
     {
         const int MomentMs = 500;
@@ -96,10 +104,10 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             signal.Cancel = true;
             if (!stop.IsCancellationRequested)
             {
-                stoppedAt = Environment.TickCount64;
+                stoppedAt = Time.GetTimestamp();
                 stop.Cancel();
             }
-            else if (Environment.TickCount64 - stoppedAt > MomentMs)
+            else if (Time.GetElapsedTime(stoppedAt).TotalMilliseconds > MomentMs)
             {
                 Environment.Exit(ExitCode.Interrupted);
             }
@@ -208,7 +216,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         if (parsed.Action is not ParseErrorAction errors)
         {
             RequireKnownFlags(parsed, all);
-            var settings = new InvocationConfiguration
+            var settings = new VerbInvocation(Time)
             {
                 Output = Output,
                 Error = Error,

@@ -58,7 +58,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>How many files with the same content have been found.</summary>
     private readonly ConcurrentDictionary<Digest512, int> _copies = new();
 
-    private readonly UploadWindow _window = new(TimeProvider.System);
+    private readonly UploadWindow _window = new(client.Time);
 
     private MessageLanes _lanes = MessageLanes.Scalar;
     private int _refusals;
@@ -385,7 +385,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
                 }
 
                 hasFailed = !looksUp;
-                await Task.Delay(Pause, cancellation);
+                await Task.Delay(Pause, client.Time, cancellation);
                 await slot.BackOffAsync(cancellation);
             }
         }

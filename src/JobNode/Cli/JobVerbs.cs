@@ -55,10 +55,10 @@ internal static class JobVerbs
         // Fails at once if there is no cluster, and learns about other nodes in case this one fails.
         await client.StatusAsync(cancellation);
         string[] ids = parsed.GetRequiredValue<string[]>("ID");
-        long started = TimeProvider.System.GetTimestamp();
+        long started = client.Time.GetTimestamp();
         return await ForEachAsync(parsed, ids, async id =>
         {
-            TimeSpan? left = parsed.GetValue<TimeSpan?>("--timeout") - TimeProvider.System.GetElapsedTime(started);
+            TimeSpan? left = parsed.GetValue<TimeSpan?>("--timeout") - client.Time.GetElapsedTime(started);
             JobView job = await WaitAsync(parsed, client, id, left, cancellation);
             await parsed.Out.WriteLineAsync(parsed.AsJson
                 ? await client.TextAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation)
@@ -86,8 +86,8 @@ internal static class JobVerbs
     {
         using CancellationTokenRegistration stop = cancellation.Register(() => parsed.Error.WriteLine(
             $"jobnode: stopped waiting, but the job goes on. For its result, run: jobnode wait {id}"));
-        long started = TimeProvider.System.GetTimestamp();
-        bool IsOver() => TimeProvider.System.GetElapsedTime(started) > timeout;
+        long started = client.Time.GetTimestamp();
+        bool IsOver() => client.Time.GetElapsedTime(started) > timeout;
         return await parsed.WithProgressAsync(id, 1, async progress =>
         {
             bool isSilent = false;
@@ -108,7 +108,7 @@ internal static class JobVerbs
                     }
 
                     isSilent = true;
-                    await Task.Delay(Pause, cancellation);
+                    await Task.Delay(Pause, client.Time, cancellation);
                     continue;
                 }
 

@@ -45,7 +45,7 @@ internal static class LockVerb
         }
 
         byte[] secret = await ReadSecretAsync(parsed.GetRequiredValue<string>("FILE"), cancellation);
-        var lanes = new OwnLanes(OwnLanes.CreateKernel());
+        var lanes = new OwnLanes(OwnLanes.CreateKernel(), parsed.Time);
         string? path = parsed.GetValue<string>("--place");
         PlaceFile? place = path is null ? null : new PlaceFile(path, parsed);
         int copies = parsed.GetValue<bool>("--twice") ? 2 : 1;

@@ -101,13 +101,13 @@ internal static class MemberVerbs
 
     private static async Task WaitUntilGoneAsync(ApiClient client, CancellationToken cancellation)
     {
-        long started = TimeProvider.System.GetTimestamp();
+        long started = client.Time.GetTimestamp();
         try
         {
-            while (TimeProvider.System.GetElapsedTime(started) < DrainMax)
+            while (client.Time.GetElapsedTime(started) < DrainMax)
             {
                 await client.TextAsync(HttpMethod.Get, "/livez", cancellation);
-                await Task.Delay(200, cancellation);
+                await Task.Delay(TimeSpan.FromMilliseconds(200), client.Time, cancellation);
             }
         }
         catch (CliFailure failure) when (failure.Code == ExitCode.Unreachable)

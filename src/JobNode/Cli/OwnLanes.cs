@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using JobNode.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
@@ -8,7 +7,7 @@ namespace JobNode.Cli;
 
 /// <summary>Computes chains on all lanes of this machine for a foreground command. Unlike a node's hash threads, these run at
 /// normal priority, because somebody is waiting for them.</summary>
-internal sealed class OwnLanes(ChainKernel kernel)
+internal sealed class OwnLanes(ChainKernel kernel, TimeProvider time)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
@@ -16,7 +15,7 @@ internal sealed class OwnLanes(ChainKernel kernel)
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
 
     private readonly ChainLanes _one = kernel.CreateLanes();
-    private readonly Stopwatch _watch = Stopwatch.StartNew();
+    private readonly long _begunAt = time.GetTimestamp();
     private ulong _iterations;
 
     /// <summary>The number of chains that are computed at the same time.</summary>
@@ -46,7 +45,7 @@ internal sealed class OwnLanes(ChainKernel kernel)
             () => Compute(queue, cancellation), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
         for (bool isOver = false; !isOver;)
         {
-            isOver = await Task.WhenAny(threads, Task.Delay(ReportInterval, CancellationToken.None)) == threads;
+            isOver = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
             queue.CopyTo(parts);
             report();
         }
@@ -61,7 +60,7 @@ internal sealed class OwnLanes(ChainKernel kernel)
     public void ShowProgress(ProgressTask progress, string what, double done)
     {
         progress.Value = done;
-        double seconds = (progress.MaxValue - done) / (Iterations / _watch.Elapsed.TotalSeconds);
+        double seconds = (progress.MaxValue - done) / (Iterations / time.GetElapsedTime(_begunAt).TotalSeconds);
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{what}, {Figures.Duration(seconds)} left" : what);
     }
 

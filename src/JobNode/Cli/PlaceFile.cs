@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Diagnostics;
 using JobNode.Api;
 using JobNode.Cluster;
 using JobNode.Settings;
@@ -9,7 +8,7 @@ namespace JobNode.Cli;
 /// <summary>Says how far the work of days is, so that it can go on after a stop. Only the file's owner can read it.</summary>
 internal sealed class PlaceFile(string path, ParseResult parsed)
 {
-    private readonly long _begunAt = Stopwatch.GetTimestamp();
+    private readonly long _begunAt = parsed.Time.GetTimestamp();
     private long _savedAt;
     private bool _hasWarned;
 
@@ -29,8 +28,8 @@ internal sealed class PlaceFile(string path, ParseResult parsed)
     /// either.</summary>
     public void Keep(Func<string> describe)
     {
-        double pause = Math.Clamp(Stopwatch.GetElapsedTime(_begunAt).TotalSeconds / 20, 1, 60);
-        if (Stopwatch.GetElapsedTime(_savedAt).TotalSeconds >= pause && TrySave(describe()) is { } obstacle && !_hasWarned)
+        double pause = Math.Clamp(parsed.Time.GetElapsedTime(_begunAt).TotalSeconds / 20, 1, 60);
+        if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= pause && TrySave(describe()) is { } obstacle && !_hasWarned)
         {
             parsed.Error.WriteLine($"jobnode: cannot save in {path} how far this is, but keeps trying: {obstacle}.");
             _hasWarned = true;
@@ -48,7 +47,7 @@ internal sealed class PlaceFile(string path, ParseResult parsed)
     /// <summary>Returns null, or why it failed.</summary>
     private string? TrySave(string place)
     {
-        _savedAt = Stopwatch.GetTimestamp();
+        _savedAt = parsed.Time.GetTimestamp();
         try
         {
             DurableFile.WriteText(path, place);

@@ -128,7 +128,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
     {
         for (bool isHeld = true; isHeld;)
         {
-            await Task.Delay(_lease / 3, isOver);
+            await Task.Delay(_lease / 3, client.Time, isOver);
             isHeld = (await UntilAnsweredAsync(() => PullAsync(key, "0", isOver), isOver)).Exists(job => job.Id == id);
         }
     }
@@ -168,7 +168,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
                 }
             }
 
-            await Task.Delay(Pause, cancellation);
+            await Task.Delay(Pause, client.Time, cancellation);
         }
     }
 }

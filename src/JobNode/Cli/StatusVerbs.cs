@@ -80,8 +80,7 @@ internal static class StatusVerbs
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient client, ClusterStatus status, CancellationToken cancellation)
     {
-        using var moment = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        moment.CancelAfter(TimeSpan.FromSeconds(1));
+        using var moment = new TimeLimit(TimeSpan.FromSeconds(1), client.Time, cancellation);
         try
         {
             return status.Leader is null || status.Queue.Pending + status.Queue.Running <= 0
@@ -126,7 +125,7 @@ internal static class StatusVerbs
 
         using var left = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         cancellation = left.Token;
-        _ = LeaveAtKeyAsync(left);
+        _ = LeaveAtKeyAsync(left, client.Time);
         return await console.Live(new Text("")).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom)
             .StartAsync(live =>
             {
@@ -163,7 +162,7 @@ internal static class StatusVerbs
                     break;
                 }
 
-                await Task.Delay(TimeSpan.FromSeconds(seconds), cancellation)
+                await Task.Delay(TimeSpan.FromSeconds(seconds), client.Time, cancellation)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
@@ -172,7 +171,7 @@ internal static class StatusVerbs
     }
 
     /// <summary>Ends the live view when q is pressed.</summary>
-    private static async Task LeaveAtKeyAsync(CancellationTokenSource view)
+    private static async Task LeaveAtKeyAsync(CancellationTokenSource view, TimeProvider time)
     {
         while (!Console.IsInputRedirected && !view.IsCancellationRequested)
         {
@@ -181,7 +180,7 @@ internal static class StatusVerbs
                 await view.CancelAsync();
             }
 
-            await Task.Delay(100);
+            await Task.Delay(TimeSpan.FromMilliseconds(100), time);
         }
     }
 }

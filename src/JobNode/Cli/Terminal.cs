@@ -20,6 +20,8 @@ internal static class Terminal
 
         public TextWriter Error => parsed.InvocationConfiguration.Error;
 
+        public TimeProvider Time => ((VerbInvocation)parsed.InvocationConfiguration).Time;
+
         public bool AsJson => parsed.GetValue<bool>("--json");
 
         /// <summary>Writes to standard output, and fails if nothing reads it any more, or the disk is full.</summary>

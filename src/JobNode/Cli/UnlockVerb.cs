@@ -34,7 +34,7 @@ internal static class UnlockVerb
                 $"{path}.place is damaged, or from the work on another lock. Move it away to open {path} from the beginning.");
         place.Begin($"{opening}", "Copy the lock to a directory where you may write, and open it there.");
 
-        var lanes = new OwnLanes(OwnLanes.CreateKernel());
+        var lanes = new OwnLanes(OwnLanes.CreateKernel(), parsed.Time);
         double work = (double)locked.Chains * locked.Iterations;
         double seconds = Math.Min(SecondsMax, (1 - opening.Progress) * work / lanes.ChainIterationsPerSecond);
         await parsed.Error.WriteLineAsync(

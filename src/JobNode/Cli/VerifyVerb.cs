@@ -48,7 +48,7 @@ internal static class VerifyVerb
 
         // A read from a pipe ignores the token.
         Digest512 first = await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation).AsTask().WaitAsync(cancellation);
-        var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")));
+        var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")), parsed.Time);
         VerifiedFile verified = await parsed.WithProgressAsync(
             file,
             claim.Iterations,

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Runtime.CompilerServices;
 using JobNode.Api;
@@ -34,7 +33,8 @@ internal static class CallMeters
     /// <summary>Middleware of the API port. It also explains errors for which the framework sends only a status.</summary>
     public static async Task CountAsync(HttpContext http, RequestDelegate next)
     {
-        long began = Stopwatch.GetTimestamp();
+        TimeProvider time = http.Time;
+        long began = time.GetTimestamp();
         await next(http);
         if (http.Response is { HasStarted: false, StatusCode: >= 400, ContentLength: null, ContentType: null })
         {
@@ -44,6 +44,6 @@ internal static class CallMeters
         string route = (http.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "other";
         Interlocked.Increment(
             ref Calls.GetOrAdd((route, http.Request.Method, http.Response.StatusCode), _ => new StrongBox<long>()).Value);
-        LogMeters.Calls.Record(Stopwatch.GetElapsedTime(began).TotalSeconds, NodeMeters.Tag("route", route));
+        LogMeters.Calls.Record(time.GetElapsedTime(began).TotalSeconds, NodeMeters.Tag("route", route));
     }
 }

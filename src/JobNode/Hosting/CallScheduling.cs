@@ -9,7 +9,7 @@ namespace JobNode.Hosting;
 /// each call takes a core from a thread that is working on earlier ones. The threads keep their share of the processor.
 /// </summary>
 /// <remarks>Not for fewer calls, and never for the threads of the log: beside busy programs, that halves their speed.</remarks>
-internal sealed partial class CallScheduling : BackgroundService
+internal sealed partial class CallScheduling(TimeProvider time) : BackgroundService
 {
     private const int CallsPerSecondMin = 1_000;
     private const int Normal = 0;
@@ -26,7 +26,7 @@ internal sealed partial class CallScheduling : BackgroundService
         }
 
         bool areAllNormal = false;
-        for (long before = CallMeters.Answered; ; await Task.Delay(Pause, stoppingToken))
+        for (long before = CallMeters.Answered; ; await Task.Delay(Pause, time, stoppingToken))
         {
             long calls = CallMeters.Answered;
             bool isBusy = calls - before >= CallsPerSecondMin * Pause.TotalSeconds;

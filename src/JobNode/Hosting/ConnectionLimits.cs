@@ -23,7 +23,11 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
     private readonly List<ConnectionContext> _reserve = [];
     private int _count;
 
-    public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
+    public void UseOn(ListenOptions port)
+    {
+        var time = port.ApplicationServices.GetRequiredService<TimeProvider>();
+        port.Use(next => connection => ServeAsync(connection, next, time));
+    }
 
     /// <summary>Middleware: a connection above the limit serves a single call, and only health checks.</summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
@@ -39,7 +43,7 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
             : Problems.TooManyConnections().ExecuteAsync(http);
     }
 
-    private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
+    private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next, TimeProvider time)
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
         bool isReserve = false;
@@ -71,12 +75,11 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
 
         try
         {
-            using var end = new CancellationTokenSource();
-            if (isReserve)
+            using CancellationTokenSource? end = isReserve ? new CancellationTokenSource(ReserveTime, time) : null;
+            if (end is not null)
             {
                 connection.Items[IsReserve] = true;
                 end.Token.Register(connection.Abort);
-                end.CancelAfter(ReserveTime);
             }
 
             await next(connection);

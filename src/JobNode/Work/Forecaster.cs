@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using JobNode.Cluster;
 using JobNode.Jobs;
 
@@ -73,28 +72,28 @@ internal sealed partial class Forecaster(
         Outlook? last = desk.Outlook;
         TimeSpan now = Now;
         ulong finished = jobs.Read(tables => tables.Completed.Next);
-        var work = new Stopwatch();
+        TimeSpan work = TimeSpan.Zero;
         var backlog = new Backlog(state.LongJobs);
         while (Measure(() => jobs.Read(backlog.Read)))
         {
-            await Task.Delay(Pause, leading);
+            await Task.Delay(Pause, time, leading);
         }
 
         Outlook outlook = Measure(() => Outlook.Create(state, backlog, now, last, _overhead.Seconds));
         while (Measure(() => jobs.Read(outlook.ReadBatches)))
         {
-            await Task.Delay(Pause, leading);
+            await Task.Delay(Pause, time, leading);
         }
 
         desk.Outlook = outlook;
         _overhead.Learn(now, finished, outlook.ShortJobsPerSecond);
-        return work.Elapsed;
+        return work;
 
         T Measure<T>(Func<T> part)
         {
-            work.Start();
+            long began = time.GetTimestamp();
             T result = part();
-            work.Stop();
+            work += time.GetElapsedTime(began);
             return result;
         }
     }

@@ -55,7 +55,7 @@ internal static partial class OldCalls
                 await http.Response.Body.FlushAsync(end.Token);
             }
 
-            await Task.Delay(Pause, end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(Pause, http.Time, end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
