@@ -72,6 +72,9 @@ const newKey = async () => {
   return Array.from(random.getRandomValues(new Uint8Array(16)), byte => byte.toString(16)).join("-");
 };
 
+/** With this prefix, the first answer is final, so a late copy of the call takes nothing. */
+const newPullKey = async () => `once:${await newKey()}`;
+
 // Proxies may write a date instead of a number. At most a minute, because clocks differ.
 const milliseconds = retryAfter => {
   const wait = isNaN(retryAfter) ? Date.parse(retryAfter) - Date.now() : 1000 * retryAfter;
@@ -245,6 +248,8 @@ export class Cluster {
   #patienceMs;
   #askForOthersAt = 0;
   #hasWarned = false;
+  /** Pulls that failed, and may have taken results. @type {{ batch: string, key: string }[]} */
+  #unanswered = [];
 
   /**
    * `nodes`: one or more nodes, as "host:port" or URL; the client finds the others. Or the address of a balancer.
@@ -365,8 +370,27 @@ export class Cluster {
    *
    * With a `lease`, results that are not acknowledged within so many seconds come back to the queue. To renew it, pull again
    * with the same `key`: that returns what this pull still holds.
+   *
+   * A pull without a lease that fails may have taken results. The next pull of the same batch returns them. So does a pull with
+   * the `key` that the error has as a property, in any program.
    */
-  pull(top = 100, { batch = "", lease, wait = 0, key = newKey() } = {}) {
+  async pull(top = 100, { batch = "", lease, wait = 0, key } = {}) {
+    if (key || lease != null) return this.#pull(top, batch, lease, wait, key || await newPullKey());
+    for (;;) {
+      const index = this.#unanswered.findIndex(pull => pull.batch === batch);
+      const isRetry = index >= 0;
+      const pull = isRetry ? this.#unanswered.splice(index, 1)[0] : { batch, key: await newPullKey() };
+      try {
+        const found = await this.#pull(top, batch, null, isRetry ? 0 : wait, pull.key);
+        if (found.length > 0 || !isRetry) return found;
+      } catch (error) {
+        this.#unanswered.push(pull);
+        throw Object.assign(error, { key: pull.key });
+      }
+    }
+  }
+
+  #pull(top, batch, lease, wait, key) {
     const query = { top, batch, ...lease != null && { lease: time(lease) }, ...wait > 0 && { wait: time(wait) } };
     return this.#call("POST", "/pullCompleted", query, { key, wait });
   }
@@ -417,8 +441,8 @@ export class Cluster {
 
   /** Waits until the job is finished. If that takes longer than `timeout` seconds, throws a TimeoutError. */
   async wait(job, { timeout = Infinity } = {}) {
-    for (const end = Date.now() + 1000 * timeout; ;) {
-      const left = Math.max(0, end - Date.now());
+    for (const end = performance.now() + 1000 * timeout; ;) {
+      const left = Math.max(0, end - performance.now());
       const wait = time(Math.min(waits.isFull ? 1 : 20, left / 1000));
       const found = await this.#call("GET", `/jobs/${encodeURIComponent(job)}`, { wait }, { limit: end + 1000 });
       if (found.state !== "pending" && found.state !== "running") return found;
@@ -449,9 +473,9 @@ export class Cluster {
    * returns a Refused, that counts as the answer.
    */
   async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, findRefusal, ...body } = {}) {
-    if (Date.now() >= this.#askForOthersAt) {
+    if (performance.now() >= this.#askForOthersAt) {
       // Ask again regularly: nodes come and go, and a cluster that has just started may not know all of its nodes yet.
-      this.#askForOthersAt = Date.now() + (this.#nodes.length > 1 ? 60000 : 1000);
+      this.#askForOthersAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
       await this.#status(limit);
     }
     const headers = new Headers(this.#headers);
@@ -461,18 +485,18 @@ export class Cluster {
     if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
     for (let end, node; ;) {
       const { answer, json, error } = await (query.wait ? waits : calls).run(() => {
-        const now = Date.now();
+        const now = performance.now();
         end ??= Math.min(limit, now + 1000 * wait + this.#patienceMs);
         [node] = this.#nodes;
         // An upload gets more time: a second for each 16 kB.
-        const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.max(100, limit - now));
+        const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
         return send(`${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
       }).catch(error => ({ error }));
       const failure = error ?? (answer.ok ? findRefusal?.(json) : refusalOf(answer.status, json));
       if (!failure) return json;
       // 501: the cluster has a node of an earlier version.
       if (answer && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
-      if (Date.now() > end) {
+      if (performance.now() > end) {
         throw end === limit ? new DOMException(`No answer in time: ${failure.message}`, "TimeoutError") : failure;
       }
       if (error && this.#own.length === 0 && !this.#hasWarned) {
@@ -481,7 +505,7 @@ export class Cluster {
       }
       this.#turn(node, Boolean(answer));
       const pauseMs = answer ? milliseconds(answer.headers.get("Retry-After") ?? "1") : 200;
-      await sleep(Math.min(pauseMs * (0.5 + Math.random() / 2), Math.max(0, limit - Date.now())));
+      await sleep(Math.min(pauseMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
     }
   }
 
@@ -512,8 +536,8 @@ class Held {
   #place;
   #noLeasesUntil = 0;
   #finished = [];
-  #acknowledgedAt = Date.now();
-  #pulledAt = Date.now();
+  #acknowledgedAt = performance.now();
+  #pulledAt = performance.now();
   /** The key of the last pull, while it holds any results. */
   #key;
   #top = 1;
@@ -545,7 +569,7 @@ class Held {
   async finish(result) {
     if (this.#ready.length === 0) this.#hold(undefined);
     if (result.deliveries) this.#finished.push(result.id);
-    if (Date.now() > this.#acknowledgedAt + 1000) await this.#acknowledge();
+    if (performance.now() > this.#acknowledgedAt + 1000) await this.#acknowledge();
   }
 
   /** Acknowledges what is finished, and gives back the rest. */
@@ -576,17 +600,17 @@ class Held {
       this.#doWithoutLeases(error);
       console.warn(`jobnode: ${ids.length} finished results may be delivered again. ${error.message}`);
     }
-    this.#acknowledgedAt = Date.now();
+    this.#acknowledgedAt = performance.now();
   }
 
   async #pull(count) {
-    const key = await newKey();
+    const key = await newPullKey();
     let found = [];
-    if (Date.now() < this.#noLeasesUntil) {
+    if (performance.now() < this.#noLeasesUntil) {
       found = await this.#cluster.pull(Math.min(count, 1000), { batch: this.#batch });
     } else {
       // As many as the loop finishes in a second, so that several programs share slow work.
-      const speed = 1000 * this.#begun.size / Math.max(1, Date.now() - this.#pulledAt);
+      const speed = 1000 * this.#begun.size / Math.max(1, performance.now() - this.#pulledAt);
       this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
       try {
         found = await this.#cluster.pull(this.#top, { batch: this.#batch, lease: this.#lease, wait: 20, key });
@@ -598,14 +622,14 @@ class Held {
     this.#ready = found;
     if (found[0]?.deliveries && this.#standIn === undefined) this.#standIn = await startStandIn();
     this.#hold(found[0]?.deliveries ? key : undefined);
-    this.#pulledAt = Date.now();
+    this.#pulledAt = performance.now();
     if (found.length === 0) await sleep(200);
   }
 
   /** For a minute, if a node has an earlier version. It may be updated soon. */
   #doWithoutLeases(error) {
     if (!["node-outdated", "parameter-invalid", "path-unknown"].includes(error.kind)) throw error;
-    this.#noLeasesUntil = Date.now() + 60000;
+    this.#noLeasesUntil = performance.now() + 60000;
   }
 
   async #renew() {

@@ -142,10 +142,12 @@ class Cluster:
         self._patience = patience
         self._ask_for_others_at = 0.0
         self._has_warned = False
+        # The keys of pulls that failed, and may have taken results, by process and batch.
+        self._unanswered: dict[tuple[int, str], list[str]] = {}
 
     def __getstate__(self) -> dict[str, Any]:
         """For copies. Each machine has a monotonic clock of its own."""
-        return {**vars(self), "_ask_for_others_at": 0.0}
+        return {**vars(self), "_ask_for_others_at": 0.0, "_unanswered": {}}
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
@@ -187,14 +189,26 @@ class Cluster:
 
         With a `lease`, results that are not acknowledged within so many seconds come back to the queue. To renew it, pull
         again with the same `key`: that returns what this pull still holds.
+
+        A pull without a lease that fails may have taken results. The next pull of the same batch returns them. So does a pull
+        with the `key` that the error has as an attribute, in any program.
         """
-        query: dict[str, Any] = {"top": top, "batch": batch}
-        if lease is not None:
-            query["lease"] = f"{round(1000 * lease)}ms"
-        if wait > 0:
-            query["wait"] = f"{round(1000 * wait)}ms"
-        found = self._call("POST", "/pullCompleted", query, io.BytesIO(), key or str(uuid.uuid4()), wait=wait)
-        return [Result(job["id"], job["result"], job["iterations"], job["name"], job.get("deliveries")) for job in found]
+        if key or lease is not None:
+            return self._pull(top, batch, lease, wait, key or _new_pull_key())
+        owner = os.getpid(), batch
+        while True:
+            try:
+                key, is_retry = self._unanswered[owner].pop(), True
+            except LookupError:
+                key, is_retry = _new_pull_key(), False
+            try:
+                found = self._pull(top, batch, None, 0 if is_retry else wait, key)
+            except BaseException as error:
+                self._unanswered.setdefault(owner, []).append(key)
+                vars(error)["key"] = key
+                raise
+            if found or not is_retry:
+                return found
 
     def ack(self, ids: str | Iterable[str]) -> list[str]:
         """Acknowledges results that were pulled with a lease, so that they do not come back.
@@ -257,6 +271,15 @@ class Cluster:
     def status(self) -> dict[str, Any]:
         """Returns the answer of GET /status. Its `verdict` describes the health of the cluster in words."""
         return self._status(math.inf)
+
+    def _pull(self, top: int, batch: str, lease: float | None, wait: float, key: str) -> list[Result]:
+        query: dict[str, Any] = {"top": top, "batch": batch}
+        if lease is not None:
+            query["lease"] = f"{round(1000 * lease)}ms"
+        if wait > 0:
+            query["wait"] = f"{round(1000 * wait)}ms"
+        found = self._call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)
+        return [Result(job["id"], job["result"], job["iterations"], job["name"], job.get("deliveries")) for job in found]
 
     def _status(self, limit: float) -> dict[str, Any]:
         found: dict[str, Any] = self._call("GET", "/status", {}, limit=limit)
@@ -469,7 +492,7 @@ class _Held:
         self._acknowledged_at = time.monotonic()
 
     def _pull(self, count: int) -> None:
-        key = str(uuid.uuid4())
+        key = _new_pull_key()
         found: list[Result] = []
         if time.monotonic() < self._no_leases_until:
             found = self._cluster.pull(min(count, 1000), batch=self._batch)
@@ -508,6 +531,11 @@ class _Held:
                     # If the lease had ended, others may have them now.
                     if key == self._key:
                         self._ready = [result for result in held if result.id not in self._begun]
+
+
+def _new_pull_key() -> str:
+    """With this prefix, the first answer is final, so a late copy of the call takes nothing."""
+    return f"once:{uuid.uuid4()}"
 
 
 def _url(node: str, scheme: str) -> str:
