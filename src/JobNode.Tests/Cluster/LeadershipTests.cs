@@ -84,7 +84,7 @@ public sealed class LeadershipTests : IDisposable
     [Fact]
     public async Task Closing_a_stream_to_the_last_leader_does_not_wait_for_the_end_of_its_call()
     {
-        var stream = new LeaderStream(new Nodes.NodesClient(new SlowToEnd(_mayEnd)), TimeProvider.System);
+        var stream = new LeaderStream(new Nodes.NodesClient(new SlowToEnd(_mayEnd)));
         await Task.Run(stream.Dispose).WaitAsync(Patience);
         Assert.True(stream.HasEnded);
         _mayEnd.Set();

@@ -1,4 +1,5 @@
 using JobNode.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cluster;
@@ -7,7 +8,7 @@ public sealed class SteadyClockTests
 {
     private static readonly DateTimeOffset Start = new(2025, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
-    private readonly JumpingClock _system = new();
+    private readonly JumpingClock _system = new(new FakeTimeProvider(Start));
     private readonly SteadyClock _clock;
 
     public SteadyClockTests() => _clock = new SteadyClock(_system);
@@ -52,21 +53,5 @@ public sealed class SteadyClockTests
     {
         _system.Jump = TimeSpan.FromSeconds(-30);
         Assert.Equal(Start.AddSeconds(-30), _clock.GetUtcNow());
-    }
-
-    /// <summary>The time of day can jump, but the timer goes on evenly, as on a real machine.</summary>
-    private sealed class JumpingClock : TimeProvider
-    {
-        private readonly FakeTimeProvider _timer = new(Start);
-
-        public TimeSpan Jump { get; set; }
-
-        public override long TimestampFrequency => _timer.TimestampFrequency;
-
-        public override long GetTimestamp() => _timer.GetTimestamp();
-
-        public override DateTimeOffset GetUtcNow() => _timer.GetUtcNow() + Jump;
-
-        public void Advance(TimeSpan time) => _timer.Advance(time);
     }
 }

@@ -272,7 +272,7 @@ internal sealed class PlainJobs(int jobsMax)
             _emptyPulls[pull.Key] = ++_emptyPullsEver;
         }
 
-        return new Outcome { Jobs = { taken.Select(job => job.Clone()) } };
+        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _emptyPullsEver };
     }
 
     /// <summary>The same answer as before; null if this key has taken nothing yet.</summary>

@@ -50,7 +50,7 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() =>
-        Assert.Equal((3U, 4U), (LogProtocol.LeasesAndProofs, LogProtocol.ManyJobs));
+        Assert.Equal((3U, 4U, 5U), (LogProtocol.LeasesAndProofs, LogProtocol.ManyJobs, LogProtocol.TimeJumps));
 
     /// <returns>What follows the equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -97,6 +97,9 @@ public sealed partial class RuleTests
         try
         {
             Outcome outcome = machine.Apply(command, timeMs);
+
+            // Earlier leaders do not report it, and no state depends on it.
+            outcome.OwnEmptyPull = 0;
             return ($"{outcome.Code}", outcome.ToByteArray());
         }
         catch (InvariantException)

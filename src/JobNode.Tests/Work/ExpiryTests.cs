@@ -1,6 +1,7 @@
 using JobNode.Cluster;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Settings;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
 using JobNode.Work;
@@ -9,86 +10,98 @@ using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Work;
 
-/// <summary>Runs the expiry of a real node with a clock that only the test moves.</summary>
-public sealed class ExpiryTests : IAsyncLifetime, IAsyncDisposable
+public sealed class ExpiryTests
 {
     private static readonly TimeSpan Day = TimeSpan.FromDays(1);
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly ClusterUnderTest _cluster = new(1);
-    private readonly FakeTimeProvider _clock = new();
-    private readonly CancellationTokenSource _end = new();
+    private readonly FakeTimeProvider _real = new();
+    private readonly List<Entry> _log = [];
+    private readonly SimulatedVoter _leader;
+
+    public ExpiryTests() => _leader = new SimulatedVoter(_real, _log);
 
     [Fact]
-    public async Task A_pulled_job_is_forgotten_when_its_retention_is_over_and_no_sooner()
+    public void A_pulled_job_is_forgotten_when_its_retention_is_over_and_no_sooner()
     {
-        await ApplyAsync(Enqueue(1), Pull(1));
-        await Task.Delay(2);
-        long secondMs = await ApplyAsync(Enqueue(2), Pull(2));
-        _clock.SetUtcNow(DateTimeOffset.FromUnixTimeMilliseconds(secondMs) + Day);
-        Start();
-        await UntilLeftAsync([2]);
-        await UntilLeftAsync([], tick: TimeSpan.FromSeconds(1));
+        Propose(Enqueue(1), Pull(1));
+        _real.Advance(Second);
+        Propose(Enqueue(2), Pull(2));
+        _real.Advance(Day);
+        Assert.Equal([2], Expire(_leader));
+        _real.Advance(Second);
+        Assert.Empty(Expire(_leader));
     }
 
     [Theory]
     [InlineData(0, new[] { 1, 2 })]
     [InlineData(1_001, new[] { 1, 2 })]
     [InlineData(999, new[] { 2 })]
-    public async Task Results_that_nobody_has_pulled_have_their_own_retention_and_unfinished_jobs_stay(int days, int[] left)
+    public void Results_that_nobody_has_pulled_have_their_own_retention_and_unfinished_jobs_stay(int days, int[] left)
     {
-        long nowMs = await ApplyAsync(
-            Enqueue(1), Enqueue(2, iterations: 9), Enqueue(3, iterations: 9), new Command { Cancel = Number(3) });
-        _clock.SetUtcNow(DateTimeOffset.FromUnixTimeMilliseconds(nowMs) + (1_000 * Day));
-        Start(unpulled: days * Day);
-        await UntilLeftAsync(left);
+        Propose(Enqueue(1), Enqueue(2, iterations: 9), Enqueue(3, iterations: 9), new Command { Cancel = Number(3) });
+        _real.Advance(1_000 * Day);
+        Assert.Equal(left, Expire(_leader, unpulled: days * Day));
     }
 
     [Fact]
-    public async Task More_jobs_than_a_command_can_forget_are_forgotten_without_a_pause()
+    public void A_clock_that_is_a_year_ahead_deletes_nothing_for_ten_minutes_even_under_the_next_leader()
     {
-        long nowMs = await ApplyAsync([.. Enumerable.Range(1, (2 * Limits.PullTopMax) + 1).Select(id => Enqueue(id))]);
-        _clock.SetUtcNow(DateTimeOffset.FromUnixTimeMilliseconds(nowMs) + (2 * Day));
-        Start(unpulled: Day);
-        await UntilLeftAsync([]);
+        var next = new SimulatedVoter(_real, _log);
+        Propose(Enqueue(1), Pull(1), Enqueue(2));
+        _leader.Wall.Jump = 365 * Day;
+        _leader.Restart();
+        Propose(Enqueue(3));
+        next.CatchUp();
+
+        _real.Advance(EntryClock.JumpGracePeriod - Second);
+        Assert.Equal([1, 2, 3], Expire(_leader, unpulled: Day));
+        Assert.Equal([1, 2, 3], Expire(next, unpulled: Day));
+
+        _real.Advance(Second);
+        Assert.Equal([3], Expire(_leader, unpulled: Day));
     }
 
-    public Task InitializeAsync() => _cluster.StartAsync();
-
-    public async ValueTask DisposeAsync()
+    [Fact]
+    public async Task An_idle_leader_catches_up_with_the_calendar_and_forgets_more_jobs_than_fit_into_a_command()
     {
-        await _end.CancelAsync();
-        _end.Dispose();
-        await _cluster.DisposeAsync();
-    }
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        (ReplicatedJobs jobs, Proposer proposer) = (cluster.JobsOf(0), cluster.Get<Proposer>(0));
+        await proposer.ProposeAsync([.. Enumerable.Range(1, (2 * Limits.PullTopMax) + 1).Select(id => Enqueue(id))], default);
+        jobs.Read(tables => tables.TurnBack(tables.LastTimeMs - (2 * (long)Day.TotalMilliseconds)));
 
-    Task IAsyncLifetime.DisposeAsync() => DisposeAsync().AsTask();
+        using var end = new CancellationTokenSource();
+        NodeOptions options = cluster.OptionsOf(0) with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) };
+        var expiry = new Expiry(jobs, proposer, options, cluster.Get<EntryClock>(0), _real);
+        _ = expiry.ForgetAsync(end.Token);
+        await ClusterUnderTest.UntilAsync(
+            () =>
+            {
+                _real.Advance(5 * Second);
+                return jobs.Read(tables => tables.Jobs.Count) == 0;
+            },
+            "all jobs are forgotten");
+        await end.CancelAsync();
+    }
 
     private static Command Enqueue(int id, ulong iterations = 1) =>
         new() { Enqueue = new Job { Id = Number(id), Digest = Digest(0), Iterations = iterations } };
 
     private static Command Pull(int key) => new() { Pull = new Pull { Key = Number(key), Top = 1 } };
 
-    private void Start(TimeSpan unpulled = default) => _ = new Expiry(
-        _cluster.JobsOf(0),
-        _cluster.Get<Proposer>(0),
-        _cluster.OptionsOf(0) with { Retention = Day, RetentionUnpulled = unpulled },
-        _clock).ForgetAsync(_end.Token);
-
-    /// <returns>The time of the commands.</returns>
-    private async Task<long> ApplyAsync(params Command[] commands)
+    /// <returns>The ids of the jobs that are left.</returns>
+    private static int[] Expire(SimulatedVoter leader, TimeSpan unpulled = default)
     {
-        await _cluster.WaitForLeaderAsync();
-        await _cluster.Get<Proposer>(0).ProposeAsync(commands, default);
-        return _cluster.JobsOf(0).Read(tables => tables.LastTimeMs);
+        var options = new NodeOptions { DataFolder = "", Retention = Day, RetentionUnpulled = unpulled };
+        while (Expiry.FindExpired(leader.Tables, options, leader.Clock) is { } expire)
+        {
+            leader.Propose(new Command { Expire = expire });
+        }
+
+        return [.. JobStateMachineTests.ListAll(leader.Tables).Select(job => (int)job.Id).Order()];
     }
 
-    /// <summary>Waits until only these jobs are left. Meanwhile, the clock only goes on if there is a tick.</summary>
-    private Task UntilLeftAsync(int[] ids, TimeSpan tick = default) => ClusterUnderTest.UntilAsync(
-        () =>
-        {
-            _clock.Advance(tick);
-            return _cluster.JobsOf(0).Read(tables => JobStateMachineTests.ListAll(tables).Select(job => (int)job.Id).Order())
-                .SequenceEqual(ids);
-        },
-        $"of the jobs, [{string.Join(' ', ids)}] are left");
+    private void Propose(params Command[] commands) => Array.ForEach(commands, command => _leader.Propose(command));
 }

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
 using JobNode.Api.Earlier;
@@ -8,19 +6,23 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
 using JobNode.Work;
-using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api;
 
 internal static class ResultEndpoints
 {
+    /// <summary>A connection whose close was lost still looks open. So a call that took longer than this to reach the leader
+    /// does not count as a new poll, and is answered with 503. Only reusable keys need this.</summary>
+    private static readonly TimeSpan HalfOpenTimeout = TimeSpan.FromSeconds(3);
+
     public static void MapResults(this IEndpointRouteBuilder routes)
     {
         routes.MapPost("/pullCompleted", PullAsync).RequireScope("pull")
             .WithName("PullCompleted")
             .WithSummary("Take results")
-            .WithDescription("With a lease, each result returns to the queue unless it is acknowledged in time.")
+            .WithDescription("With a lease, each result returns to the queue unless it is acknowledged in time. To retry safely, "
+                + $"send a new Idempotency-Key that begins with \"{PullCall.OncePrefix}\".")
             .Produces<List<PulledJob>>();
         routes.MapPost("/ack", AcknowledgeAsync).RequireScope("pull")
             .WithName("Acknowledge")
@@ -42,13 +44,14 @@ internal static class ResultEndpoints
         CommandRouter cluster,
         Roster roster,
         ResultWaiters results,
-        IHostApplicationLifetime node)
+        IHostApplicationLifetime node,
+        TimeProvider time)
     {
-        var watch = Stopwatch.StartNew();
+        long began = time.GetTimestamp();
         uint count = (uint)Query.Top(top);
         bool isNewest = Query.IsNewestFirst(order);
         uint leaseMs = (uint)Query.Lease(lease).TotalMilliseconds;
-        TimeSpan patience = Query.Wait(wait);
+        TimeSpan timeout = Query.Wait(wait);
         UInt128[] batches = OldSpellings.OfBatch(batch);
         if (leaseMs > 0)
         {
@@ -62,54 +65,52 @@ internal static class ResultEndpoints
             _ = roster.Report ?? throw new UndecidedException(mayHaveHappened: false);
         }
 
-        ClientName client = Caller.Of(http).ToClientName();
-        long looked = watch.ElapsedMilliseconds;
-        ulong known = 0;
+        var pull = new Pull
+        {
+            Key = givenKey.ToBytes(),
+            Top = count,
+            Newest = isNewest,
+            BatchKey = batches[^1].ToBytes(),
+            Client = Caller.Of(http).ToClientName(),
+        };
+        OldSpellings.AddTo(pull, key, batch, roster);
+        var call = new PullCall(pull, leaseMs, givenKey == 0 ? PullKey.None
+            : Query.Unquote(key)!.StartsWith(PullCall.OncePrefix, StringComparison.Ordinal) ? PullKey.Once
+            : PullKey.Reusable);
         while (true)
         {
-            TimeSpan left = patience - watch.Elapsed;
-            var pull = new Pull
-            {
-                // Without a key, each try gets its own, so that a late copy of it finds what it found.
-                Key = (givenKey == 0 ? NewKey() : givenKey).ToBytes(),
-                Top = count,
-                Newest = isNewest,
-                BatchKey = batches[^1].ToBytes(),
-                Client = client,
-
-                // A client with a key may have sent this call twice. The other one must not take results after this answer.
-                MayForget = left > TimeSpan.Zero || leaseMs > 0 || givenKey == 0,
-            };
-            OldSpellings.AddTo(pull, key, batch, roster);
-            if (roster.Allows(LogProtocol.SecondLooks))
-            {
-                // A leader of an earlier version uses the first one.
-                (pull.Again, pull.OpenMs) = (known, (uint)(watch.ElapsedMilliseconds - looked));
-            }
-
-            EndIfClientHasGone(http);
-            Outcome found = await cluster.SendAsync(
-                leaseMs == 0 ? new Command { Pull = pull }
-                    : new Command { Lease = new Lease { Pull = pull, DurationMs = leaseMs } },
-                http.RequestAborted);
-            if (found.Jobs.Count > 0 || found.IsOver)
-            {
-                return Answer(found);
-            }
-
-            (looked, known) = (watch.ElapsedMilliseconds, found.EmptyPull);
-            if (left <= TimeSpan.Zero)
+            // Without a key, each attempt gets its own, so that a late copy of it finds what it found.
+            pull.Key = givenKey == 0 ? NewKey().ToBytes() : pull.Key;
+            TimeSpan left = timeout - time.GetElapsedTime(began);
+            Command command = call.Next(isLast: left <= TimeSpan.Zero);
+            if ((command.Pull ?? command.Lease.Pull).Again != 0 && !roster.Allows(LogProtocol.SecondLooks))
             {
                 return Answer(new Outcome());
             }
 
+            http.ThrowIfDisconnected();
+            Outcome found = await cluster.SendAsync(command, http.RequestAborted);
+            switch (call.Handle(found))
+            {
+                case PullStep.Answer:
+                    return Answer(found);
+                case PullStep.ContinueIfConnected when time.GetElapsedTime(began) > HalfOpenTimeout:
+                    throw new UndecidedException(mayHaveHappened: false);
+                case PullStep.Wait:
+                    await WaitAsync(left);
+                    if (node.ApplicationStopping.IsCancellationRequested)
+                    {
+                        return Problems.Stopping();
+                    }
+
+                    break;
+            }
+        }
+
+        async Task WaitAsync(TimeSpan left)
+        {
             using var end = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, node.ApplicationStopping);
             await results.WaitAsync(batches, left, end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            http.RequestAborted.ThrowIfCancellationRequested();
-            if (node.ApplicationStopping.IsCancellationRequested)
-            {
-                return Problems.Stopping();
-            }
         }
 
         JsonAnswer Answer(Outcome found) => new(found.Jobs.Select(job => new PulledJob(
@@ -168,20 +169,6 @@ internal static class ResultEndpoints
         await roster.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         Outcome outcome = await cluster.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
         return new JsonAnswer(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
-    }
-
-    /// <summary>
-    /// Ends a call whose client has closed the connection, because nobody would see the results. If this process was frozen, such
-    /// a call may have waited for minutes, and Kestrel notices the end only after it has let the call begin.
-    /// </summary>
-    private static void EndIfClientHasGone(HttpContext http)
-    {
-        if (http.Features.Get<IConnectionSocketFeature>()?.Socket is { } socket
-            && socket.Poll(0, SelectMode.SelectRead)
-            && socket.Available == 0)
-        {
-            throw new OperationCanceledException(http.RequestAborted);
-        }
     }
 
     private static UInt128 NewKey() => JobId.Create(DateTimeOffset.UnixEpoch).Value;

@@ -23,7 +23,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         long left = parsed.GetValue<long?>("--count") ?? long.MaxValue;
         while (left > 0 && !cancellation.IsCancellationRequested)
         {
-            string key = ApiClient.NewKey();
+            string key = PullVerb.NewKey();
             List<PulledJob> found;
             try
             {

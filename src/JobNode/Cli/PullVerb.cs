@@ -79,7 +79,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         await client.StatusAsync(cancellation);
         await (command is not null ? new PullExec(this, parsed, client).RunAsync(cancellation)
             : isFollowing ? FollowAsync(cancellation)
-            : PullOnceAsync(key ?? ApiClient.NewKey(), cancellation));
+            : PullOnceAsync(key ?? NewKey(), cancellation));
     }
 
     private async Task PullOnceAsync(string key, CancellationToken cancellation)
@@ -135,7 +135,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                 else if (key is not null || status.Queue.Completed > 0)
                 {
                     // Ctrl-C must not discard an answer that is on its way.
-                    key ??= ApiClient.NewKey();
+                    key ??= NewKey();
                     now = Print(await PullAsync(top, key, CancellationToken.None), key, asAnswer: false);
                     if (now > 0)
                     {
@@ -182,6 +182,9 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             + $"&batch={Uri.EscapeDataString(parsed.GetValue<string>("--batch") ?? "")}{more}",
         cancellation,
         key);
+
+    /// <summary>A key whose first answer is final, so that a late copy of its call takes nothing.</summary>
+    public static string NewKey() => PullCall.OncePrefix + ApiClient.NewKey();
 
     /// <returns>The number of results.</returns>
     private int Print(string json, string key, bool asAnswer)

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Cluster;
@@ -58,8 +57,7 @@ internal sealed class CommandRouter : IDisposable
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token)
     {
-        long began = _time.GetTimestamp();
-        CancellationToken deadline = _deadlines.For(began);
+        CancellationToken deadline = _deadlines.For(_time.GetTimestamp());
         string? leader = _leaders.Current;
         bool isPull = (command.Pull ?? command.Lease?.Pull) is not null;
 
@@ -72,24 +70,24 @@ internal sealed class CommandRouter : IDisposable
         bool isUnderWay = false;
         try
         {
-            for (bool isCopy = false; ; (leader, isCopy) = (null, true))
+            for (bool isRetry = false; ; (leader, isRetry) = (null, true))
             {
                 leader ??= await _leaders.FindAsync(end);
                 token.ThrowIfCancellationRequested();
-                Command aged = isPull ? Age(command, _time.GetElapsedTime(began), isCopy) : command;
+                Command sent = isPull ? CopyPull(command, isRetry) : command;
                 try
                 {
                     isUnderWay = true;
                     return leader == _self.Cluster
-                        ? (await _proposer.ProposeAsync([aged], end))[0]
-                        : await StreamTo(leader).SendAsync(aged, end);
+                        ? (await _proposer.ProposeAsync([sent], end))[0]
+                        : await StreamTo(leader).SendAsync(sent, end);
                 }
                 catch (LeaderLostException lost)
                 {
                     isUnderWay = false;
                     mayBeLogged |= lost.MayBeLogged;
                     _leaders.Forget(leader);
-                    await Task.Delay(PauseBetweenTries, end);
+                    await Task.Delay(PauseBetweenTries, _time, end);
                 }
             }
         }
@@ -107,15 +105,13 @@ internal sealed class CommandRouter : IDisposable
         }
     }
 
-    /// <summary>Returns a pull that has become older, for <see cref="KeyRule"/>.</summary>
-    private static Command Age(Command command, TimeSpan time, bool isCopy)
+    /// <summary>The leader changes the keys of a pull, so each attempt gets a copy.</summary>
+    private static Command CopyPull(Command command, bool isRetry)
     {
-        // An earlier copy may still be on its way.
         command = command.Clone();
-        KeyRule.Age(command, time);
 
-        // If the earlier copy is executed later, it must find the answer to this one. A lease ends by itself.
-        if (isCopy && command.Pull is { } pull)
+        // If the earlier attempt is executed later, it must find the answer to this one. A lease ends by itself.
+        if (isRetry && command.Pull is { } pull)
         {
             pull.MayForget = false;
         }
@@ -132,7 +128,7 @@ internal sealed class CommandRouter : IDisposable
     /// <summary>A plain connection is faster, but does not notice a leader that is frozen. So it is only for voters, which hear
     /// of the next leader from raft.</summary>
     private LeaderStream Open(string leader) =>
-        new(_network.ClientOf(leader), _time, _raft.Leader is null ? null : token => _connect(leader, token));
+        new(_network.ClientOf(leader), _raft.Leader is null ? null : token => _connect(leader, token));
 }
 
 /// <summary>No majority of the cluster answered in time.</summary>

@@ -1,6 +1,5 @@
 using System.Threading.Channels;
 using Grpc.Core;
-using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Cluster;
@@ -19,25 +18,19 @@ internal sealed class LeaderStream : IDisposable
     private readonly Channel<Waiter> _sent = Channel.CreateUnbounded<Waiter>();
     private readonly TaskCompletionSource _answered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _ended = new();
-    private readonly TimeProvider _time;
 
     /// <param name="leader">Gets the commands by gRPC, unless there is a plain connection.</param>
-    /// <param name="time">The steady clock of this node.</param>
     /// <param name="connect">See <see cref="CommandConnector"/>.</param>
-    public LeaderStream(Nodes.NodesClient leader, TimeProvider time, Func<CancellationToken, Task<MessageLine?>>? connect = null)
-    {
-        _time = time;
+    public LeaderStream(Nodes.NodesClient leader, Func<CancellationToken, Task<MessageLine?>>? connect = null) =>
         _ = RunAsync(leader, connect?.Invoke(_ended.Token));
-    }
 
     public bool HasEnded => _ended.IsCancellationRequested;
 
-    /// <param name="command">Only for this stream, which changes it.</param>
-    /// <param name="token">Ends the wait, but not the command.</param>
+    /// <summary>The token ends the wait, but not the command.</summary>
     /// <exception cref="LeaderLostException">The stream ended before the answer arrived.</exception>
     public Task<Outcome> SendAsync(Command command, CancellationToken token)
     {
-        var waiter = new Waiter(command, _time.GetTimestamp());
+        var waiter = new Waiter(command);
         return _waiting.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendLaterAsync(waiter, token);
     }
 
@@ -96,15 +89,14 @@ internal sealed class LeaderStream : IDisposable
 
     private async Task WriteAsync(IAsyncStreamWriter<Proposals> stream)
     {
-        // What the leader knows about the time of a message comes from those before it.
-        await stream.WriteAsync(new Proposals { SentSeconds = Transit.Now(_time) }, _ended.Token);
+        // Commands that were never sent are known not to be logged, so none is sent before the leader has answered.
+        await stream.WriteAsync(new Proposals(), _ended.Token);
         await _answered.Task.WaitAsync(_ended.Token);
         while (await _waiting.Reader.WaitToReadAsync(_ended.Token))
         {
-            var message = new Proposals { SentSeconds = Transit.Now(_time) };
+            var message = new Proposals();
             while (message.Commands.Count < CommandsPerMessageMax && _waiting.Reader.TryRead(out Waiter? waiter))
             {
-                KeyRule.Age(waiter.Command, _time.GetElapsedTime(waiter.Since));
                 message.Commands.Add(waiter.Command);
                 _sent.Writer.TryWrite(waiter);
             }
@@ -133,11 +125,8 @@ internal sealed class LeaderStream : IDisposable
         }
     }
 
-    private sealed class Waiter(Command command, long since)
-        : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Waiter(Command command) : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public Command Command => command;
-
-        public long Since => since;
     }
 }

@@ -30,8 +30,11 @@ internal static class LogProtocol
     /// <summary>Change, Pause.</summary>
     public const uint ManyJobs = 4;
 
+    /// <summary>Command.jump_ms.</summary>
+    public const uint TimeJumps = 5;
+
     /// <summary>What this version understands (Member.protocol).</summary>
-    public const uint Own = 4;
+    public const uint Own = 5;
 
     /// <summary>Notes in the leader's report what may be written.</summary>
     /// <param name="report">Has all nodes.</param>

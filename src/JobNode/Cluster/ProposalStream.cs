@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Grpc.Core;
-using JobNode.Jobs;
+using JobNode.Cluster.Earlier;
+using JobNode.Jobs.Earlier;
 using JobNode.Protocol;
 
 namespace JobNode.Cluster;
@@ -33,10 +34,13 @@ internal static class ProposalStream
         {
             await foreach (Proposals message in proposals.ReadAllAsync(ended.Token))
             {
-                TimeSpan late = message.HasSentSeconds ? transit.Measure(message.SentSeconds) : TimeSpan.Zero;
-                foreach (Command command in message.Commands)
+                if (message.HasSentSeconds)
                 {
-                    KeyRule.Age(command, late);
+                    TimeSpan delay = transit.Measure(message.SentSeconds);
+                    foreach (Command command in message.Commands)
+                    {
+                        PullAge.Add(command, delay);
+                    }
                 }
 
                 await underWay.Writer.WriteAsync(

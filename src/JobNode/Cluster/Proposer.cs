@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
@@ -13,7 +12,14 @@ namespace JobNode.Cluster;
 /// callers need only one message and one write.
 /// </summary>
 internal sealed class Proposer(
-    IRaftCluster raft, Leadership leadership, VoterLog log, Replicator replicator, ReplicatedJobs jobs, EntryClock clock)
+    IRaftCluster raft,
+    Leadership leadership,
+    VoterLog log,
+    Replicator replicator,
+    ReplicatedJobs jobs,
+    Roster roster,
+    EntryClock clock,
+    TimeProvider time)
 {
     private const int CommandsPerEntryMax = 4_096;
 
@@ -28,6 +34,11 @@ internal sealed class Proposer(
     private readonly List<Proposal> _underWay = [];
     private bool _isBusy;
 
+    /// <summary>The last term in which this node, as the leader, had applied the entries of all earlier leaders.</summary>
+    private long _caughtUpTerm = -1;
+
+    private Func<JobTables, Entry>? _createEntry;
+
     /// <summary>Number of calls that wait for their place in the log.</summary>
     public int Waiting => _waiting.Count;
 
@@ -39,6 +50,7 @@ internal sealed class Proposer(
     /// <summary>Keeps pulls that change nothing out of the log, because clients that wait for results would fill it.</summary>
     private async Task<IReadOnlyList<Outcome>> WriteUnlessIdleAsync(IReadOnlyList<Command> commands, CancellationToken token)
     {
+        await CatchUpAsync(raft.Term).AsTask().WaitAsync(token);
         Outcome?[] idle = FindIdle(commands);
         int count = idle.Count(outcome => outcome is not null);
         if (count == 0 || count == commands.Count)
@@ -55,11 +67,11 @@ internal sealed class Proposer(
     private async Task<IReadOnlyList<Outcome>> AnswerAsync(IReadOnlyList<Command> pulls, CancellationToken token)
     {
         // The second look counts: it sees everything that was acknowledged before the call.
-        long asked = Stopwatch.GetTimestamp();
+        long asked = time.GetTimestamp();
         bool isLeader = await leadership.ConfirmAsync(token);
         for (int i = 0; i < pulls.Count; i++)
         {
-            KeyRule.Age(pulls[i], Stopwatch.GetElapsedTime(asked));
+            PullAge.Add(pulls[i], time.GetElapsedTime(asked));
         }
 
         Outcome?[] idle = isLeader ? FindIdle(pulls) : new Outcome?[pulls.Count];
@@ -78,7 +90,7 @@ internal sealed class Proposer(
     /// <summary>Returns the outcomes of pulls that change nothing, and null for all other commands.</summary>
     private Outcome?[] FindIdle(IReadOnlyList<Command> commands) => jobs.Read(tables =>
     {
-        long now = clock.NowMs;
+        long now = clock.NowMs(tables);
         var outcomes = new Outcome?[commands.Count];
         for (int i = 0; i < outcomes.Length; i++)
         {
@@ -140,13 +152,15 @@ internal sealed class Proposer(
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplicateAsync()
     {
-        long began = Stopwatch.GetTimestamp();
+        long began = time.GetTimestamp();
         bool mayBeLogged = false;
         try
         {
             long term = raft.Term;
             CancellationToken leading = leadership.Token;
-            byte[] content = CreateEntry().ToByteArray();
+            await CatchUpAsync(term);
+            Entry entry = jobs.Read(_createEntry ??= CreateEntry);
+            byte[] content = entry.ToByteArray();
             leading.ThrowIfCancellationRequested();
             var proposed = new ProposedEntry();
             using CancellationTokenRegistration end = leading.UnsafeRegister(
@@ -165,8 +179,8 @@ internal sealed class Proposer(
             }
 
             Outcome[] outcomes = await proposed.Task;
-            LogMeters.Commit.Record(Stopwatch.GetElapsedTime(began).TotalSeconds);
-            int next = 0;
+            LogMeters.Commit.Record(time.GetElapsedTime(began).TotalSeconds);
+            int next = entry.Commands is [{ HasJumpMs: true }, ..] ? 1 : 0;
             foreach (Proposal proposal in _underWay)
             {
                 proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
@@ -180,26 +194,42 @@ internal sealed class Proposer(
         }
     }
 
-    private Entry CreateEntry()
+    /// <summary>Waits until the entries of earlier leaders are applied. Until then, this node does not know which leases exist,
+    /// or what time it is.</summary>
+    /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
+    private async ValueTask CatchUpAsync(long term)
     {
-        var entry = new Entry { TimeMs = clock.NowMs };
-        bool hasOldForms = false;
+        if (Volatile.Read(ref _caughtUpTerm) == term)
+        {
+            return;
+        }
+
+        CancellationToken leading = leadership.Token;
+        try
+        {
+            leading.ThrowIfCancellationRequested();
+            await raft.AuditTrail.WaitForApplyAsync(log.LastIndex, leading);
+            Volatile.Write(ref _caughtUpTerm, term);
+        }
+        catch (Exception error) when (error is OperationCanceledException or LogFailedException)
+        {
+            throw new LeaderLostException(mayBeLogged: false, error);
+        }
+    }
+
+    private Entry CreateEntry(JobTables tables)
+    {
+        var entry = new Entry();
         foreach (Proposal proposal in _underWay)
         {
             for (int i = 0; i < proposal.Commands.Count; i++)
             {
-                Command command = proposal.Commands[i];
-                entry.Commands.Add(command);
-                entry.TimeMs = command.TurnBack ? clock.OwnMs : entry.TimeMs;
-                hasOldForms |= OldForms.Has(command);
+                entry.Commands.Add(proposal.Commands[i]);
+                OldForms.Choose(tables, proposal.Commands[i]);
             }
         }
 
-        if (hasOldForms)
-        {
-            jobs.Read(tables => OldForms.Choose(tables, entry.Commands));
-        }
-
+        clock.Stamp(entry, tables, mayMoveLeases: roster.Allows(LogProtocol.TimeJumps));
         return entry;
     }
 

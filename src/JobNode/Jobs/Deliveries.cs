@@ -28,8 +28,8 @@ internal static class Deliveries
         return queue?.TryNext(0, out _, out _, state, isFree: true) == true;
     }
 
-    /// <summary>The outcome of a pull that would change nothing, so that it need not be in the log; null for all other
-    /// commands.</summary>
+    /// <summary>On the leader, resolves the key of a pull. Returns its outcome if it would change nothing, and so need not be
+    /// logged; null for all other commands.</summary>
     public static Outcome? AnswerIdle(this JobTables tables, Command command, long nowMs)
     {
         if (OldForms.Has(command))
@@ -37,23 +37,28 @@ internal static class Deliveries
             OldForms.ChooseKey(tables, command);
         }
 
-        if (!KeyRule.Apply(tables, command, nowMs))
-        {
-            return new Outcome { IsOver = true };
-        }
-
-        if ((command.Pull ?? command.Lease?.Pull) is not { MayForget: true } pull)
+        if ((command.Pull ?? command.Lease?.Pull) is not { } pull)
         {
             return null;
         }
 
-        int known = tables.Pulls.Records.Find(pull.Key.ToUInt128());
-        ulong emptyPull = known < 0 ? 0 : tables.Pulls.Records[known].EmptyNumber;
-        bool isRepetition = known >= 0 && emptyPull == 0;
-        bool mayLook = known < 0 || command.Lease is not null || emptyPull == pull.Again;
-        return isRepetition || (mayLook && tables.HasResults(OldForms.BatchesOf(pull), nowMs))
-            ? null
-            : new Outcome { EmptyPull = emptyPull };
+        PullRecord? known = tables.ResolveKey(pull, nowMs);
+        if (known is { } record && (record.Kind == PullKind.Ended || !PullAge.Admit(command, record, nowMs)))
+        {
+            return new Outcome { IsOver = true };
+        }
+
+        if (known is { EmptyNumber: 0 })
+        {
+            // It repeats an answer with results.
+            return null;
+        }
+
+        ulong emptyPull = known?.EmptyNumber ?? 0;
+        bool isFenced = known is not null && emptyPull != pull.Again && (command.Lease is null || pull.IsOnce);
+        return isFenced || (pull.MayForget && !tables.HasResults(OldForms.BatchesOf(pull), nowMs))
+            ? new Outcome { EmptyPull = emptyPull }
+            : null;
     }
 
     /// <summary>
@@ -110,6 +115,7 @@ internal static class Deliveries
                 Kind = leaseMs is null ? PullKind.Taken : PullKind.Leased,
                 Client = outcome.Jobs.Count == 0 ? default : tables.NoteConsumer(command.Client),
             });
+            outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? tables.Pulls.Empty.Next : 0;
         }
 
         return outcome;
@@ -165,6 +171,24 @@ internal static class Deliveries
         }
 
         return left < Limits.PullTopMax;
+    }
+
+    /// <summary>Finds the record of a pull's key. A reusable key whose lease has ended is replaced by one derived from it, under
+    /// which it can take other results.</summary>
+    private static PullRecord? ResolveKey(this JobTables tables, Pull pull, long nowMs)
+    {
+        while (tables.Pulls.Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
+        {
+            PullRecord known = tables.Pulls.Records[slot];
+            if (pull.IsOnce || known.Kind == PullKind.Taken || (known.Kind == PullKind.Leased && known.TimeMs > nowMs))
+            {
+                return known;
+            }
+
+            pull.Key = new StateHash(StateHash.ItemKind.Pull).Add(known.Key).Add((ulong)known.TimeMs).Finish().ToBytes();
+        }
+
+        return null;
     }
 
     /// <summary>The queue with the results of a batch, or of all jobs if the key is zero, and the state to look for.</summary>

@@ -50,6 +50,7 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
             Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
             Command.KindOneofCase.Release => Result(Release(command.Release)),
             Command.KindOneofCase.TurnBack => Tables.TurnBack(timeMs),
+            Command.KindOneofCase.JumpMs => Jump(command.JumpMs),
             _ => throw new InvariantException($"unknown command {command.KindCase} of a newer jobnode; update this node"),
         };
     }
@@ -199,6 +200,13 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
         }
 
         return Tables.Deliver(pull, leaseMs);
+    }
+
+    private Outcome Jump(long jumpMs)
+    {
+        Invariant.That(jumpMs > 0, "time jumps forward");
+        Tables.Pulls.MoveLeases(Tables.LastTimeMs, jumpMs);
+        return new Outcome();
     }
 
     /// <summary>Cancels up to <c>Max</c> pending jobs of a batch. If it cancels fewer, none are left.</summary>

@@ -55,6 +55,9 @@ internal sealed class Pulls
     /// <summary>When the first lease ends, in Unix ms, and the key of its pull; null if there are none.</summary>
     public (long EndMs, UInt128 Pull)? NextEnd => _leases.Count == 0 ? null : _leases.Min;
 
+    /// <summary>When the last lease ends, in Unix ms; 0 if there are none.</summary>
+    public long LastEndMs => _leases.Max.EndMs;
+
     /// <summary>Remembers a pull. Of those without results, only the newest are kept.</summary>
     public void Add(PullRecord pull)
     {
@@ -153,6 +156,15 @@ internal sealed class Pulls
             {
                 Records.Replace(slot, Records[slot] with { TimeMs = timeMs });
             }
+        }
+    }
+
+    /// <summary>After a jump forward to this time, lets leases keep the time that they had left.</summary>
+    public void MoveLeases(long timeMs, long jumpMs)
+    {
+        foreach ((long endMs, UInt128 key) in _leases.Where(lease => lease.EndMs > timeMs - jumpMs).ToArray())
+        {
+            Renew(Records.Find(key), endMs + jumpMs);
         }
     }
 

@@ -194,7 +194,7 @@ internal sealed class ResultWaiters : IDisposable
         }
     }
 
-    private bool HasResults(UInt128[] batches) => _jobs.Read(tables => tables.HasResults(batches, _clock.NowMs));
+    private bool HasResults(UInt128[] batches) => _jobs.Read(tables => tables.HasResults(batches, _clock.NowMs(tables)));
 
     /// <param name="number">Smaller numbers have waited longer.</param>
     private sealed class Waiter(long number)

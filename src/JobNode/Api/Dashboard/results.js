@@ -113,7 +113,7 @@ at("pull").onsubmit = async event => {
   event.preventDefault();
   const button = /** @type {HTMLButtonElement} */ (event.submitter), order = at("order", HTMLSelectElement).value;
   const batch = encodeURIComponent(batchField.value.trim());
-  open ??= { path: `pullCompleted?top=${top.value}&order=${order}&batch=${batch}`, key: newKey() };
+  open ??= { path: `pullCompleted?top=${top.value}&order=${order}&batch=${batch}`, key: `once:${newKey()}` };
   button.disabled = true;
   try {
     const text = await call("POST", open.path, { "Idempotency-Key": open.key });

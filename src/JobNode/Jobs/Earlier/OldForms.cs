@@ -28,25 +28,28 @@ internal static class OldForms
         }
     }
 
-    /// <summary>Lets commands find what they mean, before they are in the log.</summary>
-    public static bool Choose(JobTables tables, IEnumerable<Command> commands)
+    /// <summary>Lets a command find what it means, before it is in the log.</summary>
+    public static void Choose(JobTables tables, Command command)
     {
-        foreach (Command command in commands.Where(Has))
+        if (Has(command))
         {
             ChooseKey(tables, command);
-            if ((command.Pull ?? command.Lease?.Pull) is { } pull)
-            {
-                // The results of a batch under its old name come first.
-                pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(batch => tables.HasResults(batch.ToUInt128()), pull.BatchKey);
-                pull.OldBatchKeys.Clear();
-            }
+            ChooseBatch(tables, command.Pull ?? command.Lease?.Pull);
         }
-
-        return true;
     }
 
     /// <summary>All keys that the batch of a pull may have.</summary>
     public static UInt128[] BatchesOf(Pull pull) => pull.OldBatchKeys.Count == 0
         ? [pull.BatchKey.ToUInt128()]
         : [.. pull.OldBatchKeys.Prepend(pull.BatchKey).Select(batch => batch.ToUInt128())];
+
+    private static void ChooseBatch(JobTables tables, Pull? pull)
+    {
+        if (pull is not null)
+        {
+            // The results of a batch under its old name come first.
+            pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(batch => tables.HasResults(batch.ToUInt128()), pull.BatchKey);
+            pull.OldBatchKeys.Clear();
+        }
+    }
 }

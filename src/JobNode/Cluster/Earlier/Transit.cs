@@ -1,4 +1,5 @@
-namespace JobNode.Cluster;
+// Needed while the cluster has nodes of versions 0.8.1 to 0.9, for the age of their pulls (PullAge).
+namespace JobNode.Cluster.Earlier;
 
 /// <summary>
 /// Measures how much later than usual the messages of another node arrive. A connection that was interrupted delivers what was
@@ -13,13 +14,10 @@ internal sealed class Transit(TimeProvider time)
     private double _quickest = double.PositiveInfinity;
     private double _last;
 
-    /// <summary>What the steady clock of a machine says, in seconds since some time.</summary>
-    public static double Now(TimeProvider time) => time.GetElapsedTime(0).TotalSeconds;
-
     /// <param name="sent">When the message was sent, by the clock of its sender.</param>
     public TimeSpan Measure(double sent)
     {
-        double now = Now(time);
+        double now = time.GetElapsedTime(0).TotalSeconds;
         _quickest = Math.Min(now - sent, _quickest + (DriftMax * (now - _last)));
         _last = now;
         return TimeSpan.FromSeconds(now - sent - _quickest);

@@ -1,0 +1,112 @@
+using JobNode.Jobs.Earlier;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs;
+
+internal enum PullKey
+{
+    /// <summary>The client sent none, so it cannot retry.</summary>
+    None,
+
+    /// <summary>The client may poll with it until there are results.</summary>
+    Reusable,
+
+    /// <summary>Its first answer is final, even if it is empty.</summary>
+    Once,
+}
+
+internal enum PullStep
+{
+    /// <summary>Answer the client with the outcome.</summary>
+    Answer,
+
+    /// <summary>Wait for results, then send the next command.</summary>
+    Wait,
+
+    /// <summary>Send the next command at once.</summary>
+    Continue,
+
+    /// <summary>The key has an empty answer, so this call is a new poll or a late copy of an old one. Continue only if its client
+    /// is still connected.</summary>
+    ContinueIfConnected,
+}
+
+/// <summary>
+/// The commands of one call of <c>POST /pullCompleted</c>. After an empty answer, a client goes on with a new key, so whatever a
+/// delayed copy of its call took would be lost. Only the order of the log prevents that:
+/// <list type="bullet">
+/// <item>Each empty answer to a key is logged with a new number, and a pull takes results only if it names the latest.</item>
+/// <item>A call may name its own, or, with a reusable key, the one that it met at its first attempt.</item>
+/// <item>A call that meets any other takes nothing. It logs a new empty answer, which fences all its copies.</item>
+/// </list>
+/// </summary>
+/// <param name="pull">What the client asks for.</param>
+/// <param name="leaseMs">0 for no lease.</param>
+/// <param name="key">The kind of its key.</param>
+internal sealed class PullCall(Pull pull, uint leaseMs, PullKey key)
+{
+    public const string OncePrefix = "once:";
+
+    /// <summary>A late copy of a lease only delays results, so it is not worth a log entry unless the client asks for it.</summary>
+    private readonly bool _isFenced = key == PullKey.Once || (key == PullKey.Reusable && leaseMs == 0);
+
+    private ulong _emptyAnswer;
+    private int _attempts;
+    private bool _isLast;
+    private bool _isClosing;
+
+    /// <param name="isLast">Whether the client's wait is over.</param>
+    public Command Next(bool isLast)
+    {
+        _attempts++;
+        _isLast = isLast;
+        var next = new Pull(pull) { Again = _emptyAnswer, IsOnce = key == PullKey.Once };
+        if (_isClosing)
+        {
+            // No batch has this key.
+            next.BatchKey = next.Key;
+            next.OldBatchKeys.Clear();
+            return new Command { Pull = next };
+        }
+
+        next.MayForget = !(_isFenced && isLast && leaseMs == 0);
+        if (leaseMs == 0)
+        {
+            return new Command { Pull = next };
+        }
+
+        var lease = new Lease { Pull = next, DurationMs = leaseMs };
+        PullAge.AddTo(lease);
+        return new Command { Lease = lease };
+    }
+
+    /// <summary>Decides what follows the outcome of the last command.</summary>
+    public PullStep Handle(Outcome outcome)
+    {
+        if (outcome.Jobs.Count > 0 || (outcome.IsOver && key == PullKey.Once))
+        {
+            return PullStep.Answer;
+        }
+
+        if (_isFenced && outcome.EmptyPull != 0 && outcome.EmptyPull != _emptyAnswer)
+        {
+            _emptyAnswer = outcome.EmptyPull;
+            _isClosing |= key == PullKey.Once || _attempts > 1;
+            return _isClosing ? PullStep.Continue : PullStep.ContinueIfConnected;
+        }
+
+        if (_isFenced && outcome.OwnEmptyPull != 0)
+        {
+            _emptyAnswer = outcome.OwnEmptyPull;
+        }
+
+        if (_isFenced && _isLast && leaseMs > 0 && !_isClosing)
+        {
+            // A lease that finds nothing is never logged.
+            _isClosing = true;
+            return PullStep.Continue;
+        }
+
+        return _isClosing || _isLast ? PullStep.Answer : PullStep.Wait;
+    }
+}
