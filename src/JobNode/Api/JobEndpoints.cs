@@ -27,12 +27,15 @@ internal static class JobEndpoints
             .WithSummary("Cancel a job")
             .Produces<CancelledJob>();
 
-        routes.MapDelete("/batches/{name}", CancelBatchAsync).RequireScope("enqueue", ofToken: true)
+        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
+        routes.MapDelete("/batches/{name}", (HttpContext http, string name, ChangeSequencer changes, EventLog log) =>
+                changes.RunAsync(http, propose => CancelBatchAsync(http, propose, log)))
+            .RequireScope("enqueue", ofToken: true)
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
             .WithName("CancelBatch")
             .WithSummary("Cancel the unfinished jobs of a batch")
             .Produces<Done>();
 
-        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
         routes.MapGet("/jobs", ListAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
             .WithName("ListJobs")
             .WithSummary("List jobs")
@@ -116,9 +119,9 @@ internal static class JobEndpoints
         };
     }
 
-    private static async Task<IResult> CancelBatchAsync(HttpContext http, string name, CommandRouter cluster, EventLog log)
+    private static async Task<IResult> CancelBatchAsync(HttpContext http, Func<Command, Task<Outcome>> propose, EventLog log)
     {
-        name = Query.EndOfPath(http);
+        string name = Query.EndOfPath(http);
         long cancelled = 0;
         bool isKnown = false;
         foreach (UInt128 key in OldSpellings.OfBatch(name))
@@ -127,7 +130,7 @@ internal static class JobEndpoints
             Outcome outcome;
             do
             {
-                outcome = await cluster.SendAsync(command, http.RequestAborted);
+                outcome = await propose(command);
                 cancelled += outcome.Changed;
                 isKnown |= outcome.Code != Code.UnknownBatch;
             }
@@ -196,7 +199,7 @@ internal static class JobEndpoints
     /// <summary>Waits between the parts of a long answer, because a thread that takes a lock again at once mostly gets it before
     /// those that wait for it.</summary>
     private static Task LetOthersReadAsync(bool isFirst, HttpContext http) =>
-        isFirst ? Task.CompletedTask : Task.Delay(1, http.RequestAborted);
+        isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);
 
     private static async Task<JsonAnswer> ListAsync(
         HttpContext http,

@@ -20,6 +20,9 @@ internal sealed class LeaderCalls(
     /// <summary>The answer to a forwarded call if this node is not the leader.</summary>
     private const int DoesNotLead = StatusCodes.Status421MisdirectedRequest;
 
+    /// <summary>A fencing token goes stale whenever another change gets ahead (<see cref="ChangeSequencer"/>).</summary>
+    private const int FencedAttemptsMax = 10;
+
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(50);
 
@@ -30,6 +33,10 @@ internal sealed class LeaderCalls(
         string name = http.Request.Headers[CallerHeader].ToString();
         http.Features.Set(node with { IsPassedOn = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
         http.Request.Path = rest;
+
+        // Headers between nodes are ASCII.
+        http.Request.Headers[JobEndpoints.KeyHeader] =
+            Uri.UnescapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString());
     }
 
     /// <summary>Endpoint filter: runs the call if this node is the leader, and forwards it otherwise.</summary>
@@ -48,7 +55,14 @@ internal sealed class LeaderCalls(
                 {
                     if (await leadership.ConfirmAsync(impatience.Token))
                     {
-                        return await next(context);
+                        try
+                        {
+                            return await next(context);
+                        }
+                        catch (LeaderLostException)
+                        {
+                            // The next leader finishes it.
+                        }
                     }
 
                     await Task.Delay(PauseBetweenTries, time, impatience.Token);
@@ -85,8 +99,11 @@ internal sealed class LeaderCalls(
     }
 
     /// <returns>False if the other node is down or is not the leader.</returns>
-    private async Task<bool> TryPassOnAsync(HttpContext http, string leader, CancellationToken token)
+    private async Task<bool> TryPassOnAsync(
+        HttpContext http, string leader, CancellationToken token, string fence = "none", int attempt = 1)
     {
+        http.ThrowIfDisconnected();
+
         // As it was sent, because the decoded path no longer tells %2F from %252F.
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         string path = Prefix
@@ -102,6 +119,9 @@ internal sealed class LeaderCalls(
         }
 
         request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
+        request.Headers.TryAddWithoutValidation(
+            JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
+        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, fence);
         try
         {
             using HttpResponseMessage response = await network.Calls.SendAsync(
@@ -111,11 +131,17 @@ internal sealed class LeaderCalls(
                 return false;
             }
 
+            if (response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? current))
+            {
+                return attempt < FencedAttemptsMax && await TryPassOnAsync(http, leader, token, current.First(), attempt + 1);
+            }
+
             http.Response.StatusCode = (int)response.StatusCode;
             http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
             http.Response.ContentLength = response.Content.Headers.ContentLength;
             foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
-                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)))
+                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+                    || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
             {
                 http.Response.Headers[name] = values.ToArray();
             }

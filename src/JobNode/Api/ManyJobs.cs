@@ -6,7 +6,7 @@ using JobNode.Work;
 namespace JobNode.Api;
 
 /// <summary>Does the same to all unfinished jobs that somebody selects.</summary>
-internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter cluster, EventLog log)
+internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, ChangeSequencer sequencer, EventLog log, TimeProvider time)
 {
     public static void Map(IEndpointRouteBuilder routes)
     {
@@ -82,11 +82,34 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
             return problem;
         }
 
-        bool isDryRun = Query.Switch(dryRun, "dryRun", Problems.ParameterInvalid);
-        string later = isDryRun ? "" : await ChangeLaterJobsAsync(reader.Filter, selection, change.Kind, http);
         change.Overtakes = change.Priority > 0 && caller.MayOvertake;
+        if (Query.Switch(dryRun, "dryRun", Problems.ParameterInvalid))
+        {
+            uint count = await ChangeJobsAsync(reader, change, CountAsync, http.RequestAborted);
+            return new JsonAnswer(new ChangedJobs(count, $"{Describe(count)} would be {done}."));
+        }
+
+        return await sequencer.RunAsync(http, async propose =>
+        {
+            string later = await ChangeLaterJobsAsync(reader.Filter, selection, change.Kind, propose);
+            uint count = await ChangeJobsAsync(reader, change, propose, http.RequestAborted);
+            string which = Describe(count);
+            log.Add(http, change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {which}" : $"{done} {which}");
+            return new JsonAnswer(new ChangedJobs(count, $"{which} {done}.{later}"));
+        });
+
+        string Describe(uint count) => $"{Figures.Count(count, "job")}{selection.Words}";
+
+        static Task<Outcome> CountAsync(Command command) =>
+            Task.FromResult(new Outcome { Changed = (uint)command.Change.Jobs.Count });
+    }
+
+    /// <returns>The number of changed jobs.</returns>
+    private async Task<uint> ChangeJobsAsync(
+        JobReader reader, Change change, Func<Command, Task<Outcome>> propose, CancellationToken token)
+    {
         uint count = 0;
-        for (PageCursor? next = reader.Start; next is not null; await Task.Delay(1, http.RequestAborted))
+        for (PageCursor? next = reader.Start; next is not null; await Task.Delay(TimeSpan.FromMilliseconds(1), time, token))
         {
             var part = new Change(change);
             next = jobs.Read(tables =>
@@ -95,17 +118,10 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
                 part.Jobs.Add(page.Where(job => Concerns(change, job)).Select(job => job.Id.ToBytes()));
                 return following;
             });
-            count += isDryRun || part.Jobs.Count == 0 ? (uint)part.Jobs.Count
-                : (await cluster.SendAsync(new Command { Change = part }, http.RequestAborted)).Changed;
+            count += part.Jobs.Count == 0 ? 0 : (await propose(new Command { Change = part })).Changed;
         }
 
-        string which = $"{Figures.Count(count, "job")}{selection.Words}";
-        if (!isDryRun)
-        {
-            log.Add(http, change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {which}" : $"{done} {which}");
-        }
-
-        return new JsonAnswer(new ChangedJobs(count, $"{which} {(isDryRun ? "would be " : "")}{done}.{later}"));
+        return count;
     }
 
     private static bool Concerns(Change change, in JobRecord job) => change.Kind switch
@@ -131,7 +147,8 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
 
     /// <summary>Pauses or resumes what these clients send later, or what goes into this batch.</summary>
     /// <returns>A sentence about it, if it needs one.</returns>
-    private async Task<string> ChangeLaterJobsAsync(JobFilter filter, Selection selection, ChangeKind kind, HttpContext http)
+    private static async Task<string> ChangeLaterJobsAsync(
+        JobFilter filter, Selection selection, ChangeKind kind, Func<Command, Task<Outcome>> propose)
     {
         if (!string.IsNullOrEmpty(selection.Search)
             || (kind == ChangeKind.Pause ? !string.IsNullOrEmpty(selection.State) : kind != ChangeKind.Resume))
@@ -149,8 +166,8 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, CommandRouter
                 pause.Client = (uint)client;
             }
 
-            Outcome outcome = await cluster.SendAsync(
-                kind == ChangeKind.Pause ? new Command { Pause = pause } : new Command { Resume = pause }, http.RequestAborted);
+            Outcome outcome = await propose(
+                kind == ChangeKind.Pause ? new Command { Pause = pause } : new Command { Resume = pause });
             if (outcome.Code == Code.TooManyPauses)
             {
                 throw new ProblemException(Problems.TooManyPauses());

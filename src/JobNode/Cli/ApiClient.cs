@@ -150,7 +150,7 @@ internal sealed class ApiClient : IDisposable
     /// <summary>Makes a change, and prints the sentence that the node answers.</summary>
     public async Task ChangeAsync(ParseResult parsed, HttpMethod method, string path, CancellationToken cancellation)
     {
-        string json = await TextAsync(method, path, cancellation);
+        string json = await TextAsync(method, path, cancellation, NewKey());
         await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Read(json, ApiJson.Default.Done).Detail);
     }
 

@@ -309,6 +309,7 @@ internal static class NodeApp
             .AddSingleton(provider => new MessageLanes(provider.GetRequiredService<ChainKernel>().MessagePlan, new WorkQueue()))
             .AddSingleton<Admission>()
             .AddSingleton<Enqueuer>()
+            .AddSingleton<ChangeSequencer>()
             .AddSingleton<ManyJobs>()
             .AddSingleton<JobWaiters>()
             .AddSingleton<LeaderCalls>()

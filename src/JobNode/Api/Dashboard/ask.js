@@ -1,5 +1,5 @@
 // Asks before something is done to one job, to a batch, or to all jobs of a list.
-import { at, count, say, set } from "./basics.js";
+import { at, count, newKey, say, set } from "./basics.js";
 import { call, Refused } from "./calls.js";
 
 /**
@@ -14,10 +14,12 @@ import { call, Refused } from "./calls.js";
 const dialog = at("ask-dialog", HTMLDialogElement), yes = at("ask-yes", HTMLButtonElement);
 const priority = at("new-priority", HTMLInputElement);
 let turn = 0; // the number of the question
+let key = ""; // its Idempotency-Key, for all attempts
 
 /** @param {Question} question */
 const ask = ({ title, words, button, act }) => {
   turn++;
+  key = newKey();
   set(at("ask-title"), title);
   set(at("ask-words"), words);
   set(yes, button);
@@ -52,8 +54,11 @@ export const cancelJob = job => ask({
 /** @param {{ name: string, pending: number }} batch */
 export const cancelBatch = ({ name, pending }) => ask({
   title: "Cancel this batch?", words: `${count(pending, "job")} of ${name} will not be done. The results so far stay.`,
-  button: "Cancel the work", act: () => call("DELETE", `batches/${encodeURIComponent(name)}`),
+  button: "Cancel the work", act: () => sendChange("DELETE", `batches/${encodeURIComponent(name)}`),
 });
+
+/** With its key, a late copy of the call changes nothing. @param {string} method @param {string} path */
+const sendChange = (method, path) => call(method, path, { "Idempotency-Key": key });
 
 /** What POST /jobs/… can do to many jobs. @type {Record<string, { title: string, verb: string, words: string }>} */
 const deeds = {
@@ -74,7 +79,7 @@ export const change = async (name, filter) => {
     if (name === "priority") chosen.set("priority", priority.value);
     return `jobs/${name}?${chosen}`;
   };
-  ask({ title, words: "Counting …", button: verb, act: () => call("POST", path()) });
+  ask({ title, words: "Counting …", button: verb, act: () => sendChange("POST", path()) });
   const own = turn;
   at("ask-priority").hidden = priority.disabled = name !== "priority";
   yes.className = name === "cancel" ? "bad" : "primary";

@@ -1,0 +1,88 @@
+using System.Net;
+using JobNode.Api;
+using JobNode.Cluster;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>A copy of a change arrives after its client has retried it and gone on.</summary>
+public sealed class LateChangeTests
+{
+    [Fact]
+    public async Task With_a_key_it_changes_nothing_at_any_node_or_under_the_next_leader()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilWellAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        int other = (leader + 1) % 3;
+        await CallAsync(cluster, other, "PUT /enqueue?iterations=9&batch=b");
+        string[] calls = ["POST /jobs/pause?batch=b", "POST /jobs/priority?batch=b&priority=9", "DELETE /batches/b"];
+        foreach (string call in calls)
+        {
+            Assert.False((await CallAsync(cluster, other, call, "key")).Headers.Contains(JobEndpoints.ReplayedHeader));
+        }
+
+        await CallAsync(cluster, leader, "POST /jobs/resume?batch=b");
+        string id = (await CallAsync(cluster, other, "PUT /enqueue?iterations=9&batch=b")).Read(ApiJson.Default.EnqueuedJob).Id;
+        await cluster.CrashAsync(leader);
+        foreach ((int node, string call) in cluster.Running.SelectMany(node => calls.Select(call => (node, call))))
+        {
+            Assert.True((await CallAsync(cluster, node, call, "key")).Headers.Contains(JobEndpoints.ReplayedHeader));
+        }
+
+        JobView job = (await CallAsync(cluster, other, $"GET /jobs/{id}")).Read(ApiJson.Default.JobView);
+        Assert.Equal(("pending", false, 0), (job.State, job.Paused, job.Priority));
+    }
+
+    [Fact]
+    public async Task Between_nodes_it_is_fenced_without_a_key()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await CallAsync(cluster, 0, "PUT /enqueue?iterations=9&batch=b");
+        await cluster.UntilWellAsync();
+        string fence = FenceOf(await ForwardPauseAsync("none"));
+
+        await CallAsync(cluster, 0, "POST /jobs/pause?batch=b");
+        await CallAsync(cluster, 0, "POST /jobs/resume?batch=b");
+        string current = FenceOf(await ForwardPauseAsync(fence));
+
+        Assert.False(cluster.JobsOf(0).Read(tables => tables.NeedsPauses));
+        Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
+
+        static string FenceOf(HttpResponseMessage answer)
+        {
+            Assert.Equal(HttpStatusCode.PreconditionFailed, answer.StatusCode);
+            return answer.Headers.GetValues(ChangeSequencer.FenceHeader).Single();
+        }
+
+        async Task<HttpResponseMessage> ForwardPauseAsync(string fence)
+        {
+            ClusterNetwork network = cluster.Get<ClusterNetwork>(0);
+            var uri = new Uri(network.UriOf(cluster.Get<NodeAddress>(0).Cluster), $"{LeaderCalls.Prefix}/jobs/pause?batch=b");
+            using var request = new HttpRequestMessage(HttpMethod.Post, uri)
+            {
+                Version = HttpVersion.Version20,
+                VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+                Headers = { { ChangeSequencer.FenceHeader, fence } },
+            };
+            return await network.Calls.SendAsync(request);
+        }
+    }
+
+    private static async Task<HttpResponseMessage> CallAsync(ClusterUnderTest cluster, int node, string call, string? key = null)
+    {
+        HttpResponseMessage answer = null!;
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                using var request = new HttpRequestMessage(new(call.Split(' ')[0]), cluster.Api(node, call.Split(' ')[1]));
+                request.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
+                answer = await cluster.Http.SendAsync(request);
+                return answer.StatusCode != HttpStatusCode.ServiceUnavailable;
+            },
+            () => $"{call} is answered");
+        return answer.EnsureSuccessStatusCode();
+    }
+}
