@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Hashing;
 
 namespace JobNode.Tests.Api;
 
@@ -184,6 +185,42 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
             JobView first = await node.ReadAsync(ids[0]);
             Assert.Equal((Convert.ToHexStringLower(SHA512.HashData("é"u8)), "shared"), (first.Result, first.Batch));
             Assert.Equal(4UL, (await node.ReadAsync(ids[1])).Iterations);
+        }
+    }
+
+    [Fact]
+    public async Task Long_lines_are_answered_although_the_client_stalls_before_its_announced_length()
+    {
+        const int Lines = 5;
+        const int NextBytes = 10;
+        string text = new('a', MessageLanes.BytesMin);
+        byte[] line = Encoding.ASCII.GetBytes($"{{\"text\":\"{text}\",\"iterations\":2}}\n");
+        byte[] body = [.. Enumerable.Repeat(line, Lines).SelectMany(bytes => bytes)];
+        using var client = new TcpClient();
+        await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
+        NetworkStream stream = client.GetStream();
+        using var answers = new StreamReader(stream);
+
+        // The second call shows that interrupted reads leave the connection usable.
+        for (int call = 0; call < 2; call++)
+        {
+            await stream.WriteAsync(Encoding.ASCII.GetBytes(
+                $"POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Length: {body.Length}\r\n\r\n"));
+            for (int lines = 1, sent = 0; lines <= Lines; lines++)
+            {
+                int end = Math.Min(body.Length, (lines * line.Length) + NextBytes);
+                await stream.WriteAsync(body.AsMemory(sent..end));
+                sent = end;
+                string? answer;
+                do
+                {
+                    answer = await answers.ReadLineAsync();
+                    Assert.NotNull(answer);
+                }
+                while (!answer.StartsWith('{'));
+
+                Assert.Equal("id", TypeOf(answer));
+            }
         }
     }
 

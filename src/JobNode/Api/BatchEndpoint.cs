@@ -266,7 +266,9 @@ internal static class BatchEndpoint
                 bool isEnd = false;
                 while (!isEnd && (lines.Count == 0 || ReadsAhead(lines, firstAt)))
                 {
-                    ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
+                    ReadResult read = lines.Count == 0
+                        ? await body.ReadAsync().OrCutAsync(http, options.SilenceMax)
+                        : await ReadWithinAsync(body, ReadAheadTimeMax - time.GetElapsedTime(firstAt), time);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
                     firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
@@ -295,9 +297,10 @@ internal static class BatchEndpoint
             }
 
             // One read rarely has enough long lines to fill the lanes. A client that has announced its length does not wait for
-            // an answer before it sends more.
+            // an answer before it sends more. A read through a decoder cannot be interrupted without breaking it.
             bool ReadsAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
                 http.Request.ContentLength is not null
+                && body == unread
                 && lines[0].Text.Length is >= MessageLanes.BytesMin and <= ReadAheadLineBytesMax
                 && lines.Count < 4 * lanes.Lanes
                 && time.GetElapsedTime(firstAt) < ReadAheadTimeMax;
@@ -331,6 +334,22 @@ internal static class BatchEndpoint
                 return (problem.ToJson(http.Response), problem.Status);
             }
         }
+    }
+
+    /// <summary>Returns what has arrived when the time is up, which may be nothing new.</summary>
+    private static async ValueTask<ReadResult> ReadWithinAsync(PipeReader body, TimeSpan timeout, TimeProvider time)
+    {
+        // Timers drop fractions of a millisecond.
+        timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
+        Task<ReadResult> reading = body.ReadAsync().AsTask();
+        await ((Task)reading.WaitAsync(timeout, time)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompleted)
+        {
+            // After a cancelled token, Kestrel would refuse further reads.
+            body.CancelPendingRead();
+        }
+
+        return await reading;
     }
 
     /// <summary>Windows programs save text in UTF-16, with a byte order mark or without.</summary>
