@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the tests, and prints a dot for each that passes; the last line is "N passed, N failed".
+# Runs the tests, and prints a dot for each that passes; the last line is "N passed, N failed, N skipped".
+# Nodes that run within the tests log to artifacts/test-nodes.log.
 # Usage: scripts/test.sh [FILTER [LOGGER]]   (in the syntax of 'dotnet test')
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,22 +14,25 @@ dotnet test src/JobNode.Tests -c Release --nologo -v minimal --logger "${2:-cons
     while IFS= read -r line; do
         case $line in
             "  Passed "*) printf . && end=$'\n' ;;
-            # What the nodes in the tests log. The file has it all.
-            "[xUnit.net "* | 20??-??-??" "*) ;;
+            "  Skipped "*) printf s && end=$'\n' ;;
+            # The runner says everything twice. The file has it all.
+            "[xUnit.net "*) ;;
             *) printf '%s%s\n' "${end:-}" "$line" && end="" ;;
         esac
     done || code=$?
 
-# It ends with "     Passed: 30" and "     Failed: 1".
+# It ends with "     Passed: 30", "     Failed: 1" and "    Skipped: 2".
 passed=$(sed -n 's/^ *Passed: \([0-9]*\)$/\1/p' "$log" | tail -1)
 failed=$(sed -n 's/^ *Failed: \([0-9]*\)$/\1/p' "$log" | tail -1)
+skipped=$(sed -n 's/^ *Skipped: \([0-9]*\)$/\1/p' "$log" | tail -1)
 
-# A failed build, a crash or a run without any tests must not count as a pass.
+# A failed build, a crash or a run in which no test passed must not count as a pass.
 if [ "${failed:-0}" -eq 0 ] && { [ "${passed:-0}" -eq 0 ] || [ "$code" -ne 0 ]; }; then
     failed=1
 fi
 
-# Often only the end of a long output is kept, so name the failed tests there.
+# Often only the end of a long output is kept, so name the skipped and the failed tests there.
+sed -n 's/^\[xUnit.net [^]]*\] *//p' "$log" | sed -n '/ \[SKIP\]$/ { N; s/\(.*\) \[SKIP\]\n/  Skipped \1: /p; }' | sort -u
 grep -E '^ +Failed [A-Z]' "$log" | sort -u || true
-echo "${passed:-0} passed, ${failed:-0} failed"
+echo "${passed:-0} passed, ${failed:-0} failed, ${skipped:-0} skipped"
 [ "${failed:-0}" -eq 0 ]

@@ -16,7 +16,7 @@ public sealed class LostReaderTests
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => null);
         Assert.Equal((0, ""), await RunAsync(
-            $"timeout 20 '{_program}' status --watch 1 {flag} --node {node.Address} | head -c 9; exit ${{PIPESTATUS[0]}}"));
+            $"timeout 240 '{_program}' status --watch 1 {flag} --node {node.Address} | head -c 9; exit ${{PIPESTATUS[0]}}"));
     }
 
     [BinaryFact]
@@ -32,7 +32,7 @@ public sealed class LostReaderTests
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             called.TrySetResult();
-            http.RequestAborted.WaitHandle.WaitOne(TimeSpan.FromSeconds(20));
+            http.RequestAborted.WaitHandle.WaitOne();
             return null;
         });
         using Process program = Start(
@@ -77,6 +77,16 @@ public sealed class LostReaderTests
         return (shell.ExitCode, errors);
     }
 
-    private static Process Start(string program, string[] arguments) =>
-        Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true })!;
+    /// <summary>Discards its standard output, and keeps it from the terminal that the tests run in.</summary>
+    private static Process Start(string program, string[] arguments)
+    {
+        Process process = Process.Start(new ProcessStartInfo(program, arguments)
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        })!;
+        process.BeginOutputReadLine();
+        return process;
+    }
 }

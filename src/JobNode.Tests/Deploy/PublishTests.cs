@@ -44,8 +44,10 @@ public sealed class PublishTests
     {
         Shell run = await Shell.TryAsync($"""
             {Folder}
-            program sleep 'exec /bin/sleep 0.1'
-            program dotnet '[ "$1" = --version ] || exec timeout 2 /bin/sleep 9'
+            : >"$folder/pauses"
+            program sleep "echo >>$folder/pauses; exec /bin/sleep 0.01"
+            program dotnet "[ \$1 = --version ] && exit
+                until [ \$(wc -l <$folder/pauses) -gt 5 ]; do /bin/sleep 0.01; done; false"
             bash scripts/publish.sh "$folder/jobnode"
             """);
         Assert.Contains(".....", run.Output);
@@ -57,7 +59,21 @@ public sealed class PublishTests
             bash "$folder/scripts/test.sh"
             """);
         Assert.StartsWith("..\n  Failed C [1 ms]\n", run.Output);
-        Assert.EndsWith("\n2 passed, 1 failed\n", run.Output);
+        Assert.EndsWith("\n2 passed, 1 failed, 0 skipped\n", run.Output);
+    }
+
+    [Fact]
+    public async Task Skipped_tests_are_counted_and_named_with_their_reason()
+    {
+        Shell run = await Shell.TryAsync($"""
+            {Folder}
+            program dotnet 'printf "%s\n" "[xUnit.net 00:00:01.00]     A [SKIP]" "[xUnit.net 00:00:01.00]       It needs root." \
+                "  Skipped A [1 ms]" "  Passed B [1 ms]" "     Passed: 1" "    Skipped: 1"'
+            install -D scripts/test.sh "$folder/scripts/test.sh"
+            bash "$folder/scripts/test.sh"
+            """);
+        Assert.Equal(0, run.Code);
+        Assert.EndsWith("\n  Skipped A: It needs root.\n1 passed, 0 failed, 1 skipped\n", run.Output);
     }
 
     [Fact]

@@ -7,7 +7,7 @@ namespace JobNode.Tests.Documents;
 public sealed partial class PasteTests
 {
     /// <summary>Interactive zsh, for example, has no comments, and refuses an unquoted question mark.</summary>
-    [Fact]
+    [ProgramFact("dash", "zsh")]
     public async Task Commands_mean_the_same_in_every_shell()
     {
         DirectoryInfo folder = Directory.CreateTempSubdirectory();
@@ -45,7 +45,7 @@ public sealed partial class PasteTests
                 for block in *:*; do
                     play bash --norc <"$block" >expected
                     for shell in "dash -i" "zsh -f -i"; do
-                        ! command -v ${shell%% *} >/dev/null || play $shell <"$block" | diff expected - >difference ||
+                        play $shell <"$block" | diff expected - >difference ||
                             { echo "$block in $shell:"; cat difference; }
                     done
                 done

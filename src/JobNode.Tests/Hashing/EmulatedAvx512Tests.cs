@@ -7,7 +7,7 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace JobNode.Tests.Hashing;
 
-/// <summary>Runs the AVX-512 kernels for messages on any processor, with their instructions written in C#.</summary>
+/// <summary>Runs the AVX-512 kernels for messages without AVX-512, with their instructions written in C#.</summary>
 public sealed unsafe class EmulatedAvx512Tests
 {
     /// <summary>Classes in the kernels' own namespace hide the intrinsics.</summary>
@@ -58,7 +58,7 @@ public sealed unsafe class EmulatedAvx512Tests
     [ThreadStatic]
     private static delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> t_code;
 
-    [Fact]
+    [Avx2Fact]
     public void The_kernels_for_messages_pass_their_self_test()
     {
         string source = File.ReadAllText(Repository.PathOf("src/JobNode/Hashing/Avx512MessageKernels.g.cs"));

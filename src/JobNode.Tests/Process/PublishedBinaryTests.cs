@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
@@ -83,15 +84,9 @@ public sealed class PublishedBinaryTests
             [.. node.FindThreads(0, SchedulerPolicy.Batch).Select(thread => thread.Name).Distinct().Order()];
     }
 
-    [BinaryFact]
+    [RootBinaryFact]
     public async Task A_service_that_may_not_use_its_data_says_who_owns_it_and_how_to_mend_that()
     {
-        if (!Environment.IsPrivilegedProcess)
-        {
-            // Only root can run a program as another user.
-            return;
-        }
-
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         string command = $"cd {folder} && chmod 755 . && cp {s_path} . && mkdir data && echo 0123456789abcdef >data/node-id && "
             + $"setpriv --reuid=65534 --regid=65534 --clear-groups ./jobnode check {folder}/data 2>&1";
@@ -108,11 +103,21 @@ public sealed class PublishedBinaryTests
     public async Task It_stops_gracefully_on_a_signal_and_leaves_files_that_only_their_owner_can_read()
     {
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        int port = Random.Shared.Next(9_000, 9_900);
-        string command = $"timeout --foreground --preserve-status 10 {s_path} serve --data-dir {folder} "
-            + $"--listen 127.0.0.1:{port} --cluster-listen 127.0.0.1:{port + 1} 2>&1";
+        int[] ports = ClusterUnderTest.TakePorts(2);
+        string command = $"exec timeout --foreground --preserve-status 240 {s_path} serve --data-dir {folder} "
+            + $"--listen 127.0.0.1:{ports[0]} --cluster-listen 127.0.0.1:{ports[1]} 2>&1";
         using var node = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
-        string output = await node.StandardOutput.ReadToEndAsync();
+        string output = "";
+        while (!output.Contains("New jobs are accepted", StringComparison.Ordinal))
+        {
+            string? line = await node.StandardOutput.ReadLineAsync();
+            Assert.True(line is not null, $"it ended and said only: {output}");
+            output += line + "\n";
+        }
+
+        // 'timeout' passes the signal on.
+        await Shell.RunAsync($"kill -TERM {node.Id}");
+        output += await node.StandardOutput.ReadToEndAsync();
         await node.WaitForExitAsync();
 
         const UnixFileMode Others = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.OtherRead;

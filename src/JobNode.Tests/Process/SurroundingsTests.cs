@@ -80,7 +80,7 @@ public sealed class SurroundingsTests : IDisposable
     [InlineData("exec NODE >LOG", "TERM", "it got a signal")]
     [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
     [InlineData("exec NODE >LOG", "XCPU", "it has used up its processor time")]
-    [InlineData("exec script -qc 'exec NODE >LOG' /dev/null", "KILL", "its terminal was closed")]
+    [InlineData("exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed")]
     public async Task A_node_that_is_told_to_stop_says_why(string command, string signal, string reason)
     {
         using Process node = Start(command);

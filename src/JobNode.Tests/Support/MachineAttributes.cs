@@ -1,0 +1,44 @@
+using System.Runtime.Intrinsics.X86;
+
+namespace JobNode.Tests.Support;
+
+// A test that can check nothing on this machine is skipped with the reason. It must not return early, which counts as a pass.
+
+/// <summary>A test that runs AVX2 instructions.</summary>
+public sealed class Avx2FactAttribute : FactAttribute
+{
+    public Avx2FactAttribute() => Skip = Avx2.IsSupported ? null : "This needs a processor with AVX2.";
+}
+
+/// <inheritdoc cref="Avx2FactAttribute"/>
+public sealed class Avx2TheoryAttribute : TheoryAttribute
+{
+    public Avx2TheoryAttribute() => Skip = new Avx2FactAttribute().Skip;
+}
+
+/// <summary>A test that runs AVX-512 instructions.</summary>
+public sealed class Avx512FactAttribute : FactAttribute
+{
+    public Avx512FactAttribute() => Skip = Avx512F.VL.IsSupported ? null : "This needs a processor with AVX-512.";
+}
+
+/// <summary>A test that runs the native binary as another user.</summary>
+public sealed class RootBinaryFactAttribute : FactAttribute
+{
+    public RootBinaryFactAttribute() =>
+        Skip = BinaryFactAttribute.Obstacle ?? (Environment.IsPrivilegedProcess ? null : "This needs root.");
+}
+
+/// <summary>A test that needs these programs on the PATH.</summary>
+public sealed class ProgramFactAttribute : FactAttribute
+{
+    public ProgramFactAttribute(params string[] programs)
+    {
+        Programs = programs;
+        string[] folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
+        string[] missing = [.. programs.Where(program => !folders.Any(folder => File.Exists(Path.Combine(folder, program))))];
+        Skip = missing.Length == 0 ? null : $"This needs {string.Join(" and ", missing)}.";
+    }
+
+    public string[] Programs { get; }
+}
