@@ -1,9 +1,9 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Hashing;
 using JobNode.Hosting;
 using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;
@@ -12,18 +12,20 @@ public sealed unsafe partial class ChainKernelTests
 {
     [Theory]
     [InlineData("scalar", 1)]
-    [InlineData("avx2", 5)]
-    [InlineData("avx512", 17)]
     [InlineData(null, 0)]
-    public void Every_lane_computes_its_own_chain_and_idle_lanes_keep_theirs(string? path, int lanesOfPath)
+    public void Every_lane_computes_its_own_chain_and_idle_lanes_keep_theirs(string? path, int lanesOfPath) =>
+        AssertLanes(path, lanesOfPath);
+
+    [Avx2Fact]
+    public void Every_lane_of_AVX2_computes_its_own_chain_and_idle_lanes_keep_theirs() => AssertLanes("avx2", 5);
+
+    [Avx512Fact]
+    public void Every_lane_of_AVX512_computes_its_own_chain_and_idle_lanes_keep_theirs() => AssertLanes("avx512", 17);
+
+    private static void AssertLanes(string? path, int lanesOfPath)
     {
         ChainKernel all = ChainKernel.Create(null);
         Assert.Empty(all.Warnings);
-        if (path == "avx512" && all.Paths.All(found => found.Name != path))
-        {
-            return;   // This processor does not have it.
-        }
-
         ChainKernel kernel = path is null ? all : ChainKernel.Create(path);
         ChainLanes lanes = kernel.CreateLanes();
         Assert.Equal(kernel.Best.Lanes, lanes.Lanes);
@@ -108,15 +110,14 @@ public sealed unsafe partial class ChainKernelTests
         Thread thread = new(() => waiting.Advance(new ulong[8], (ulong)timer));
         thread.Start();
         Thread.Sleep(200);
-        long start = Stopwatch.GetTimestamp();
         GC.Collect(0);
-        TimeSpan collection = Stopwatch.GetElapsedTime(start);
+        long* left = stackalloc long[4];
 
         // End it now.
         (after[2], after[3]) = (0, 1);
-        Assert.Equal(0, SetTimer(timer, 0, after, null));
+        Assert.Equal(0, SetTimer(timer, 0, after, left));
         thread.Join();
-        Assert.InRange(collection.TotalSeconds, 0, 200);
+        Assert.True(left[2] > 0, "the collection ended only after the kernel");
         using SafeFileHandle closed = new(timer, ownsHandle: true);
     }
 
@@ -135,7 +136,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Equal(isUsed, Avx512Library.SavesRegisters(
             (leaf, part) => (leaf, part) == (0xD, 7) ? (1024, 1664, 0, 0) : (0, bytesSaved, 0, 0)));
 
-    [Fact]
+    [Avx2Fact]
     public void A_kernel_with_wrong_results_is_disabled_and_reported()
     {
         KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
@@ -150,7 +151,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Contains("lane 0 of 4 was wrong", refusal.Message, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Avx2Fact]
     public void A_path_whose_kernel_for_messages_is_wrong_is_disabled_and_logged()
     {
         KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
@@ -168,7 +169,16 @@ public sealed unsafe partial class ChainKernelTests
             Assert.Single(log.Lines));
     }
 
-    [Fact]
+    [Avx2Fact]
+    public void A_wrong_kernel_for_single_messages_is_replaced_by_the_reference()
+    {
+        var wrong = new MessageKernel(1, 1, &AbsorbAndFlipBit);
+        Assert.NotNull(wrong.SelfTest());
+        Assert.Null(wrong.OrReference().SelfTest());
+        Assert.Same(MessageKernel.Untested, MessageKernel.Single);
+    }
+
+    [Avx2Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
         KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
@@ -178,7 +188,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Equal(1, kernel.CreateLanes().Lanes);
     }
 
-    [Fact]
+    [Avx2Fact]
     public void More_lanes_are_not_used_where_they_are_slower()
     {
         KernelPath path = new(
@@ -189,7 +199,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Equal(4, kernel.CreateLanes().Lanes);
     }
 
-    [Theory]
+    [Avx2Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void Of_kernels_with_the_same_lanes_only_the_fastest_is_used(bool isFirst)
@@ -231,6 +241,15 @@ public sealed unsafe partial class ChainKernelTests
         }
 
         Avx2MessageKernels.Absorb4(state, scratch, constants, blocks, steps);
+    }
+
+    private static void AbsorbAndFlipBit(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
+    {
+        StreamKernels.Absorb1(state, scratch, constants, blocks, steps);
+        if (steps > 0)
+        {
+            state[0] ^= 1;
+        }
     }
 
     private static void AdvanceSlowly(ulong* state, ulong* scratch, ulong* constants, ulong steps)

@@ -121,7 +121,7 @@ internal sealed class ChainKernel
 
         List<KernelPath> paths =
         [
-            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)) { MessageKernels = [MessageKernel.Single] },
+            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)) { MessageKernels = [MessageKernel.Untested] },
             new(
                 "avx2",
                 new LaneKernel(4, 4, &Avx2Kernels.Advance4),

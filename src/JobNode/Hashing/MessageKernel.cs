@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
 using static JobNode.Hashing.Sha512;
 
@@ -12,10 +13,14 @@ namespace JobNode.Hashing;
 /// a pointer to each lane's blocks and the number of blocks per lane.</param>
 internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) : Kernel(lanes, setLanes)
 {
-    /// <summary>The fastest kernel for a single message.</summary>
-    public static readonly MessageKernel Single = AdvSimd.Arm64.IsSupported
+    /// <summary>The fastest kernel for a single message, before its self-test.</summary>
+    public static readonly MessageKernel Untested = AdvSimd.Arm64.IsSupported
         ? ArmSha512.FindPath()?.MessageKernels[0] ?? new(1, 1, &ArmMessageKernels.Absorb1)
         : new(1, 1, &StreamKernels.Absorb1);
+
+    /// <summary>The kernel for a single message. Commands use it without a <see cref="ChainKernel"/>, so it is tested
+    /// here.</summary>
+    public static readonly MessageKernel Single = Untested.OrReference();
 
     /// <summary>Creates a kernel from a generated method.</summary>
     public MessageKernel(int lanes, int setLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
@@ -51,6 +56,11 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
         Gather(state, states);
     }
 
+    /// <summary>Returns this kernel if it passes its self-test, and otherwise one that runs the scalar reference.</summary>
+    public MessageKernel OrReference() => SelfTest() is null
+        ? this
+        : new(1, 1, (nint)(delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void>)&AbsorbWithReference);
+
     protected override void RunBoth(Span<ulong> actual, Span<ulong> expected, int steps)
     {
         ulong[] words = Pattern(Lanes * steps * BlockWords, steps + 1);
@@ -76,5 +86,16 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
     {
         byte* message = stackalloc byte[steps * BlockBytes];
         Absorb(states, [(nint)message], steps);
+    }
+
+    [UnmanagedCallersOnly]
+    private static void AbsorbWithReference(ulong* state, ulong* scratch, ulong* _, ulong** messages, ulong blocks)
+    {
+        var words = new Span<ulong>(scratch, BlockWords);
+        for (ulong block = 0; block < blocks; block++)
+        {
+            BinaryPrimitives.ReverseEndianness(new ReadOnlySpan<ulong>(messages[0] + (block * BlockWords), BlockWords), words);
+            Compress(new Span<ulong>(state, DigestWords), words);
+        }
     }
 }
