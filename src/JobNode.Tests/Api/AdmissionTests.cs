@@ -22,13 +22,10 @@ public sealed class AdmissionTests
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
 
-        HttpResponseMessage answer = await SendAsync();
-        for (int left = 600; answer.IsSuccessStatusCode && left > 0; left--)
-        {
-            // The numbers of the whole cluster are known a moment later.
-            await Task.Delay(50);
-            answer = await SendAsync();
-        }
+        // The numbers of the whole cluster are known a moment later.
+        HttpResponseMessage answer = null!;
+        await ClusterUnderTest.UntilAsync(
+            async () => !(answer = await SendAsync()).IsSuccessStatusCode, () => "a job is refused");
 
         await OneNode.AssertProblemAsync(answer, status, type, hint);
         string headline = (await cluster.StatusAsync(0)).Verdict.Headline;

@@ -8,6 +8,9 @@ namespace JobNode.Tests.Api;
 [SuppressMessage("Design", "CA1001", Justification = "xunit ends the browser through IAsyncLifetime.DisposeAsync.")]
 public sealed class Browser : IAsyncLifetime
 {
+    /// <summary>Only a test that fails waits this long, not one on a busy machine.</summary>
+    private const int TimeoutMs = 120_000;
+
     private IPlaywright? _playwright;
     private IBrowser? _browser;
 
@@ -38,6 +41,7 @@ public sealed class Browser : IAsyncLifetime
             ViewportSize = new() { Width = width, Height = 900 },
             Permissions = ["clipboard-read", "clipboard-write"],
         });
+        context.SetDefaultTimeout(TimeoutMs);
         if (script is not null)
         {
             await context.AddInitScriptAsync(script);
@@ -46,7 +50,7 @@ public sealed class Browser : IAsyncLifetime
         IPage page = await context.NewPageAsync();
         var open = new OpenPage(page, new Uri(url).GetLeftPart(UriPartial.Authority));
         await page.GotoAsync(url);
-        Assertions.SetDefaultExpectTimeout(20_000);
+        Assertions.SetDefaultExpectTimeout(TimeoutMs);
         return open;
     }
 

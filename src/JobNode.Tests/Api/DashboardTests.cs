@@ -130,9 +130,9 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
             await open.Button("Show more").ClickAsync();
         }
 
-        await Expect(open.Names).ToHaveCountAsync(1100, new() { Timeout = 60_000 });
+        await Expect(open.Names).ToHaveCountAsync(1100);
         node.Change(node.Jobs[1099].Id, "completed", Digest);
-        await Expect(open.Names).ToHaveCountAsync(1099, new() { Timeout = 60_000 });
+        await Expect(open.Names).ToHaveCountAsync(1099);
         await open.Button("Download").ClickAsync();
         Assert.Equal(1 + 1099, (await open.DownloadAsync("CSV")).Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Length);
         open.AssertNoFaults();

@@ -62,7 +62,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Contains(pending, page.Jobs);
 
         Task<JobView> waiting = node.ReadAsync(id, "?wait=2m");
-        await Task.Delay(100);
+        await UntilCallWaitsAsync(node.Cluster);
         Assert.False(waiting.IsCompleted);
         await node.CompleteAsync(id);
         JobView done = await waiting;
@@ -239,7 +239,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal("[]\n", await PollAsync("batch=poll"));
         string id = await node.EnqueueAsync("poll", "iterations=1&batch=poll");
         string found = "[]\n";
-        for (int left = 200; found == "[]\n" && left > 0; left--)
+        for (int left = 2400; found == "[]\n" && left > 0; left--)
         {
             // The leader learns a moment after its start what all nodes understand.
             found = await PollAsync("batch=poll");
@@ -398,7 +398,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         }
 
         (long Pending, long Running) counted = default, listed = default;
-        for (int left = 600; left > 0 && (counted != listed || counted.Running == 0); left--)
+        for (int left = 2400; left > 0 && (counted != listed || counted.Running == 0); left--)
         {
             await Task.Delay(50);
             QueueStatus queue = (await cluster.StatusAsync(0)).Queue;
@@ -453,10 +453,14 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
 
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
-        Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(other, $"/jobs/{id}?wait=3s"));
-        await Task.Delay(200);
+        Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(other, $"/jobs/{id}?wait=2m"));
+        await UntilCallWaitsAsync(cluster);
         await cluster.CrashAsync(leader);
-        Assert.Equal("pending", (await waiting).Read(ApiJson.Default.JobView).State);
+        await UntilCallWaitsAsync(cluster);
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.Http.DeleteAsync(cluster.Api(other, $"/jobs/{id}"))).IsSuccessStatusCode,
+            () => "the job is cancelled");
+        Assert.Equal("cancelled", (await waiting).Read(ApiJson.Default.JobView).State);
     }
 
     [Fact]
@@ -466,8 +470,8 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         string id = await cluster.EnqueueAsync(0, iterations: 3);
-        Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{id}?wait=14s"));
-        await Task.Delay(500);
+        Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{id}?wait=5m"));
+        await UntilCallWaitsAsync(cluster);
         Task stopping = cluster.StopAsync(0);
         Assert.Equal("pending", (await waiting).Read(ApiJson.Default.JobView).State);
         await stopping;
@@ -506,4 +510,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         {
         }
     }
+
+    private static Task UntilCallWaitsAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+        () => cluster.Running.Any(running => cluster.Get<JobWaiters>(running).Count > 0), "a call waits for its job");
 }

@@ -79,7 +79,7 @@ public sealed class OneNode : IAsyncLifetime
 
     internal static async Task<string> CurlAsync(params string[] arguments)
     {
-        var start = new ProcessStartInfo("curl", ["-sS", "--max-time", "60", .. arguments])
+        var start = new ProcessStartInfo("curl", ["-sS", "--max-time", "240", .. arguments])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,

@@ -36,11 +36,12 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     public async Task The_same_key_renews_a_lease()
     {
         await node.EnqueueAsync("c", "iterations=1&batch=renewed");
-        await PullAsync("batch=renewed&lease=1s", key: "c");
-        PulledJob held = Assert.Single(await PullAsync("batch=renewed&lease=1h", key: "c"));
+        await PullAsync("batch=renewed&lease=1h", key: "c");
+        PulledJob held = Assert.Single(await PullAsync("batch=renewed&lease=1s", key: "c"));
         Assert.Equal(1U, held.Deliveries);
-        await Task.Delay(1_100);
-        Assert.Empty(await PullAsync("batch=renewed"));
+
+        // The new duration counts. A short lease first might end before it is renewed.
+        Assert.Equal(2U, Assert.Single(await PullAsync("batch=renewed&lease=1h&wait=90s")).Deliveries);
     }
 
     [Fact]

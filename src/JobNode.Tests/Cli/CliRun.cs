@@ -1,5 +1,6 @@
 using JobNode.Cli;
 using JobNode.Settings;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -9,7 +10,10 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     public static Task<CliRun> OfAsync(string line, params (string Name, string Value)[] variables) =>
         OfAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries), variables);
 
-    public static async Task<CliRun> OfAsync(string[] words, params (string Name, string Value)[] variables)
+    public static Task<CliRun> OfAsync(string[] words, params (string Name, string Value)[] variables) =>
+        OfAsync(new PatientClock(), words, variables);
+
+    public static async Task<CliRun> OfAsync(TimeProvider time, string[] words, params (string Name, string Value)[] variables)
     {
         using var output = new StringWriter();
         using var errors = new StringWriter();
@@ -24,6 +28,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Output = TextWriter.Synchronized(output),
             Error = TextWriter.Synchronized(errors),
             Variables = new Variables(variables),
+            Time = time,
         };
         int code = await cli.RunAsync(words);
         return new CliRun(code, output.ToString(), errors.ToString(), served);

@@ -2,6 +2,8 @@ using System.Security.Cryptography;
 using JobNode.Api;
 using JobNode.Cli;
 using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -29,16 +31,40 @@ public sealed class ClientVerbTests
     [Fact]
     public async Task A_node_that_waits_for_a_leader_is_explained_before_it_answers()
     {
-        await using FakeNode node = await FakeNode.StartAsync(_ =>
+        using var mayAnswer = new ManualResetEventSlim();
+        await using FakeNode node = await FakeNode.StartAsync(http =>
         {
-            Thread.Sleep(TimeSpan.FromSeconds(4));
+            mayAnswer.Wait(http.RequestAborted);
             return null;
         });
         node.Status = node.Status with { Leader = null };
-        CliRun run = await node.RunAsync($"cancel {Id}");
-        Assert.Equal(4, run.Code);
-        Assert.StartsWith($"jobnode: waiting for {node.Address}, which has no leader. Choosing a leader.", run.Errors);
+        var time = new ManualClock();
+        using var errors = new StringWriter();
+        using TextWriter locked = TextWriter.Synchronized(errors);
+        var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = TextWriter.Null, Error = locked, Time = time };
+        Task<int> run = cli.RunAsync(["cancel", Id, "--node", node.Address]);
+        await ClusterUnderTest.UntilAsync(() => node.Calls.Count > 0, "the node has the call");
+        await time.FireAsync(TimeSpan.FromSeconds(1));
+        await ClusterUnderTest.UntilAsync(() => errors.GetStringBuilder().Length > 0, "the wait is explained");
+
+        mayAnswer.Set();
+        Assert.Equal(4, await run);
+        Assert.StartsWith($"jobnode: waiting for {node.Address}, which has no leader. Choosing a leader.", errors.ToString());
         Assert.Equal(0, (await node.RunAsync("top")).Output.IndexOf("Choosing a leader.", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_silent_node_ends_the_verb_after_15_seconds()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            http.RequestAborted.WaitHandle.WaitOne();
+            return null;
+        });
+        var time = new ManualClock();
+        Task<CliRun> run = CliRun.OfAsync(time, ["events", "--node", node.Address]);
+        await time.FireAsync(TimeSpan.FromSeconds(15));
+        Assert.Equal((3, $"jobnode: no answer from {node.Address} within 15 s.\n"), ((await run).Code, (await run).Errors));
     }
 
     [Fact]

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;
 
@@ -12,6 +13,23 @@ internal sealed class FakeResults(int count)
 
     /// <summary>False for a node of a much earlier version, which ignores the parameters that it does not know.</summary>
     public bool HasLeases { get; init; } = true;
+
+    /// <summary>The clock of the leases. None ends unless the test advances it.</summary>
+    public FakeTimeProvider Time { get; init; } = new();
+
+    /// <summary>How often a pull has found results that its key already held.</summary>
+    public int Renewals
+    {
+        get
+        {
+            lock (_all)
+            {
+                return field;
+            }
+        }
+
+        private set;
+    }
 
     /// <summary>In the order of the calls.</summary>
     public IReadOnlyList<string> Acknowledged
@@ -38,7 +56,8 @@ internal sealed class FakeResults(int count)
         TimeSpan wait = HasLeases ? TimeOf(http, "wait") ?? default : default;
         long end = Environment.TickCount64 + (long)wait.TotalMilliseconds;
         IReadOnlyList<Result> found;
-        while ((found = Pull(top, key, lease)).Count == 0 && Environment.TickCount64 < end)
+        while ((found = Pull(top, key, lease)).Count == 0 && Environment.TickCount64 < end
+            && !http.RequestAborted.IsCancellationRequested)
         {
             Thread.Sleep(10);
         }
@@ -53,12 +72,13 @@ internal sealed class FakeResults(int count)
     {
         lock (_all)
         {
-            long now = Environment.TickCount64;
+            long now = Time.GetUtcNow().ToUnixTimeMilliseconds();
             bool IsHeld(Result result) => result.HeldUntil > now;
             Result[] known = [.. _all.Where(result => result.Key == key)];
             Result[] found = known.Length > 0
                 ? [.. known.Where(result => IsHeld(result) && result.IsGone == lease is null)]
                 : [.. _all.Where(result => !IsHeld(result)).Take(top)];
+            Renewals += known.Length > 0 && found.Length > 0 ? 1 : 0;
             foreach (Result result in found)
             {
                 result.Deliveries += known.Length > 0 ? 0 : 1;

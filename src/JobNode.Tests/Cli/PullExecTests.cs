@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
@@ -8,6 +9,9 @@ namespace JobNode.Tests.Cli;
 public sealed class PullExecTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    /// <summary>Shell code that runs until the test calls <see cref="Finish"/>, or ends.</summary>
+    private string Work => $"touch {_folder}/begun; while [ -e {_folder}/begun ]; do sleep 0.05; done";
 
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
@@ -21,12 +25,13 @@ public sealed class PullExecTests : IDisposable
             echo "${json%%,*} $JOB_ID $JOB_RESULT $JOB_ITERATIONS $JOB_NAME $JOB_DELIVERIES" >>{{_folder}}/lines
             test "$JOB_ID $JOB_DELIVERIES" != "2 1"
             """;
-        CliRun run = await RunAsync(node, "--count=3", "--lease=1", $"--exec={command}");
+        Task<CliRun> running = RunAsync(node, "--count=3", "--lease=60", $"--exec={command}");
+        await ClusterUnderTest.UntilAsync(() => results.Acknowledged.Count == 2, "two results are acknowledged");
+        results.Time.Advance(TimeSpan.FromSeconds(60));
+        CliRun run = await running;
         Assert.Equal(0, run.Code);
         Assert.Equal("jobnode: the command exited with 1 for it's 2, so this result will come back.\n", run.Errors);
-
-        // On a busy machine, the second one may come back before the third.
-        Assert.Equal(["1", "2", "3"], results.Acknowledged.Order());
+        Assert.Equal(["1", "3", "2"], results.Acknowledged);
         Assert.Equal(
             [
                 "{\"id\":\"1\" 1 ab 3 it's 1 1",
@@ -50,16 +55,19 @@ public sealed class PullExecTests : IDisposable
     [Fact]
     public async Task No_other_program_gets_a_result_while_its_command_runs()
     {
-        var results = new FakeResults(1);
+        var time = new ManualClock();
+        var results = new FakeResults(1) { Time = time };
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        Task<CliRun> run = RunAsync(node, "--count=1", "--lease=1", $"--exec=touch {_folder}/begun; sleep 3");
+        Task<CliRun> run = CliRun.OfAsync(
+            time, ["pull", "--follow", "--count=1", "--lease=21", $"--exec={Work}", "--node", node.Address]);
         await BegunAsync();
-        for (int turn = 0; !run.IsCompleted; turn++)
+        for (int renewal = 0; renewal < 6; renewal++)
         {
-            Assert.Empty(results.Pull(1, $"{turn}", lease: null));
-            await Task.Delay(20);
+            await time.FireAsync(TimeSpan.FromSeconds(7));
+            Assert.Empty(results.Pull(1, $"other {renewal}", lease: null));
         }
 
+        Finish();
         Assert.Equal((0, ""), ((await run).Code, (await run).Errors));
         Assert.Equal(["1"], results.Acknowledged);
     }
@@ -115,8 +123,9 @@ public sealed class PullExecTests : IDisposable
         var results = new FakeResults(2);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
 
-        using Process program = await StartAsync(node, $"touch {_folder}/begun; sleep 1; touch {_folder}/finished");
+        using Process program = await StartAsync(node, $"{Work}; touch {_folder}/finished");
         await PressCtrlCAsync(program);
+        Finish();
         await program.WaitForExitAsync();
         Assert.Equal(0, program.ExitCode);
         Assert.True(File.Exists($"{_folder}/finished"));
@@ -128,13 +137,19 @@ public sealed class PullExecTests : IDisposable
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        using Process program = await StartAsync(node, $"echo $$ >{_folder}/shell; touch {_folder}/begun; sleep 300; true");
-        await PressCtrlCAsync(program);
-        await Task.Delay(1_000);
-        await PressCtrlCAsync(program);
-        await program.WaitForExitAsync();
+        using Process program = await StartAsync(node, $"echo $$ >{_folder}/shell; {Work}");
+
+        // Signals within half a second count as one.
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                await PressCtrlCAsync(program);
+                return program.HasExited;
+            },
+            () => "the program has ended");
         Assert.Equal(130, program.ExitCode);
-        Assert.False(Directory.Exists($"/proc/{File.ReadAllText($"{_folder}/shell").Trim()}"));
+        string shell = File.ReadAllText($"{_folder}/shell").Trim();
+        await ClusterUnderTest.UntilAsync(() => !Directory.Exists($"/proc/{shell}"), "the command has ended");
         Assert.Empty(results.Acknowledged);
     }
 
@@ -152,11 +167,9 @@ public sealed class PullExecTests : IDisposable
     }
 
     /// <summary>Sends the signal to the whole group, as a terminal does.</summary>
-    private static async Task PressCtrlCAsync(Process program)
-    {
-        using Process kill = Process.Start("kill", ["-INT", "--", $"-{program.Id}"]);
-        await kill.WaitForExitAsync();
-    }
+    private static Task<Shell> PressCtrlCAsync(Process program) => Shell.TryAsync($"kill -INT -- -{program.Id}");
+
+    private void Finish() => File.Delete($"{_folder}/begun");
 
     /// <summary>Waits until the command has created a file.</summary>
     private Task BegunAsync() =>

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.IO.Pipes;
 using System.Text.RegularExpressions;
 using JobNode.Cli;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -15,7 +16,7 @@ public sealed partial class PullTests
         await using FakeNode node = await FakeNode.StartAsync(_ => Answer);
         using var errors = new StringWriter();
         using var full = new FullDisk();
-        var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = full, Error = errors };
+        var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = full, Error = errors, Time = new PatientClock() };
         Assert.Equal(1, await cli.RunAsync(["pull", "--batch", "it's", "--node", node.Address]));
         Assert.Contains("No space left", errors.ToString(), StringComparison.Ordinal);
         Match advice = Advice().Match(errors.ToString());

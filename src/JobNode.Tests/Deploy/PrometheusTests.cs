@@ -71,13 +71,13 @@ public sealed class PrometheusTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        for (int left = 100; missing.Length > 0 && left > 0; left--)
-        {
-            await Task.Delay(100);
-            string metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));
-            missing = [.. missing.Where(name => !metrics.Contains($"\n{name}{{", StringComparison.Ordinal))];
-        }
-
-        Assert.Empty(missing);
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                string metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));
+                missing = [.. missing.Where(name => !metrics.Contains($"\n{name}{{", StringComparison.Ordinal))];
+                return missing.Length == 0;
+            },
+            () => $"the node has {string.Join(", ", missing)}");
     }
 }

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
 using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
 
@@ -14,13 +15,14 @@ public sealed class ConsumerTests
     /// <summary>{0} is the node, {1} the arguments, and {2} the body of the loop.</summary>
     private const string Python = """
         PYTHONPATH=clients/python python3 -c '
-        import jobnode, time
+        import jobnode, os, time
         for result in jobnode.Cluster("{0}").results({1}):
             {2}'
         """;
 
     private const string JavaScript = """
         node --input-type=module -e '
+        import { existsSync } from "node:fs";
         import { Cluster } from "./clients/javascript/jobnode.mjs";
         for await (const result of new Cluster("{0}").results({1})) {
             {2}
@@ -38,7 +40,7 @@ public sealed class ConsumerTests
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
         await Shell.TryAsync(Fill(program, node, "5", body));
         Assert.Equal(["1", "2"], results.Acknowledged);
-        await Task.Delay(TimeSpan.FromSeconds(1.1));
+        results.Time.Advance(TimeSpan.FromSeconds(1));
         Assert.Equal(["3", "4", "5"], results.Pull(5, "another", lease: null).Select(result => result.Id));
     }
 
@@ -53,9 +55,10 @@ public sealed class ConsumerTests
         Assert.Equal(["1"], results.Acknowledged);
     }
 
+    /// <summary>The loop stops the client's clock, so it is fast on any machine.</summary>
     [Theory]
-    [InlineData(Python, "pass")]
-    [InlineData(JavaScript, "")]
+    [InlineData(Python, "time.monotonic = lambda: 0")]
+    [InlineData(JavaScript, "Date.now = performance.now = () => 0")]
     public async Task A_fast_loop_needs_few_calls(string program, string body)
     {
         var results = new FakeResults(3000);
@@ -65,25 +68,34 @@ public sealed class ConsumerTests
         Assert.InRange(node.Calls.Count, 2, 40);
     }
 
+    /// <summary>The last loop blocks its thread, as a long computation does.</summary>
     [Theory]
-    [InlineData(Python, "1, lease=1", "time.sleep(3)")]
-    [InlineData(JavaScript, "1, { lease: 1 }", "await new Promise(done => setTimeout(done, 3000))")]
-    [InlineData(JavaScript, "1, { lease: 3 }", "const end = Date.now() + 7000; while (Date.now() < end);")]
+    [InlineData(Python, "1, lease=1", "while os.path.exists(\"FILE\"): time.sleep(0.05)")]
+    [InlineData(JavaScript, "1, { lease: 1 }", "while (existsSync(\"FILE\")) await new Promise(done => setTimeout(done, 50))")]
+    [InlineData(
+        JavaScript,
+        "1, { lease: 1 }",
+        "while (existsSync(\"FILE\")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)")]
     public async Task Nobody_else_gets_a_result_while_a_loop_works_on_it(string program, string arguments, string body)
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        Task run = Shell.RunAsync(Fill(program, node, arguments, body));
-        while (node.Calls.Count == 0 && !run.IsCompleted)
+        string file = Path.GetTempFileName();
+        Task run = Shell.RunAsync(Fill(program, node, arguments, body.Replace("FILE", file, StringComparison.Ordinal)));
+        try
         {
-            await Task.Delay(10);
+            for (int turn = 0; turn < 3; turn++)
+            {
+                int renewals = results.Renewals;
+                await ClusterUnderTest.UntilAsync(() => results.Renewals > renewals || run.IsFaulted, "the lease is renewed");
+                Assert.False(run.IsCompleted, run.Exception?.Message);
+                results.Time.Advance(TimeSpan.FromSeconds(0.9));
+                Assert.Empty(results.Pull(1, $"{turn}", lease: null));
+            }
         }
-
-        await Task.Delay(100);
-        for (int turn = 0; !run.IsCompleted; turn++)
+        finally
         {
-            Assert.Empty(results.Pull(1, $"{turn}", lease: null));
-            await Task.Delay(20);
+            File.Delete(file);
         }
 
         await run;
@@ -130,8 +142,8 @@ public sealed class ConsumerTests
         ClusterStatus status = await StatusAsync(0);
         var acknowledged = new ConcurrentQueue<string>();
         using Process first = Consume("""
-            print(*cluster.ack(result.id for result in cluster.pull(1000, lease=3)), sep="\n")
-            while cluster.pull(1000, lease=3, key="first"):
+            print(*cluster.ack(result.id for result in cluster.pull(1000, lease=3, wait=10)), sep="\n")
+            while cluster.pull(1000, lease=3, wait=10, key="first"):
                 print("holding", flush=True)
                 time.sleep(1)
             """);

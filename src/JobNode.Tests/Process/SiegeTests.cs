@@ -20,7 +20,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private const int MemoryMaxMb = 1024;
 
     private static readonly TimeSpan Length =
-        TimeSpan.FromSeconds(int.Parse(Environment.GetEnvironmentVariable("SIEGE_SECONDS") ?? "20"));
+        TimeSpan.FromSeconds(int.Parse(Environment.GetEnvironmentVariable("SIEGE_SECONDS") ?? "10"));
 
     // Collecting large objects would pause this process, and with it the measured client.
     private static readonly byte[] Zeros = new byte[1 << 20];

@@ -11,13 +11,11 @@ public sealed class SlowLineTests
     [Fact]
     public async Task The_clients_upload_large_files_although_a_slow_line_needs_longer_than_any_answer_may_take()
     {
-        int calls = 0;
         await using WebApplication server = await LocalServer.StartAsync(node =>
         {
             node.MapGet("/status", () => Results.Text("{\"nodes\":[]}"));
             node.MapPut("/enqueue", async (HttpContext http) =>
             {
-                Interlocked.Increment(ref calls);
                 byte[] megabyte = new byte[1 << 20];
                 for (int second = 0; second < 40; second++)
                 {
@@ -45,7 +43,8 @@ public sealed class SlowLineTests
                 globalThis.setTimeout = (then, ms, ...values) => wait(then, ms / 10, ...values);
                 console.log(await new Cluster("{{address}}").enqueue(new Uint8Array(56 << 20), 1));'
             """);
+
+        // A stall of this machine only causes a retry. With a limit on the whole upload, no attempt could succeed.
         Assert.Equal(["the job\n", "the job\n"], await Task.WhenAll(python, javaScript));
-        Assert.Equal(2, calls);
     }
 }

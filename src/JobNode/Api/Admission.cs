@@ -5,7 +5,8 @@ using JobNode.Settings;
 namespace JobNode.Api;
 
 /// <summary>Refuses new jobs while the cluster has no room for them, before reading their bodies.</summary>
-internal sealed class Admission(NodeOptions options, Formation formation, NodeCondition condition, Roster roster, TimeProvider time)
+internal sealed class Admission(
+    NodeOptions options, Formation formation, NodeCondition condition, Roster roster, TimeProvider time)
 {
     /// <summary>The timestamp of one second after the last single job.</summary>
     private long _singleJobsUntil = long.MinValue;

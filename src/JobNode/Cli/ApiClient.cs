@@ -274,7 +274,12 @@ internal sealed class ApiClient : IDisposable
         {
             Task<HttpResponseMessage> answer = _http.SendAsync(
                 request, HttpCompletionOption.ResponseHeadersRead, cancellation);
-            if (path != StatusPath && await Task.WhenAny(answer, Task.Delay(Moment, Time, cancellation)) != answer)
+            using (var moment = new TimeLimit(Moment, Time, cancellation))
+            {
+                await ((Task)answer.WaitAsync(moment.Token)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
+            if (path != StatusPath && !answer.IsCompleted)
             {
                 await ExplainAsync(asked, answer, cancellation);
             }
