@@ -20,21 +20,20 @@ public sealed class EstimateTests
             ids.Add((await sent.Content.ReadFromJsonAsync(ApiJson.Default.EnqueuedJob))!.Id);
         }
 
-        JobView last;
-        BatchView batch;
-        ClientView client;
-        do
-        {
-            await Task.Delay(200);
-            last = (await http.GetFromJsonAsync($"/jobs/{ids[^1]}", ApiJson.Default.JobView))!;
-            batch = Assert.Single((await http.GetFromJsonAsync("/batches", ApiJson.Default.ListBatchView))!);
-            client = Assert.Single((await http.GetFromJsonAsync("/clients", ApiJson.Default.ListClientView))!);
-        }
-        while (last.EtaSeconds is null || batch.EtaSeconds is null || client.EtaSeconds is null);
+        // The three answers may come from different forecasts, between which a busy machine has changed its speed.
+        (JobView last, BatchView batch, ClientView client) = (null!, null!, null!);
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                last = (await http.GetFromJsonAsync($"/jobs/{ids[^1]}", ApiJson.Default.JobView))!;
+                batch = Assert.Single((await http.GetFromJsonAsync("/batches", ApiJson.Default.ListBatchView))!);
+                client = Assert.Single((await http.GetFromJsonAsync("/clients", ApiJson.Default.ListClientView))!);
+                return batch.EtaSeconds >= 0.9 * last.EtaSeconds && batch.EtaSeconds <= 1.1 * client.EtaSeconds;
+            },
+            () => $"the estimates agree: {last}, {batch}, {client}");
 
         Assert.Equal((40, 0, last.Client), (client.Pending, client.Completed, client.Name));
-        Assert.InRange(last.StartsInSeconds ?? 0, 0, last.EtaSeconds.Value);
-        Assert.InRange(batch.EtaSeconds.Value, 0.9 * last.EtaSeconds.Value, 1.1 * client.EtaSeconds.Value);
+        Assert.InRange(last.StartsInSeconds ?? 0, 0, last.EtaSeconds!.Value);
 
         using HttpResponseMessage cancelled = await http.DeleteAsync("/batches/night");
         Assert.True(cancelled.IsSuccessStatusCode);

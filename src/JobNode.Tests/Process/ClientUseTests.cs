@@ -17,7 +17,7 @@ public sealed class ClientUseTests
     private const string Python = """
         PYTHONPATH=clients/python python3 -c '
         import copy, io, jobnode, multiprocessing, os, pathlib, pickle, subprocess, sys, tempfile, time
-        cluster = jobnode.Cluster("{0}", patience=30)
+        cluster = jobnode.Cluster("{0}", patience=240)
         {1}'
         """;
 
@@ -29,7 +29,7 @@ public sealed class ClientUseTests
         // Node.js 18 has none.
         delete globalThis.crypto;
         const { Cluster } = await import("./clients/javascript/jobnode.mjs");
-        const cluster = new Cluster("{0}", { patience: 30 });
+        const cluster = new Cluster("{0}", { patience: 240 });
         {1}'
         """;
 

@@ -142,8 +142,8 @@ public sealed class ConsumerTests
         ClusterStatus status = await StatusAsync(0);
         var acknowledged = new ConcurrentQueue<string>();
         using Process first = Consume("""
-            print(*cluster.ack(result.id for result in cluster.pull(1000, lease=3, wait=10)), sep="\n")
-            while cluster.pull(1000, lease=3, wait=10, key="first"):
+            print(*cluster.ack(result.id for result in cluster.pull(1000, lease=3)), sep="\n")
+            while cluster.pull(1000, lease=3, key="first"):
                 print("holding", flush=True)
                 time.sleep(1)
             """);

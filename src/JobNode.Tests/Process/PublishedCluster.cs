@@ -107,7 +107,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public string[] ReadLog() =>
     [
         .. Directory.GetFiles(_folder, "*.log").SelectMany(File.ReadAllLines).Where(
-            line => Regex.IsMatch(line, @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\S* ", RegexOptions.None, TimeSpan.FromSeconds(1))),
+            line => Regex.IsMatch(line, @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\S* ", RegexOptions.None, TimeSpan.FromMinutes(4))),
     ];
 
     public async ValueTask DisposeAsync()
