@@ -22,13 +22,13 @@ internal sealed class Enqueuer(CommandRouter cluster, Roster roster, NodeOptions
             (Query.Shorten(job.Name, Limits.OldNameBytesMax), Query.Shorten(job.Batch, Limits.OldNameBytesMax));
         if (name != job.Name || batch != job.Batch)
         {
-            await roster.AwaitReportAsync(http.RequestAborted);
+            await roster.AwaitReportAsync(http);
             (job.Name, job.Batch) = roster.Allows(LogProtocol.LongNames) ? (job.Name, job.Batch) : (name, batch);
         }
 
         if (job.HasProof)
         {
-            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
+            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
         }
 
         Caller caller = Caller.Of(http);

@@ -16,7 +16,7 @@ internal sealed class ManyJobs(ReplicatedJobs jobs, WorkDesk desk, ChangeSequenc
             .AddEndpointFilter(async (context, next) =>
             {
                 // A leader of an earlier version does not know these calls.
-                await roster.RequireAsync(LogProtocol.ManyJobs, context.HttpContext.RequestAborted);
+                await roster.RequireAsync(LogProtocol.ManyJobs, context.HttpContext);
                 return await next(context);
             })
             .AddEndpointFilter(leader.AnswerAtLeaderAsync);

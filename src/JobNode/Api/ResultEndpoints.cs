@@ -55,13 +55,13 @@ internal static class ResultEndpoints
         UInt128[] batches = OldSpellings.OfBatch(batch);
         if (leaseMs > 0)
         {
-            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
+            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
         }
 
         UInt128 givenKey = Query.Key(key, "pull");
         if (givenKey != 0)
         {
-            await roster.AwaitReportAsync(http.RequestAborted);
+            await roster.AwaitReportAsync(http);
             _ = roster.Report ?? throw new UndecidedException(mayHaveHappened: false);
         }
 
@@ -166,7 +166,7 @@ internal static class ResultEndpoints
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
             Problems.AckInvalid($"'{Query.Quote(id ?? "")}' is not the id of a job, {Example}."))));
-        await roster.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
+        await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
         Outcome outcome = await cluster.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
         return new JsonAnswer(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using JobNode.Cluster;
 
 namespace JobNode.Api;
@@ -16,20 +15,23 @@ internal static class Versions
 
     /// <summary>Waits for the first report after a start. Only that says what the voters understand. Without it, a long name
     /// would be cut, and a repeated key would find nothing although there is a result.</summary>
-    public static async Task AwaitReportAsync(this Roster roster, CancellationToken token)
+    public static async Task AwaitReportAsync(this Roster roster, HttpContext http)
     {
-        for (var watch = Stopwatch.StartNew(); roster.Report is null && watch.Elapsed < PatienceAfterStart;)
+        for (long? began = null; roster.Report is null; await Task.Delay(Pause, http.Time, http.RequestAborted))
         {
-            await Task.Delay(Pause, token);
+            if (http.Time.GetElapsedTime(began ??= http.Time.GetTimestamp()) >= PatienceAfterStart)
+            {
+                return;
+            }
         }
     }
 
     /// <exception cref="ProblemException">A voter does not understand this addition (<see cref="LogProtocol"/>).</exception>
-    public static async Task RequireAsync(this Roster roster, uint addition, CancellationToken token)
+    public static async Task RequireAsync(this Roster roster, uint addition, HttpContext http)
     {
-        for (var watch = Stopwatch.StartNew(); !roster.Allows(addition); await Task.Delay(Pause, token))
+        for (long? began = null; !roster.Allows(addition); await Task.Delay(Pause, http.Time, http.RequestAborted))
         {
-            if (roster.Report?.Totals?.Protocol > 0 || watch.Elapsed > Patience)
+            if (roster.Report?.Totals?.Protocol > 0 || http.Time.GetElapsedTime(began ??= http.Time.GetTimestamp()) > Patience)
             {
                 Protocol.Report report = roster.Report ?? throw new ProblemException(Problems.NotReady(
                     "This node has not heard from the leader yet: try again, perhaps at another node."));
