@@ -57,7 +57,7 @@ public sealed partial class PullTests
         Assert.InRange(Stopwatch.GetElapsedTime(begin), TimeSpan.Zero, TimeSpan.FromMinutes(4));
     }
 
-    [GeneratedRegex(@"jobnode pull --idempotency-key (?<key>cli-\w+) --batch (?<batch>.*)")]
+    [GeneratedRegex(@"jobnode pull --idempotency-key (?<key>once:cli-\w+) --batch (?<batch>.*)")]
     private static partial Regex Advice();
 
     private sealed class FullDisk : StringWriter
