@@ -24,7 +24,7 @@ public sealed class LostReaderTests
         (3, ""), await RunAsync($"'{_program}' status --node 127.0.0.1:1 2>/dev/full"));
 
     [BinaryTheory]
-    [InlineData("pull", "jobnode pull --idempotency-key cli-")]
+    [InlineData("pull", "jobnode pull --idempotency-key once:cli-")]
     [InlineData("wait a", "jobnode wait a")]
     public async Task When_the_terminal_is_closed_a_command_says_how_to_get_the_result_later(string line, string advice)
     {

@@ -90,7 +90,7 @@ public sealed class PullExecTests : IDisposable
     [Theory]
     [InlineData("node-outdated", 501, "Title: Detail.")]
     [InlineData("parameter-invalid", 400, "runs an earlier version of jobnode, which cannot do this: update it.")]
-    [InlineData(null, 200, "update it. To get the results of this pull again, run: jobnode pull --idempotency-key cli-")]
+    [InlineData(null, 200, "update it. To get the results of this pull again, run: jobnode pull --idempotency-key once:cli-")]
     public async Task Without_leases_no_command_runs_and_the_error_says_which_node_to_update(
         string? problem, int status, string error)
     {
