@@ -15,8 +15,8 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>
-/// Runs real nodes within the test process. To simulate a power failure, a node is disconnected and its data directory is
-/// copied while it writes. The copy lacks whatever a power failure would have lost.
+/// Runs real nodes within the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses what it has not
+/// synced.
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
@@ -27,12 +27,14 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly NodeOptions[] _options;
     private readonly Node?[] _nodes;
+    private readonly int _seed;
     private int _powerFailures;
     private int _lives;
 
     public ClusterUnderTest(int nodes, int seed = 0, Func<NodeOptions, int, NodeOptions>? adapt = null)
     {
         int[] ports = TakePorts(2 * nodes);
+        _seed = seed;
         Network = new FaultyNetwork(seed);
         HostPort[] peers = [.. ports[..nodes].Select(port => new HostPort("127.0.0.1", port))];
         _options =
@@ -67,6 +69,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public T Get<T>(int node)
         where T : notnull => _nodes[node]!.App.Services.GetRequiredService<T>();
 
+    /// <summary>The disk of a running node, which can hang. Stopping the node releases it.</summary>
+    public SimulatedDisk DiskOf(int node) => _nodes[node]!.Disk;
+
     public NodeOptions OptionsOf(int node) => _options[node];
 
     public void Change(int node, Func<NodeOptions, NodeOptions> change) => _options[node] = change(_options[node]);
@@ -89,16 +94,17 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task StartAsync(int node)
     {
         var folder = new DataFolder(_options[node].DataFolder);
+        var disk = new SimulatedDisk(folder.Root);
         WebApplication app = NodeApp.Create(
             _options[node], folder, Kernel, Network.Of(_options[node].ClusterListen.Port));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
-            if (_nodes[node]?.App == app)
+            if (_nodes[node]?.App == app && disk.HasPower)
             {
                 Failures.Enqueue(NodeHost.FindFailure(app.Services));
             }
         });
-        _nodes[node] = new Node(app, folder);
+        _nodes[node] = new Node(app, folder, disk);
         await app.StartAsync();
     }
 
@@ -106,15 +112,13 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
         {
-            // As in NodeHost, a part that does not end within the time limit is disposed of anyway.
-            await running.App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await running.App.DisposeAsync();
-            running.Folder.Dispose();
+            await running.StopAsync();
+            running.Disk.Dispose();
         }
     }
 
     /// <summary>Simulates a power failure of several nodes at once. <see cref="StartAsync(int)"/> restarts each with what it had
-    /// on disk.</summary>
+    /// synced. If the cluster has a seed, random parts of the rest survive, too.</summary>
     public async Task CrashAsync(params int[] nodes)
     {
         Interlocked.Increment(ref _powerFailures);
@@ -123,14 +127,18 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             Network.Cut(_options[node].ClusterListen.Port);
         }
 
-        foreach (int node in nodes)
+        Array.ForEach(nodes, node => _nodes[node]?.Disk.CutPower());
+        await Task.WhenAll(nodes.Select(async node =>
         {
-            string copy = Path.Combine(_root, $"node{node}-life{Interlocked.Increment(ref _lives)}");
-            CopyFolder(_options[node].DataFolder, copy);
-            _options[node] = _options[node] with { DataFolder = copy };
-        }
-
-        await Task.WhenAll(nodes.Select(StopAsync));
+            int life = Interlocked.Increment(ref _lives);
+            if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
+            {
+                await running.StopAsync();
+                using SimulatedDisk disk = running.Disk;
+                _options[node] = _options[node] with { DataFolder = Path.Combine(_root, $"node{node}-life{life}") };
+                disk.CopySurvivors(_options[node].DataFolder, _seed == 0 ? null : new Random((_seed * 1_000) + life));
+            }
+        }));
     }
 
     public void Wipe(int node) => Directory.Delete(_options[node].DataFolder, recursive: true);
@@ -230,7 +238,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             using HttpResponseMessage answer = await SendAsync(call, token);
             if (failures != Volatile.Read(ref _powerFailures))
             {
-                // A node still runs while its directory is copied, but without power it could not have answered.
+                // A node runs on for a moment, but without power it could not have answered.
                 throw new HttpRequestException("the power failed before the answer arrived");
             }
 
@@ -351,5 +359,16 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         File.WriteAllBytes(to, bytes);
     }
 
-    private sealed record Node(WebApplication App, DataFolder Folder);
+    private sealed record Node(WebApplication App, DataFolder Folder, SimulatedDisk Disk)
+    {
+        public async Task StopAsync()
+        {
+            Disk.Release();
+
+            // As in NodeHost, a part that does not end within the time limit is disposed of anyway.
+            await App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await App.DisposeAsync();
+            Folder.Dispose();
+        }
+    }
 }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
@@ -7,6 +8,9 @@ namespace JobNode.Cluster;
 internal static partial class DurableFile
 {
     private const string Unfinished = ".new";
+
+    /// <summary>Null, except in tests, whose simulated disks take over the syncs of their files. Returns whether it did.</summary>
+    public static Func<SyncRequest, bool>? Simulator { get; set; }
 
     /// <summary>Writes and syncs a new file, then renames it.</summary>
     public static void Write(string path, Action<Stream> write)
@@ -48,17 +52,34 @@ internal static partial class DurableFile
         UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
     });
 
+    /// <summary>Creates a directory that only its owner can use, and any missing parents, and syncs their names.</summary>
+    public static void CreateFolder(string path)
+    {
+        path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+        string existing = path;
+        while (!Directory.Exists(existing))
+        {
+            existing = Path.GetDirectoryName(existing)!;
+        }
+
+        Directory.CreateDirectory(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        while (path != existing)
+        {
+            SyncFolder(path = Path.GetDirectoryName(path)!);
+        }
+    }
+
     public static void WriteText(string path, string text) =>
         Write(path, stream => stream.Write(System.Text.Encoding.UTF8.GetBytes(text)));
 
     /// <summary>Sets the umask, so that only the owner can read files created by this process. (.NET cannot do this.)</summary>
     public static void KeepNewFilesPrivate() => _ = SetMask(Convert.ToUInt32("077", 8));
 
-    /// <inheritdoc cref="Sync(SafeFileHandle, string)"/>
-    public static void Sync(FileStream file)
+    /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
+    public static void Sync(FileStream file, [CallerMemberName] string caller = "")
     {
         file.Flush();
-        Sync(file.SafeFileHandle, file.Name);
+        Sync(file.SafeFileHandle, file.Name, caller);
     }
 
     /// <summary>
@@ -66,16 +87,18 @@ internal static partial class DurableFile
     /// </summary>
     /// <exception cref="NotSyncedException">It failed. Linux may never write this data, although it can still be read, and the
     /// next sync succeeds. So write it again before you trust it.</exception>
-    public static void Sync(SafeFileHandle file, string path) => Check(FSync, file, path);
+    public static void Sync(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
+        Sync(new SyncRequest(SyncKind.File, file, path, caller));
 
     /// <summary>Waits only for the content and the size of a file. The time of its last change would cost another write, or a
     /// whole transaction of the file system.</summary>
-    /// <inheritdoc cref="Sync(SafeFileHandle, string)"/>
-    public static void SyncContent(SafeFileHandle file, string path) => Check(FDataSync, file, path);
+    /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
+    public static void SyncContent(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
+        Sync(new SyncRequest(SyncKind.Content, file, path, caller));
 
     /// <summary>Syncs a directory, so that new file names survive a power failure. (.NET cannot do this.)</summary>
-    /// <inheritdoc cref="Sync(SafeFileHandle, string)"/>
-    public static void SyncFolder(string folder)
+    /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
+    public static void SyncFolder(string folder, [CallerMemberName] string caller = "")
     {
         const int ReadOnly = 0;
         int descriptor = Open(folder, ReadOnly);
@@ -87,7 +110,7 @@ internal static partial class DurableFile
         using var opened = new SafeFileHandle(descriptor, ownsHandle: true);
         try
         {
-            Sync(opened, folder);
+            Sync(new SyncRequest(SyncKind.Folder, opened, folder, caller));
         }
         catch (NotSyncedException error) when (error.IsUnsupported)
         {
@@ -95,15 +118,20 @@ internal static partial class DurableFile
         }
     }
 
-    private static void Check(Func<SafeFileHandle, int> sync, SafeFileHandle file, string path)
+    private static void Sync(SyncRequest request)
     {
+        if (Simulator?.Invoke(request) == true)
+        {
+            return;
+        }
+
         const int Interrupted = 4;
-        while (sync(file) != 0)
+        while ((request.Kind == SyncKind.Content ? FDataSync(request.File) : FSync(request.File)) != 0)
         {
             int error = Marshal.GetLastPInvokeError();
             if (error != Interrupted)
             {
-                throw new NotSyncedException(path, error);
+                throw new NotSyncedException(request.Path, error);
             }
         }
     }
@@ -120,6 +148,16 @@ internal static partial class DurableFile
     [LibraryImport("libc", EntryPoint = "umask")]
     private static partial uint SetMask(uint mask);
 }
+
+internal enum SyncKind
+{
+    File,
+    Content,
+    Folder,
+}
+
+/// <summary>A sync, and the name of the method that asks for it.</summary>
+internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, string Path, string Caller);
 
 /// <summary>Data may not be on disk, although writing it succeeded.</summary>
 internal sealed class NotSyncedException(string path, int error) : IOException(

@@ -87,7 +87,7 @@ internal sealed class JournalFile : IDisposable
 
     /// <summary>
     /// Writes the last block again. If its sync failed, it can be read, but may never get to the disk (<see
-    /// cref="DurableFile.Sync(SafeFileHandle, string)"/>). Also overwrites the rest of an incomplete block. Does not shorten the
+    /// cref="NotSyncedException"/>). Also overwrites the rest of an incomplete block. Does not shorten the
     /// file, because a node whose disk is full can still vote with the space that it has.
     /// </summary>
     public void WriteEndAgain()
