@@ -148,15 +148,16 @@ public sealed class DamageTests : IDisposable
     {
         using var folder = new DataFolder(Folder);
         byte[] written = Encoding.ASCII.GetBytes($"\n{VoterName.Of(folder.NodeId)}\n{VoterName.Of("0123456789abcdef")}");
-        File.WriteAllBytes(folder.Voters, written);
+        File.WriteAllBytes(folder.SavedVoters, written);
         folder.RequireIntactVoters();
+        folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
         folder.SecureVoters();
         folder.RequireIntactVoters();
-        byte[] list = File.ReadAllBytes(folder.Voters);
+        byte[] list = File.ReadAllBytes(folder.SavedVoters);
         for (int bit = 0; bit < 8 * written.Length; bit++)
         {
             list[bit / 8] ^= (byte)(1 << (bit % 8));
-            File.WriteAllBytes(folder.Voters, list);
+            File.WriteAllBytes(folder.SavedVoters, list);
             folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
             Assert.Equal(VoterName.Of(folder.NodeId), folder.VoterName);
             Assert.Throws<IntegrityException>(folder.RequireIntactVoters);
@@ -190,7 +191,7 @@ public sealed class DamageTests : IDisposable
         string oldId = folder.NodeId;
         string obstacle = Path.Combine(Folder, "node-id.new");
         Directory.CreateDirectory(obstacle);
-        Assert.ThrowsAny<Exception>(folder.SetAside);
+        Assert.ThrowsAny<Exception>(() => folder.SetAside());
         Directory.Delete(obstacle);
 
         folder.SetAside();

@@ -10,6 +10,12 @@ namespace JobNode.Cluster;
 internal sealed class DataFolder : IDisposable
 {
     private const string SetAsidePrefix = "set-aside-";
+
+    /// <summary>While this directory exists, the log is being moved into it.</summary>
+    private const string UnfinishedAside = "set-aside.new";
+
+    /// <summary>The snapshots of the new node, until the log is set aside.</summary>
+    private const string NextSnapshots = "snapshots.new";
     private const int SumBytes = 4 + sizeof(ulong);
 
     private readonly FileStream _lock;
@@ -25,7 +31,7 @@ internal sealed class DataFolder : IDisposable
         Root = path;
         try
         {
-            Directory.CreateDirectory(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+            DurableFile.CreateFolder(path);
             _lock = new FileStream(At("lock"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -47,12 +53,13 @@ internal sealed class DataFolder : IDisposable
 
         UnixFile.RequireUsable(path);
 
-        // DotNext writes the first list of voters in place. If the power failed meanwhile, this node was not a voter yet.
-        if (File.Exists(Voters) && !File.ReadAllBytes(Voters).AsSpan().ContainsAnyExcept((byte)0))
+        // Up to version 0.8, the first list was written in place. If the power failed meanwhile, this node was not a voter yet.
+        if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
         {
-            File.Delete(Voters);
+            File.Delete(SavedVoters);
         }
 
+        FinishSettingAside();
         NodeId = ReadOrCreateId();
     }
 
@@ -77,8 +84,12 @@ internal sealed class DataFolder : IDisposable
     /// <summary>What happened to the cluster (<see cref="Cluster.Logbook"/>).</summary>
     public string Logbook => At("logbook");
 
-    /// <summary>DotNext's list of voters.</summary>
-    public string Voters => At("voters");
+    /// <summary>DotNext's working copy of <see cref="SavedVoters"/>, which a crash may destroy: DotNext ignores failed syncs, and
+    /// overwrites it in place if the directory for temporary files is on another file system.</summary>
+    public string Voters => At("voters.working");
+
+    /// <summary>The list of voters in DotNext's format.</summary>
+    public string SavedVoters => At("voters");
 
     /// <summary>Ids of the nodes that formed the cluster, including this one.</summary>
     public IReadOnlyList<string> Founders
@@ -103,43 +114,62 @@ internal sealed class DataFolder : IDisposable
     private static ReadOnlySpan<byte> SumMark => "sum:"u8;
 
     /// <summary>The list of voters with its checksum, or null if it has none, because an older build wrote it.</summary>
-    private byte[]? VotersWithSum => File.Exists(Voters) && File.ReadAllBytes(Voters) is { Length: > SumBytes } list
+    private byte[]? VotersWithSum => ReadBytes(SavedVoters) is { Length: > SumBytes } list
         && list.AsSpan(^SumBytes..).StartsWith(SumMark) ? list : null;
 
+    /// <summary>The saved list of voters as DotNext wrote it; empty if there is none.</summary>
+    private byte[] VotersWithoutSum => VotersWithSum?[..^SumBytes] ?? ReadBytes(SavedVoters);
+
+    private IEnumerable<string> PartsOfLog =>
+        new[] { Journal, LogNote, Snapshots, SavedVoters, At("founders"), At("node-id"), At("voter-name") }.Where(Path.Exists);
+
     /// <summary>Whether this is the data directory of a node.</summary>
-    public static bool Exists(string path) => File.Exists(Path.Combine(path, "node-id")) && !OldFolder.HasOldId(path);
+    public static bool Exists(string path) =>
+        new[] { "node-id", UnfinishedAside, NextSnapshots }.Any(name => Path.Exists(Path.Combine(path, name)))
+        && !OldFolder.HasOldId(path);
 
     /// <summary>
     /// Sets the log aside, so that this node starts as a new one. Keeps the latest such log, in case it has the only copy of
-    /// something.
+    /// something. If this is interrupted, the node is the old one or the new one when the directory is opened again.
     /// </summary>
+    /// <param name="writeSnapshot">Writes the state of the new node into the directory that it is given.</param>
     /// <returns>The directory with the old log.</returns>
-    public string SetAside()
+    public string SetAside(Action<string>? writeSnapshot = null)
     {
-        string aside = At(SetAsidePrefix + DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss"));
-        string[] parts = [Journal, LogNote, Snapshots, Voters, At("founders"), At("node-id"), At("voter-name")];
-        parts = [.. parts.Where(Path.Exists)];
-
-        // If there is nothing, the disk was full the last time, and the log is already there.
-        if (parts.Length > 0)
+        if (writeSnapshot is not null)
         {
-            Array.ForEach(Directory.GetDirectories(Root, SetAsidePrefix + "*"), old => Directory.Delete(old, recursive: true));
-            Directory.CreateDirectory(aside);
-            Array.ForEach(parts, part => Directory.Move(part, Path.Combine(aside, Path.GetFileName(part))));
-            DurableFile.SyncFolder(Root);
+            DurableFile.CreateFolder(At(NextSnapshots));
+            writeSnapshot(At(NextSnapshots));
         }
 
+        // If there is nothing, the disk was full the last time, and the log is already there.
+        if (PartsOfLog.Any())
+        {
+            Array.ForEach(Directory.GetDirectories(Root, SetAsidePrefix + "*"), old => Directory.Delete(old, recursive: true));
+            DurableFile.CreateFolder(At(UnfinishedAside));
+        }
+
+        string aside = FinishSettingAside();
         NodeId = ReadOrCreateId();
         return aside;
     }
 
-    /// <summary>Finds out this node's name among the voters.</summary>
+    /// <summary>Prepares a run of raft: finds out this node's name among the voters, and gives DotNext their list.</summary>
     /// <param name="address">Its current address, as a URI.</param>
     public void NameVoter(Uri address)
     {
+        if (!File.Exists(SavedVoters))
+        {
+            File.Delete(Voters);
+        }
+        else if (!ReadBytes(Voters).SequenceEqual(VotersWithoutSum))
+        {
+            File.WriteAllBytes(Voters, VotersWithoutSum);
+        }
+
         const string NameFile = "voter-name";
         string? name = ReadLines(NameFile).FirstOrDefault();
-        if (name is null && VotersWithSum is null && (name = OldVoters.FindName(Voters, address)) is not null)
+        if (name is null && VotersWithSum is null && (name = OldVoters.FindName(SavedVoters, address)) is not null)
         {
             WriteLines(NameFile, [name]);
         }
@@ -160,12 +190,26 @@ internal sealed class DataFolder : IDisposable
         }
     }
 
-    /// <summary>Writes DotNext's list of voters again, because DotNext does not notice if its own sync fails. Adds a checksum,
-    /// which DotNext ignores.</summary>
+    /// <summary>Syncs what this node has found or created at its start. The last run may have ended between a change and its
+    /// sync, and DotNext writes the list of a lone voter without an event.</summary>
+    public void Sync()
+    {
+        if (File.Exists(Voters) && !ReadBytes(Voters).SequenceEqual(VotersWithoutSum))
+        {
+            SecureVoters();
+        }
+
+        foreach (string folder in new[] { Snapshots, Root }.Where(Directory.Exists))
+        {
+            DurableFile.SyncFolder(folder);
+        }
+    }
+
+    /// <summary>Saves DotNext's list of voters. Adds a checksum, which DotNext ignores.</summary>
     public void SecureVoters()
     {
         byte[] list = File.ReadAllBytes(Voters);
-        DurableFile.Write(Voters, stream => stream.Write([.. list, .. SumMark, .. XxHash3.Hash(list)]));
+        DurableFile.Write(SavedVoters, stream => stream.Write([.. list, .. SumMark, .. XxHash3.Hash(list)]));
     }
 
     /// <exception cref="IntegrityException">The list of voters is damaged.</exception>
@@ -174,13 +218,52 @@ internal sealed class DataFolder : IDisposable
         if (VotersWithSum is { } list
             && !list.AsSpan(^sizeof(ulong)..).SequenceEqual(XxHash3.Hash(list[..^SumBytes])))
         {
-            throw new IntegrityException($"{Voters} has changed on the disk");
+            throw new IntegrityException($"{SavedVoters} has changed on the disk");
         }
     }
 
     public void Dispose() => _lock.Dispose();
 
+    private static byte[] ReadBytes(string path) => File.Exists(path) ? File.ReadAllBytes(path) : [];
+
     private string At(string name) => Path.Combine(Root, name);
+
+    /// <summary>Does what is left of <see cref="SetAside"/>, if anything. With half of its files, a node could vote without a
+    /// memory of its votes.</summary>
+    /// <returns>The directory with the old log.</returns>
+    private string FinishSettingAside()
+    {
+        string aside = At(SetAsidePrefix + DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss"));
+        string unfinished = At(UnfinishedAside);
+        if (Directory.Exists(unfinished))
+        {
+            File.Delete(Voters);
+            foreach (string part in PartsOfLog)
+            {
+                Directory.Move(part, Path.Combine(unfinished, Path.GetFileName(part)));
+            }
+
+            DurableFile.SyncFolder(unfinished);
+            Directory.Move(unfinished, aside);
+            SyncBeforeNewNode();
+        }
+
+        if (Directory.Exists(At(NextSnapshots)) && PartsOfLog.Any())
+        {
+            // It was interrupted before anything was set aside.
+            Directory.Delete(At(NextSnapshots), recursive: true);
+        }
+        else if (Directory.Exists(At(NextSnapshots)))
+        {
+            Directory.Move(At(NextSnapshots), Snapshots);
+            SyncBeforeNewNode();
+        }
+
+        return aside;
+    }
+
+    /// <summary>No file of the new node may reach the disk before the last step has.</summary>
+    private void SyncBeforeNewNode() => DurableFile.SyncFolder(Root);
 
     private string[] ReadLines(string name) =>
         File.Exists(At(name)) ? File.ReadAllText(At(name)).Split('\n', StringSplitOptions.RemoveEmptyEntries) : [];

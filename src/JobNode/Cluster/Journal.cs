@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DotNext.IO.Log;
 using Google.Protobuf;
 using JobNode.Protocol;
@@ -18,13 +17,17 @@ internal sealed class Journal : IDisposable
     /// <summary>How long after a write the index up to which the log is committed is written.</summary>
     private static readonly TimeSpan PauseBeforeCommitted = TimeSpan.FromSeconds(1);
 
+    private const long NotWriting = long.MinValue;
+
     private readonly long _bytesPerFile;
+    private readonly TimeProvider _time;
 
     /// <summary>Guards the files. Held during a write, which may take seconds.</summary>
     private readonly Lock _disk = new();
     private readonly JournalFiles _files;
     private JournalBlock _writing = new();
-    private long _committedWrittenAt = Stopwatch.GetTimestamp();
+    private readonly ITimer _committedTimer;
+    private volatile bool _isCommittedDue;
     private volatile bool _isCommittedWritten;
     private readonly JournalBlock _committedBlock = new();
 
@@ -38,13 +41,19 @@ internal sealed class Journal : IDisposable
 
     private readonly AutoResetEvent _wake = new(false);
     private long _writeTicks;
+    private long _writeBegan = NotWriting;
     private int _writes;
 
     /// <summary>Opens a journal, or creates it if it may be new.</summary>
     /// <exception cref="IntegrityException">It is damaged or missing.</exception>
-    public Journal(string folder, Action<JournalEntry> entryRead, long bytesPerFile = 64 << 20, bool mayBeNew = true)
+    public Journal(
+        string folder,
+        Action<JournalEntry> entryRead,
+        long bytesPerFile = 64 << 20,
+        bool mayBeNew = true,
+        TimeProvider? time = null)
     {
-        _bytesPerFile = bytesPerFile;
+        (_bytesPerFile, _time) = (bytesPerFile, time ?? TimeProvider.System);
         if (mayBeNew)
         {
             Directory.CreateDirectory(folder);
@@ -61,6 +70,16 @@ internal sealed class Journal : IDisposable
             _files.Dispose();
             throw;
         }
+
+        _committedTimer = _time.CreateTimer(
+            _ =>
+            {
+                _isCommittedDue = true;
+                _wake.Set();
+            },
+            state: null,
+            PauseBeforeCommitted,
+            Timeout.InfiniteTimeSpan);
 
         // Syncs may take seconds. On a thread of the pool, which has few, they would delay heartbeats.
         new Thread(WriteWhenWoken) { IsBackground = true, Name = "journal" }.Start();
@@ -93,14 +112,17 @@ internal sealed class Journal : IDisposable
     /// <summary>Everything up to this place is on disk.</summary>
     public long Synced => Volatile.Read(ref _synced);
 
-    /// <summary>How long a write takes, on average over the last ones.</summary>
-    public TimeSpan WriteTime => new(Volatile.Read(ref _writeTicks));
+    /// <summary>How long a write takes, on average over the last ones, or how long the running one has taken if that is
+    /// longer: it may never end.</summary>
+    public TimeSpan WriteTime => new(Math.Max(
+        Volatile.Read(ref _writeBegan) is not NotWriting and var began ? _time.GetElapsedTime(began).Ticks : 0,
+        Volatile.Read(ref _writeTicks)));
 
     /// <summary>Why nothing can be written any more, or null.</summary>
     public Exception? Failure { get; private set; }
 
     /// <summary>Reads the log entries of a journal without changing it.</summary>
-    /// <inheritdoc cref="Journal(string, Action{JournalEntry}, long, bool)"/>
+    /// <inheritdoc cref="Journal(string, Action{JournalEntry}, long, bool, TimeProvider)"/>
     public static void Read(string folder, Action<JournalEntry> entryRead, bool mayBeNew) =>
         new JournalFiles(folder, FileAccess.Read).Read(entryRead, _ => { }, mayBeNew);
 
@@ -118,10 +140,11 @@ internal sealed class Journal : IDisposable
     /// <returns>The place of this record.</returns>
     public long AddVote(long term, ReadOnlyMemory<byte> vote) => AddOther(new(RecordKind.Vote, 0, term, vote, 0));
 
-    /// <summary>Notes whose journal it is.</summary>
+    /// <summary>Notes whose journal it is, once the rest of the directory is on disk: new entries will depend on it.</summary>
     /// <exception cref="IntegrityException">It belongs to another node.</exception>
     public async Task ClaimAsync(DataFolder folder)
     {
+        folder.Sync();
         if (Owner.Node.Length == 0)
         {
             await SyncAsync(AddOwner(
@@ -213,6 +236,7 @@ internal sealed class Journal : IDisposable
             }
 
             // Entries that are left if this is interrupted are in the snapshot.
+            using RunningWrite running = new(this);
             _files.Begin(Head());
             _files.DeleteOlder();
         }
@@ -232,6 +256,7 @@ internal sealed class Journal : IDisposable
             }
 
             Fail(new ObjectDisposedException(nameof(Journal)));
+            _committedTimer.Dispose();
             _files.Dispose();
         }
 
@@ -270,12 +295,12 @@ internal sealed class Journal : IDisposable
     {
         while (Failure is null)
         {
-            _wake.WaitOne(_isCommittedWritten ? Timeout.InfiniteTimeSpan : PauseBeforeCommitted);
+            _wake.WaitOne();
             try
             {
                 lock (_disk)
                 {
-                    Write(withCommitted: Stopwatch.GetElapsedTime(_committedWrittenAt) >= PauseBeforeCommitted);
+                    Write(withCommitted: _isCommittedDue);
                 }
 
                 Wrote?.Invoke();
@@ -309,6 +334,7 @@ internal sealed class Journal : IDisposable
             {
                 if (_files.Last.Size > _bytesPerFile)
                 {
+                    using RunningWrite running = new(this);
                     _files.Begin(Head());
                 }
 
@@ -328,7 +354,8 @@ internal sealed class Journal : IDisposable
             {
                 _isCommittedWritten = true;
                 Write(CommittedBlock());
-                _committedWrittenAt = Stopwatch.GetTimestamp();
+                _isCommittedDue = false;
+                _committedTimer.Change(PauseBeforeCommitted, Timeout.InfiniteTimeSpan);
                 ConfirmLastBlock();
             }
         }
@@ -340,19 +367,15 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Writes a small block after the last one, unless the next is already waiting. If the power does not fail, it is
-    /// there when the journal is opened again. On a slow disk, the next entry would wait for it.</summary>
+    /// <summary>Writes a small block after the last one, even if the next is waiting: that may never be written. If the power
+    /// does not fail, it is there when the journal is opened again. On a slow disk, every entry would wait for it.</summary>
     private void ConfirmLastBlock()
     {
-        lock (_gate)
+        if (_writeTicks < NodeCondition.SlowWrite.Ticks)
         {
-            if (!_filling.IsEmpty || WriteTime >= NodeCondition.SlowWrite)
-            {
-                return;
-            }
+            using RunningWrite running = new(this);
+            _files.Last.WriteAfterEnd(CommittedBlock());
         }
-
-        _files.Last.WriteAfterEnd(CommittedBlock());
     }
 
     /// <summary>Returns the first block of a new file, with the current owner and vote.</summary>
@@ -378,9 +401,9 @@ internal sealed class Journal : IDisposable
 
     private void Write(JournalBlock block)
     {
-        long began = Stopwatch.GetTimestamp();
+        using RunningWrite running = new(this);
         _files.Last.Write(block);
-        TimeSpan time = Stopwatch.GetElapsedTime(began);
+        TimeSpan time = _time.GetElapsedTime(_writeBegan);
         _writes = Math.Min(_writes + 1, WritesAveraged);
         Volatile.Write(ref _writeTicks, _writeTicks + ((time.Ticks - _writeTicks) / _writes));
         LogMeters.WriteMs.Record(time.TotalMilliseconds);
@@ -395,6 +418,20 @@ internal sealed class Journal : IDisposable
             Failure ??= error;
             _waiting.Fail(new LogFailedException(error));
         }
+    }
+
+    /// <summary>Counts in <see cref="WriteTime"/> until it is disposed of. The caller holds the lock of the files.</summary>
+    private readonly ref struct RunningWrite
+    {
+        private readonly Journal _journal;
+
+        public RunningWrite(Journal journal)
+        {
+            _journal = journal;
+            Volatile.Write(ref journal._writeBegan, journal._time.GetTimestamp());
+        }
+
+        public void Dispose() => Volatile.Write(ref _journal._writeBegan, NotWriting);
     }
 }
 

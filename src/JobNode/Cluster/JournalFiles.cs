@@ -40,7 +40,9 @@ internal sealed class JournalFiles(string folder, FileAccess access) : IDisposab
             Begin(head);
         }
 
+        // The last run may have ended between a change and its sync.
         Last.WriteEndAgain();
+        DurableFile.SyncFolder(folder);
     }
 
     /// <summary>Begins a new file with this block.</summary>

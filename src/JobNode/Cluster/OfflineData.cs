@@ -60,7 +60,7 @@ internal static class OfflineData
         }
 
         using var data = new DataFolder(folder);
-        Directory.CreateDirectory(data.Snapshots);
+        DurableFile.CreateFolder(data.Snapshots);
         SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
         return $"{folder} now holds {tables.Jobs.Count} jobs. Its node founds a new cluster, which nodes with empty data "
             + $"directories can join. Start it with its usual flags: jobnode serve --data-dir {Values.ForShell(folder)}";
@@ -83,9 +83,8 @@ internal static class OfflineData
                 + "voters had will be missing, and if those voters come back, there will be two clusters.";
         }
 
-        string aside = data.SetAside();
-        Directory.CreateDirectory(data.Snapshots);
-        SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
+        string aside = data.SetAside(
+            snapshots => SnapshotFile.Write(snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write));
         return $"{folder} is now a cluster of one, with {jobs}. Start this node as usual, and the others with empty data "
             + $"directories. The old log is in {aside}.";
     }
