@@ -12,6 +12,7 @@ internal sealed class FaultyNetwork(int seed)
 {
     private readonly Random _random = new(seed);
     private readonly ConcurrentDictionary<(int From, int To), CancellationTokenSource> _links = new();
+    private readonly ConcurrentDictionary<(int From, int To), Bandwidth> _bandwidths = new();
 
     /// <summary>Share of messages that are lost.</summary>
     public double Loss { get; set; }
@@ -40,7 +41,20 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>The connections of the node with this cluster port.</summary>
     public Wires Of(int from) => new(
-        inner => new Wire(this, from, inner), (port, inner) => new PlainLine(this, from, port, inner));
+        inner =>
+        {
+            ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult(
+                Throttle(from, connection.InitialRequestMessage.RequestUri!.Port, connection.PlaintextStream));
+            return new Wire(this, from, inner);
+        },
+        (port, inner) => new PlainLine(this, from, port, Throttle(from, port, inner)));
+
+    /// <summary>Limits each direction of the link between the nodes with these cluster ports, until <see cref="Heal"/>.</summary>
+    public void Limit(int one, int other, long bytesPerSecond) =>
+        BandwidthOf(one, other).BytesPerSecond = BandwidthOf(other, one).BytesPerSecond = bytesPerSecond;
+
+    /// <summary>How many bytes the node with this cluster port has been sent.</summary>
+    public long BytesTo(int port) => _bandwidths.Where(link => link.Key.To == port).Sum(link => link.Value.Bytes);
 
     public void Cut(int port)
     {
@@ -64,6 +78,11 @@ internal sealed class FaultyNetwork(int seed)
     {
         Loss = 0;
         DelayMs = 0;
+        foreach (Bandwidth bandwidth in _bandwidths.Values)
+        {
+            bandwidth.BytesPerSecond = null;
+        }
+
         foreach (((int, int) link, CancellationTokenSource token) in _links)
         {
             if (token.IsCancellationRequested)
@@ -72,6 +91,11 @@ internal sealed class FaultyNetwork(int seed)
             }
         }
     }
+
+    private Bandwidth BandwidthOf(int from, int to) => _bandwidths.GetOrAdd((from, to), _ => new Bandwidth());
+
+    private Stream Throttle(int from, int to, Stream connection) =>
+        new ThrottledStream(connection, BandwidthOf(from, to), BandwidthOf(to, from));
 
     private double Next()
     {

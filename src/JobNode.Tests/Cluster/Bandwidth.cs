@@ -1,0 +1,114 @@
+using System.Diagnostics;
+
+namespace JobNode.Tests.Cluster;
+
+/// <summary>One direction of the link between two nodes. All their connections share it.</summary>
+internal sealed class Bandwidth
+{
+    private readonly Lock _gate = new();
+    private readonly long _began = Stopwatch.GetTimestamp();
+    private TimeSpan _busyUntil;
+    private long _bytes;
+
+    /// <summary>Null for no limit.</summary>
+    public long? BytesPerSecond { get; set; }
+
+    /// <summary>How many have been sent.</summary>
+    public long Bytes => Interlocked.Read(ref _bytes);
+
+    /// <summary>Queues bytes behind those that are on their way.</summary>
+    /// <returns>How long they take to arrive.</returns>
+    public TimeSpan Reserve(int bytes)
+    {
+        Interlocked.Add(ref _bytes, bytes);
+        if (BytesPerSecond is not { } rate)
+        {
+            return TimeSpan.Zero;
+        }
+
+        lock (_gate)
+        {
+            TimeSpan now = Stopwatch.GetElapsedTime(_began);
+            _busyUntil = (_busyUntil > now ? _busyUntil : now) + TimeSpan.FromSeconds((double)bytes / rate);
+            return _busyUntil - now;
+        }
+    }
+}
+
+/// <summary>The caller's end of a connection over a link with limited bandwidth.</summary>
+internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth received) : Stream
+{
+    private const int PacketBytes = 4 << 10;
+
+    public override bool CanRead => true;
+
+    public override bool CanSeek => false;
+
+    public override bool CanWrite => true;
+
+    public override long Length => throw new NotSupportedException();
+
+    public override long Position
+    {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
+    }
+
+    public override int Read(byte[] buffer, int offset, int count)
+    {
+        int read = inner.Read(buffer, offset, PacketOf(count, received));
+        Sleep(received.Reserve(read));
+        return read;
+    }
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        int read = await inner.ReadAsync(buffer[..PacketOf(buffer.Length, received)], cancellationToken);
+        await Task.Delay(received.Reserve(read), cancellationToken);
+        return read;
+    }
+
+    public override void Write(byte[] buffer, int offset, int count)
+    {
+        for (int packet; count > 0; offset += packet, count -= packet)
+        {
+            packet = PacketOf(count, sent);
+            Sleep(sent.Reserve(packet));
+            inner.Write(buffer, offset, packet);
+        }
+    }
+
+    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        for (int packet; !buffer.IsEmpty; buffer = buffer[packet..])
+        {
+            packet = PacketOf(buffer.Length, sent);
+            await Task.Delay(sent.Reserve(packet), cancellationToken);
+            await inner.WriteAsync(buffer[..packet], cancellationToken);
+        }
+    }
+
+    public override void Flush() => inner.Flush();
+
+    public override Task FlushAsync(CancellationToken cancellationToken) => inner.FlushAsync(cancellationToken);
+
+    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
+
+    public override void SetLength(long value) => throw new NotSupportedException();
+
+    protected override void Dispose(bool disposing)
+    {
+        inner.Dispose();
+        base.Dispose(disposing);
+    }
+
+    private static int PacketOf(int bytes, Bandwidth link) => link.BytesPerSecond is null ? bytes : Math.Min(bytes, PacketBytes);
+
+    private static void Sleep(TimeSpan time)
+    {
+        if (time > TimeSpan.Zero)
+        {
+            Thread.Sleep(time);
+        }
+    }
+}
