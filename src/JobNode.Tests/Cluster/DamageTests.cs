@@ -1,6 +1,7 @@
 using System.Text;
 using DotNext.IO.Log;
 using JobNode.Cluster;
+using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cluster;
 
@@ -8,6 +9,11 @@ namespace JobNode.Tests.Cluster;
 public sealed class DamageTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    /// <summary>So that no test waits for the real one.</summary>
+    private readonly SimulatedDisk _disk;
+
+    public DamageTests() => _disk = new SimulatedDisk(_root);
 
     private string Folder => Path.Combine(_root, "node");
 
@@ -28,19 +34,33 @@ public sealed class DamageTests : IDisposable
         }
     }
 
-    [Fact]
-    public async Task A_changed_bit_in_what_was_just_acknowledged_is_noticed_after_a_crash()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_changed_bit_in_what_was_just_acknowledged_is_noticed_after_a_crash(bool isNextWaiting)
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
-        await log.AppendAsync(1, 1, 1, 1);
+        // With a clock that stands still, no write is slow, and no later block confirms this one.
+        using var journal = new Journal(Folder, _ => { }, time: new FakeTimeProvider());
+        var entry = new JournalEntry(1, 1, isConfiguration: false, new byte[100]);
+        journal.Add(entry);
+        _disk.Hang();
+        Task acknowledged = Task.Run(() => journal.Sync(entry.Place));
+        await ClusterUnderTest.UntilAsync(() => _disk.HungSyncs == 1, "the entry is being synced");
+        if (isNextWaiting)
+        {
+            journal.Add(new JournalEntry(2, 1, isConfiguration: false, new byte[100]));
+        }
+
+        _disk.Release();
+        await acknowledged;
         string copy = Path.Combine(_root, "copy");
         ClusterUnderTest.CopyFolder(Folder, copy);
-        string file = Directory.GetFiles(Path.Combine(copy, "journal")).Single();
+        string file = Directory.GetFiles(copy).Single();
         byte[] damaged = await File.ReadAllBytesAsync(file);
         damaged[JournalTests.FindLastWrite(damaged) - 5] ^= 1;
         await File.WriteAllBytesAsync(file, damaged);
 
-        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(copy));
+        Assert.Throws<IntegrityException>(() => Journal.Read(copy, _ => { }, mayBeNew: false));
     }
 
     [Theory]
@@ -89,9 +109,11 @@ public sealed class DamageTests : IDisposable
     [Fact]
     public async Task A_snapshot_that_has_changed_on_the_disk_is_not_sent_and_soon_replaced()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder, entriesPerSnapshot: 2);
-        await log.AppendAsync(1, 1, 1);
-        await log.CommitAsync(2);
+        // More than are appended while the test waits.
+        const int Entries = 3_000;
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder, entriesPerSnapshot: Entries);
+        await log.AppendAsync(1, [.. Enumerable.Repeat(1L, Entries)]);
+        await log.CommitAsync(Entries);
         await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
         SnapshotFile first = log.Jobs.Snapshot!;
         await using (FileStream file = first.File.Open(FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite))
@@ -103,9 +125,16 @@ public sealed class DamageTests : IDisposable
 
         await Assert.ThrowsAsync<IntegrityException>(
             async () => await first.WriteToAsync(DotNext.IO.IAsyncBinaryWriter.Create(Stream.Null, new byte[100]), default));
-        await log.AppendAsync(3, 1);
-        await log.CommitAsync(3);
-        await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot != first, "there is a new snapshot");
+
+        // An entry begins no snapshot while the thread of the last one is still ending.
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                await log.AppendAsync(log.Log.LastIndex + 1, 1);
+                await log.CommitAsync(log.Log.LastIndex);
+                return log.Jobs.Snapshot != first;
+            },
+            () => "there is a new snapshot");
     }
 
     [Fact]
@@ -212,7 +241,11 @@ public sealed class DamageTests : IDisposable
         Assert.Contains("/dev/null could not be written to disk: Invalid argument", error.Message, StringComparison.Ordinal);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
+    public void Dispose()
+    {
+        _disk.Dispose();
+        Directory.Delete(_root, recursive: true);
+    }
 
     private async Task WriteAsync(long bytesPerFile = 64 << 20)
     {

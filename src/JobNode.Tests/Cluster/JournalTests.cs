@@ -1,5 +1,6 @@
 using DotNext.IO.Log;
 using JobNode.Cluster;
+using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cluster;
 
@@ -46,15 +47,24 @@ public sealed class JournalTests : IDisposable
     [Fact]
     public async Task How_far_the_log_is_committed_is_written_soon_although_its_thread_slept_while_another_one_wrote_entries()
     {
-        using var journal = new Journal(Path.Combine(_folder, "journal"), _ => { });
+        var time = new FakeTimeProvider();
+        using var journal = new Journal(Path.Combine(_folder, "journal"), _ => { }, time: time);
         for (int index = 1; index <= 2; index++)
         {
-            await Task.Delay(TimeSpan.FromSeconds(1.5));
             var entry = new JournalEntry(index, 1, isConfiguration: false, new byte[100]);
             journal.Add(entry);
             journal.Sync(entry.Place);
             journal.Committed = index;
-            await ClusterUnderTest.UntilAsync(() => ReadCommitted() == index, $"entry {index} is committed on disk");
+            await ClusterUnderTest.UntilAsync(
+                () =>
+                {
+                    time.Advance(TimeSpan.FromSeconds(1));
+                    return ReadCommitted() == index;
+                },
+                $"entry {index} is committed on disk");
+
+            // Lets the thread write all that is due, and fall asleep.
+            time.Advance(TimeSpan.FromSeconds(1));
         }
 
         long ReadCommitted()
@@ -68,6 +78,29 @@ public sealed class JournalTests : IDisposable
             using var written = new Journal(copy, _ => { });
             return written.Committed;
         }
+    }
+
+    [Theory]
+    [InlineData("a vote")]
+    [InlineData("a new file")]
+    [InlineData("a snapshot")]
+    public async Task A_write_that_hangs_counts_in_the_write_time(string cause)
+    {
+        var time = new FakeTimeProvider();
+        using var disk = new SimulatedDisk(_folder);
+        using var journal = new Journal(_folder, _ => { }, bytesPerFile: cause == "a new file" ? 1 : 1 << 20, time: time);
+        time.Advance(TimeSpan.FromMilliseconds(500));
+        Assert.Equal(TimeSpan.Zero, journal.WriteTime);
+
+        disk.Hang();
+        Task write = cause == "a snapshot" ? Task.Run(() => journal.Clear(7)) : journal.SyncAsync(journal.AddVote(1, default));
+        await ClusterUnderTest.UntilAsync(() => disk.HungSyncs == 1, "the write hangs");
+        time.Advance(TimeSpan.FromMilliseconds(400));
+        TimeSpan meanwhile = journal.WriteTime;
+        disk.Release();
+        await write;
+
+        Assert.Equal(TimeSpan.FromMilliseconds(400), meanwhile);
     }
 
     [Fact]

@@ -16,7 +16,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
     private LogUnderTest(string folder, long bytesPerFile, int entriesPerSnapshot)
     {
         (Folder, EntriesPerSnapshot) = (new DataFolder(folder), entriesPerSnapshot);
-        Jobs = new ReplicatedJobs(Folder.Snapshots, error => Assert.Fail(error.Message), entriesPerSnapshot);
+        Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
         Log = new VoterLog(Folder, bytesPerFile);
         _applier = new LogApplier(Log, Jobs, new EntryClock(new SteadyClock(TimeProvider.System)));
         _raft = new RaftLog(Folder, Jobs, Log, _applier);
@@ -29,6 +29,9 @@ internal sealed class LogUnderTest : IAsyncDisposable
     public ReplicatedJobs Jobs { get; }
 
     public VoterLog Log { get; }
+
+    /// <summary>Why a snapshot could not be written, or null.</summary>
+    public Exception? SnapshotFailure { get; private set; }
 
     public IPersistentState Raft => _raft;
 

@@ -51,16 +51,24 @@ internal sealed class DataFolder : IDisposable
                 error);
         }
 
-        UnixFile.RequireUsable(path);
-
-        // Up to version 0.8, the first list was written in place. If the power failed meanwhile, this node was not a voter yet.
-        if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
+        try
         {
-            File.Delete(SavedVoters);
-        }
+            UnixFile.RequireUsable(path);
 
-        FinishSettingAside();
-        NodeId = ReadOrCreateId();
+            // Up to version 0.8, the first list was written in place. If the power failed meanwhile, this node was no voter yet.
+            if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
+            {
+                File.Delete(SavedVoters);
+            }
+
+            FinishSettingAside();
+            NodeId = ReadOrCreateId();
+        }
+        catch
+        {
+            _lock.Dispose();
+            throw;
+        }
     }
 
     public string Root { get; }

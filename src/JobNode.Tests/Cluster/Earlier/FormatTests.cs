@@ -15,7 +15,7 @@ namespace JobNode.Tests.Cluster.Earlier;
 
 /// <summary>
 /// Opens what earlier versions have stored. <c>Formats</c> has a data directory and a backup of each, and the jobs in them as
-/// that version listed them.
+/// that version listed them (0.8 listed those of 0.6). If the backup is older than the directory, it has a list of its own.
 /// </summary>
 public sealed class FormatTests : IDisposable
 {
@@ -27,15 +27,19 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.1")]
     [InlineData("0.2")]
     [InlineData("0.4")]
+    [InlineData("0.6")]
+    [InlineData("0.8")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), Folder);
-        Assert.Equal(await File.ReadAllLinesAsync(Sample($"{version}.jobs")), ListJobs(ReadState()));
+        Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
     [Theory]
     [InlineData("0.2")]
     [InlineData("0.4")]
+    [InlineData("0.6")]
+    [InlineData("0.8")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -44,8 +48,50 @@ public sealed class FormatTests : IDisposable
     }
 
     [Theory]
+    [InlineData("0.6", 0, 0)]
+    [InlineData("0.8", 5, 1)]
+    public async Task Leases_proofs_and_pauses_are_kept(string version, int pausedJobs, int pausedBatches)
+    {
+        await OfflineData.RestoreAsync(Sample($"{version}.backup"), Folder);
+        Assert.Equal((1, 1, pausedJobs, pausedBatches), Count(ReadState()));
+
+        // The directory has the backup as its snapshot, and as much again in its journal.
+        Directory.Delete(Folder, recursive: true);
+        Unpack(version);
+        await OfflineData.RecoverAsync(Folder, doIt: true, default);
+        Assert.Equal((2, 2, 2 * pausedJobs, 2 * pausedBatches), Count(ReadState()));
+
+        static (int Leases, int Proofs, int Jobs, int Batches) Count(JobTables tables) => (
+            tables.Leases.Records.Count,
+            tables.ReadPage(new JobFilter(), 1000, default).Item1.Count(job => job.HasProof),
+            tables.Pending.PausedCount,
+            tables.Pauses.All.Count);
+    }
+
+    [Theory]
+    [InlineData("0.6")]
+    [InlineData("0.8")]
+    public async Task A_node_goes_on_with_the_directory_of_one_that_was_killed(string version)
+    {
+        Unpack(version);
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataFolder = Folder });
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.CrashAsync(0);
+        await cluster.StartAsync();
+
+        // Finished jobs may have been forgotten, because they are old.
+        static bool IsPending(string job) => job.Contains("\tpending\t", StringComparison.Ordinal);
+        Assert.Equal(
+            (await File.ReadAllLinesAsync(Sample($"{version}.jobs"))).Where(IsPending),
+            cluster.JobsOf(0).Read(ListJobs).Where(IsPending));
+    }
+
+    [Theory]
     [InlineData("0.2", "127.0.0.1:27401")]
     [InlineData("0.4", "node-71980ad2b2214bfb")]
+    [InlineData("0.6", "node-cc738cd18e4545ea")]
+    [InlineData("0.8", "node-6073af1e62674245")]
     public void A_voter_keeps_its_name_when_it_moves(string version, string name)
     {
         Unpack(version);
@@ -120,6 +166,7 @@ public sealed class FormatTests : IDisposable
     [Theory]
     [InlineData("0.1")]
     [InlineData("0.4")]
+    [InlineData("0.8")]
     public async Task A_backup_may_be_packed_but_not_cut_or_damaged(string version)
     {
         byte[] whole = await File.ReadAllBytesAsync(Sample($"{version}.backup"));
@@ -143,12 +190,22 @@ public sealed class FormatTests : IDisposable
 
         await File.WriteAllBytesAsync(file, packed.ToArray());
         await OfflineData.RestoreAsync(file, Folder);
-        Assert.Equal(await File.ReadAllLinesAsync(Sample($"{version}.jobs")), ListJobs(ReadState()));
+        Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    private static string Sample(string name) => Repository.PathOf($"src/JobNode.Tests/Cluster/Earlier/Formats/{name}");
+    internal static string Sample(string name) => Repository.PathOf($"src/JobNode.Tests/Cluster/Earlier/Formats/{name}");
+
+    internal static void Unpack(string version, string folder)
+    {
+        using var packed = new GZipStream(File.OpenRead(Sample($"{version}.tgz")), CompressionMode.Decompress);
+        Directory.CreateDirectory(folder);
+        TarFile.ExtractToDirectory(packed, folder, overwriteFiles: false);
+    }
+
+    private static string[] JobsOfBackup(string version) =>
+        File.ReadAllLines(new[] { Sample($"{version}.backup.jobs"), Sample($"{version}.jobs") }.First(File.Exists));
 
     private static Google.Protobuf.ByteString Key(ulong number) => new UInt128(0, number).ToBytes();
 
@@ -176,12 +233,7 @@ public sealed class FormatTests : IDisposable
         return lines;
     }
 
-    private void Unpack(string version)
-    {
-        using var packed = new GZipStream(File.OpenRead(Sample($"{version}.tgz")), CompressionMode.Decompress);
-        Directory.CreateDirectory(Folder);
-        TarFile.ExtractToDirectory(packed, Folder, overwriteFiles: false);
-    }
+    private void Unpack(string version) => Unpack(version, Folder);
 
     private JobTables ReadState() =>
         SnapshotFile.Load(SnapshotFile.FindNewest(Path.Combine(Folder, "snapshots"))!.File.FullName);
