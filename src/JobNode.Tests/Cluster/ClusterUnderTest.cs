@@ -67,10 +67,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public IEnumerable<int> Running => Enumerable.Range(0, Count).Where(i => _nodes[i] is not null);
 
     public T Get<T>(int node)
-        where T : notnull => _nodes[node]!.App.Services.GetRequiredService<T>();
+        where T : notnull => NodeAt(node).App.Services.GetRequiredService<T>();
 
     /// <summary>The disk of a running node, which can hang. Stopping the node releases it.</summary>
-    public SimulatedDisk DiskOf(int node) => _nodes[node]!.Disk;
+    public SimulatedDisk DiskOf(int node) => NodeAt(node).Disk;
 
     public NodeOptions OptionsOf(int node) => _options[node];
 
@@ -146,7 +146,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <exception cref="HttpRequestException">It was refused, or the answer was lost.</exception>
     public async Task<string> EnqueueAsync(
         int node, ulong iterations = 1, string body = "x", CancellationToken token = default) =>
-        (await CallAsync(HttpMethod.Put, node, $"/enqueue?iterations={iterations}", ApiJson.Default.EnqueuedJob, body, token)).Id;
+        (await CallAsync(
+            HttpMethod.Put, node, $"/enqueue?iterations={iterations}", ApiJson.Default.EnqueuedJob, body, token: token)).Id;
 
     public Task<List<PulledJob>> PullAsync(int node, int top) =>
         CallAsync(HttpMethod.Post, node, $"/pullCompleted?top={top}", ApiJson.Default.ListPulledJob);
@@ -204,7 +205,19 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     /// <summary>What each node knows, for the message of a failed test.</summary>
-    private string Describe() => string.Join('\n', Running.Select(node =>
+    public string Describe() => string.Join('\n', Running.Select(node =>
+    {
+        try
+        {
+            return Describe(node);
+        }
+        catch (ObjectDisposedException)
+        {
+            return $"{_options[node].ClusterListen}: has just stopped";
+        }
+    }));
+
+    private string Describe(int node)
     {
         var log = Get<VoterLog>(node);
         return $"{_options[node].ClusterListen}: follows {Get<LeaderFinder>(node).Current} in term "
@@ -212,8 +225,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             + $"{log.Committed}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<Formation>(node).Voters)}"
             + $"{(Get<Formation>(node).AwaitsAdmission ? ", awaits admission" : "")}; "
             + $"{string.Join(' ', Get<NodeCondition>(node).Warnings)} {log.Failure} "
-            + NodeHost.FindFailure(_nodes[node]!.App.Services);
-    }));
+            + NodeHost.FindFailure(NodeAt(node).App.Services);
+    }
 
     public async ValueTask DisposeAsync()
     {
@@ -222,13 +235,21 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Directory.Delete(_root, recursive: true);
     }
 
+    private Node NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
+
     private static Task UntilAsync(Func<bool> isSo, Func<string> belief) => UntilAsync(() => Task.FromResult(isSo()), belief);
 
     /// <summary>Calls as clients should: while the cluster has no leader, the call is repeated with the same key.</summary>
-    private async Task<T> CallAsync<T>(
-        HttpMethod method, int node, string path, JsonTypeInfo<T> type, string body = "", CancellationToken token = default)
+    public async Task<T> CallAsync<T>(
+        HttpMethod method,
+        int node,
+        string path,
+        JsonTypeInfo<T> type,
+        string body = "",
+        string? key = null,
+        CancellationToken token = default)
     {
-        string key = Guid.NewGuid().ToString();
+        key ??= Guid.NewGuid().ToString();
         int failures = Volatile.Read(ref _powerFailures);
         for (int left = 10; ; left--)
         {
