@@ -7,6 +7,10 @@ tests:
     input_series:
       - {series: 'up{job="jobnode-Down", instance="a"}', values: "1x20 0x60"}
       - {series: 'jobnode_has_leader{job="NoLeader", instance="a"}', values: "1x20 0x60"}
+      - {series: 'jobnode_commit_stall_seconds{job="NoLeader", instance="a"}', values: "0x20 60+60x60"}
+      - {series: 'jobnode_has_leader{job="CannotCommit", instance="a"}', values: "1x80"}
+      - {series: 'jobnode_commit_stall_seconds{job="CannotCommit", instance="a"}', values: "0x20 60+60x60"}
+      - {series: 'jobnode_disk_stall_seconds{job="DiskHangs", instance="a"}', values: "0x20 60+60x60"}
       - {series: 'jobnode_is_leader{job="OneLossFromStopping", instance="a"}', values: "1x80"}
       - {series: 'jobnode_is_leader{job="OneLossFromStopping", instance="b"}', values: "0x80"}
       - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="a", role="voter", alive="true"}', values: "3x20 2x60"}
@@ -51,6 +55,8 @@ tests:
         exp_samples:
           - {labels: '{alertname="JobnodeDown", job="jobnode-Down"}', value: 1}
           - {labels: '{alertname="JobnodeNoLeader", job="NoLeader"}', value: 1}
+          - {labels: '{alertname="JobnodeCannotCommit", job="CannotCommit"}', value: 1}
+          - {labels: '{alertname="JobnodeDiskHangs", job="DiskHangs"}', value: 1}
           - {labels: '{alertname="JobnodeOneLossFromStopping", job="OneLossFromStopping"}', value: 1}
           - {labels: '{alertname="JobnodeOneLossFromStopping", job="TwoOfFiveLost"}', value: 1}
           - {labels: '{alertname="JobnodeLeaderChanges", job="LeaderChanges"}', value: 1}

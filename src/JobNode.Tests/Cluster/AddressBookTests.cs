@@ -45,6 +45,18 @@ public sealed class AddressBookTests : IDisposable
         Assert.Equal(["10.0.0.9:5001", "10.0.0.2:5001"], book.OfVoters.OrderDescending());
     }
 
+    [Fact]
+    public void The_address_of_a_removed_voter_is_retired_until_a_node_is_heard_there()
+    {
+        AddressBook book = Open("10.0.0.1:5001");
+        book.Learn("node-2", "10.0.0.2:5001");
+        book.LearnVoters([Own, "node-2"]);
+        book.LearnVoters([Own]);
+        Assert.True(book.IsRetired("10.0.0.2:5001"));
+        book.Learn("node-3", "10.0.0.2:5001");
+        Assert.False(book.IsRetired("10.0.0.2:5001"));
+    }
+
     public void Dispose()
     {
         _folder.Dispose();

@@ -1,34 +1,11 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Cluster;
-using JobNode.Protocol;
 
 namespace JobNode.Tests.Cluster;
 
 /// <summary>Fails if an update of DotNext renames the private fields that hold its time-outs.</summary>
 public sealed class RaftPaceTests
 {
-    [Fact]
-    public async Task While_a_disk_is_slow_it_is_measured_again_although_nobody_sends_jobs()
-    {
-        await using var cluster = new ClusterUnderTest(1);
-        await cluster.StartAsync();
-        await cluster.UntilWellAsync();
-        var log = cluster.Get<VoterLog>(0);
-        var roster = cluster.Get<Roster>(0);
-        long before = log.LastIndex;
-        await Task.Delay(1_000);
-        Assert.Equal(before, log.LastIndex);
-        await ClusterUnderTest.UntilAsync(
-            () =>
-            {
-                var report = new Report(roster.Report);
-                report.Members[0].WriteSeconds = 0.5;
-                roster.Report = report;
-                return log.LastIndex > before;
-            },
-            "the cluster writes something");
-    }
-
     [Fact]
     public async Task An_election_takes_longer_while_disks_are_slow()
     {

@@ -21,6 +21,7 @@ public sealed class CertificateTests : IDisposable
     private readonly CertificateFolder _strangers = new("another CA");
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
+    private readonly Refusals _refusals = new(TimeProvider.System);
 
     [Fact]
     public async Task Nodes_of_one_cluster_talk_over_http2()
@@ -74,7 +75,7 @@ public sealed class CertificateTests : IDisposable
     {
         TlsFiles files = _cluster.Make("a");
         var options = new NodeOptions { DataFolder = "", ApiTls = files };
-        var certificates = new Certificates(options, new Refusals(), _time, _log.For<Certificates>());
+        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
         string first = await ShownAsync(node);
 
@@ -95,7 +96,7 @@ public sealed class CertificateTests : IDisposable
     public async Task A_node_with_a_certificate_also_answers_plain_HTTP_if_it_is_told_to(bool isToldTo)
     {
         var options = new NodeOptions { DataFolder = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = isToldTo };
-        var certificates = new Certificates(options, new Refusals(), _time, _log.For<Certificates>());
+        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
         Assert.NotEmpty(await ShownAsync(node));
         var address = new UriBuilder(UrlOf(node)) { Scheme = "http" };
@@ -263,7 +264,7 @@ public sealed class CertificateTests : IDisposable
     }
 
     private Certificates Open(TlsFiles cluster) =>
-        new(new NodeOptions { DataFolder = "", ClusterTls = cluster }, new Refusals(), _time, _log.For<Certificates>());
+        new(new NodeOptions { DataFolder = "", ClusterTls = cluster }, _refusals, _time, _log.For<Certificates>());
 
     private void AssertRefused(TlsFiles files, params string[] reasons)
     {

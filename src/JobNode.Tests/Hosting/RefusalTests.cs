@@ -18,7 +18,7 @@ public sealed class RefusalTests : IDisposable
 {
     private readonly CertificateFolder _cluster = new();
     private readonly CertificateFolder _strangers = new("another CA");
-    private readonly Refusals _refusals = new();
+    private readonly Refusals _refusals = new(TimeProvider.System);
     private readonly RecordedLog _log = new();
 
     [Fact]
@@ -98,33 +98,34 @@ public sealed class RefusalTests : IDisposable
 
     private ClusterNetwork Connect(NodeOptions options)
     {
-        var certificates = new Certificates(options, new Refusals(), TimeProvider.System, _log.For<Certificates>());
-        var token = new JoinToken(options, new Refusals(), TimeProvider.System, _log.For<JoinToken>());
+        (Certificates certificates, JoinToken token) = KeysOf(options);
+        var peers = new PeerAuthenticator(token, certificates, TimeProvider.System);
         return new ClusterNetwork(
             options.ClusterTls is null ? "http" : "https",
-            () =>
-            {
-                SocketsHttpHandler handler = ClusterNetwork.CreateHandler();
-                handler.SslOptions = certificates.ForCallsToNodes ?? handler.SslOptions;
-                return _refusals.Watch(token.ShowOver(handler));
-            },
+            () => _refusals.Watch(peers.CreateHandler(calls => calls)),
             new NodeAddress("", "", "", []),
             log: null!,
             book: null!);
     }
 
+    private (Certificates, JoinToken) KeysOf(NodeOptions options) => (
+        new(options, new Refusals(TimeProvider.System), TimeProvider.System, _log.For<Certificates>()),
+        new(options, new Refusals(TimeProvider.System), TimeProvider.System, _log.For<JoinToken>()));
+
     private async Task<WebApplication> StartAsync(NodeOptions options)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders().AddProvider(_log).SetMinimumLevel(LogLevel.Error);
-        var certificates = new Certificates(options, new Refusals(), TimeProvider.System, _log.For<Certificates>());
+        (Certificates certificates, JoinToken token) = KeysOf(options);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, port =>
         {
             port.Protocols = HttpProtocols.Http2;
             certificates.UseOnClusterPort(port);
         }));
         WebApplication app = builder.Build();
-        app.Use(new JoinToken(options, new Refusals(), TimeProvider.System, _log.For<JoinToken>()).CheckAsync);
+        app.Use((http, next) => http.Request.Path == TokenProof.Path
+            ? token.ProveAsync(http, certificates.Binding)
+            : token.CheckAsync(http, next));
         await app.StartAsync();
         return app;
     }

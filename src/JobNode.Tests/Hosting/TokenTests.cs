@@ -20,6 +20,7 @@ public sealed class TokenTests : IDisposable
     private readonly string _file = Path.GetTempFileName();
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
+    private readonly Refusals _refusals = new(TimeProvider.System);
 
     [Theory]
     [InlineData("/open", "nobody unknown enqueue pull admin")]
@@ -333,7 +334,7 @@ public sealed class TokenTests : IDisposable
     }
 
     [Fact]
-    public async Task Nodes_show_the_first_join_token_and_accept_all_of_the_file()
+    public async Task Nodes_accept_all_join_tokens_of_the_file()
     {
         await File.WriteAllTextAsync(_file, "the-old-join-token\nthe-new-join-token\n");
         await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", JoinTokenFile = _file });
@@ -343,13 +344,10 @@ public sealed class TokenTests : IDisposable
 
         async Task<HttpStatusCode> JoinAsync(string token)
         {
-            string file = Path.GetTempFileName();
-            await File.WriteAllTextAsync(file, token);
-            var own = new JoinToken(
-                new NodeOptions { DataFolder = "", JoinTokenFile = file }, new Refusals(), _time, _log.For<JoinToken>());
-            using var client = new HttpClient(own.ShowOver(new SocketsHttpHandler()));
-            using HttpResponseMessage answer = await client.GetAsync($"{node.Urls.Single()}/open");
-            File.Delete(file);
+            using var client = new HttpClient();
+            using var request = new HttpRequestMessage(HttpMethod.Get, $"{node.Urls.Single()}/open");
+            JoinToken.AddTo(request, token);
+            using HttpResponseMessage answer = await client.SendAsync(request);
             return answer.StatusCode;
         }
     }
@@ -376,7 +374,7 @@ public sealed class TokenTests : IDisposable
         var tokens = new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>());
         app.Use(tokens.CheckAsync);
         tokens.MapCaller(app);
-        app.Use(new JoinToken(options, new Refusals(), _time, _log.For<JoinToken>()).CheckAsync);
+        app.Use(new JoinToken(options, _refusals, _time, _log.For<JoinToken>()).CheckAsync);
         app.MapGet("/open", () => Results.Ok()).AllowAnonymous();
         app.MapGet("/read", () => Results.Ok());
         app.MapGet("/endless", async (HttpContext http) =>

@@ -163,6 +163,7 @@ internal static class ClusterEndpoints
             { Alive: false } => "does not answer",
             { Draining: true } => "is shutting down",
             { Failure: not null } => "had to start over moments ago",
+            { Stalled: true } => "is stalled",
             { EntriesBehind: > 0 } => "lacks a part of the log",
             _ => null,
         }))];

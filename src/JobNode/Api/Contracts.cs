@@ -133,11 +133,12 @@ internal sealed record ClusterStatus(
 /// <param name="Address">Its cluster address.</param>
 /// <param name="ApiAddress">Its API address.</param>
 /// <param name="Role">leader, voter or worker.</param>
-/// <param name="State">ready, starting, noQuorum, disconnected, draining, diskLow or memoryLow.</param>
+/// <param name="State">ready, starting, noQuorum, disconnected, stalled, draining, diskLow or memoryLow.</param>
 /// <param name="Version">Version of jobnode.</param>
 /// <param name="Isa">Hash kernel in use, such as avx2.</param>
 /// <param name="Warnings">What is wrong with this node, and what to do.</param>
 /// <param name="Refusal">Why it refuses new jobs although there is a leader, or null.</param>
+/// <param name="Stalled">True if none of its commands has been committed for seconds, although it keeps trying.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -147,7 +148,8 @@ internal sealed record NodeStatus(
     string Version,
     string Isa,
     IReadOnlyList<string> Warnings,
-    string? Refusal = null);
+    string? Refusal = null,
+    bool Stalled = false);
 
 /// <summary>Jobs by state. Running ones are not counted as pending.</summary>
 /// <param name="Pending">Jobs that wait.</param>
@@ -196,6 +198,7 @@ internal sealed record QueueStatus(
 /// <param name="Refusal">Why it and the other nodes refuse each other, if they do; else null.</param>
 /// <param name="Differs">If the data of this voter is not that of the others, which must never happen: fromMost, or fromOthers if
 /// no majority has the same; else null.</param>
+/// <param name="Stalled">True if its commands are not committed, or its disk does not complete writes.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -218,7 +221,8 @@ internal sealed record MemberStatus(
     string? Failure,
     IReadOnlyList<string> Warnings,
     string? Refusal = null,
-    string? Differs = null);
+    string? Differs = null,
+    bool Stalled = false);
 
 /// <summary>The answer to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>

@@ -6,7 +6,8 @@ namespace JobNode.Api;
 /// <summary>Notes in the logbook how busy the cluster is. Saves what is new there, and exchanges it with the leader, so that any
 /// node can be lost or replaced.</summary>
 internal sealed class LogbookKeeper(
-    Logbook logbook, StatusView view, LeaderFinder leaders, ClusterNetwork network, TimeProvider time) : BackgroundService
+    Logbook logbook, BackgroundWriter writer, StatusView view, LeaderFinder leaders, ClusterNetwork network, TimeProvider time)
+    : BackgroundService
 {
     /// <summary>What is older than this is on all nodes, except those that have just started.</summary>
     private const int RecentMs = 10 * 60_000;
@@ -27,10 +28,11 @@ internal sealed class LogbookKeeper(
 
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long sinceMs = isWhole ? 0 : Math.Max(0, Interlocked.Read(ref _sharedMs) - RecentMs);
+        using var timeout = new CancellationTokenSource(Patience, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
         try
         {
-            logbook.Add(await network.ClientOf(leader).ShareLogbookAsync(
-                logbook.Read(sinceMs), deadline: DateTime.UtcNow + Patience, cancellationToken: token));
+            logbook.Add(await network.ClientOf(leader).ShareLogbookAsync(logbook.Read(sinceMs), cancellationToken: either.Token));
             Interlocked.Exchange(ref _sharedMs, nowMs);
         }
         catch (Exception error) when (ClusterNetwork.EndsCall(error) && !token.IsCancellationRequested)
@@ -75,13 +77,13 @@ internal sealed class LogbookKeeper(
                 {
                     (saved, leader) = (logbook.Changes, leaders.Current);
                     await ShareAsync(isWhole: false, stoppingToken);
-                    logbook.Save();
+                    writer.Post(logbook, logbook.Save);
                 }
             }
         }
         finally
         {
-            logbook.Save();
+            writer.Post(logbook, logbook.Save);
         }
     }
 }

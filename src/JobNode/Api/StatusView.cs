@@ -15,6 +15,7 @@ internal sealed class StatusView(
     VoterLog log,
     ReplicatedJobs jobs,
     NodeCondition condition,
+    NodeProgress progress,
     Formation formation,
     Roster roster,
     Admission admission,
@@ -22,10 +23,12 @@ internal sealed class StatusView(
     ChainKernel kernel,
     NodeOptions options)
 {
-    public string WhyNotReady =>
-        formation.Obstacle ?? worker.Obstacle ?? (leaders.Current is not null && condition.Warnings is [var first, ..]
-            ? first
-            : "There is no leader: a majority of the voters must be running. GET /status lists them.");
+    public string WhyNotReady => formation.Obstacle ?? worker.Obstacle ?? (leaders.Current, condition.Warnings) switch
+    {
+        ({ } leader, _) when IsStalled(leader) && !progress.IsDiskHung => NodeCondition.CannotCommit,
+        (not null, [var first, ..]) => first,
+        _ => "There is no leader: a majority of the voters must be running. GET /status lists them.",
+    };
 
     /// <summary>Sums over all nodes, as the leader last reported them, or null if it never has.</summary>
     public Totals? Totals => roster.Report is { } report ? TotalsOf(report) : null;
@@ -76,7 +79,7 @@ internal sealed class StatusView(
         [
             .. nodes.Select(node => node.Alive ? node : node with
             {
-                Refusal = formation.IsReplaced(node.Address)
+                Refusal = formation.IsReplaced(node.Address) && !refusals[node.Address].Contains(ClusterIdentity.Foreign)
                     ? "a node without its data runs there now, and gets a copy once there is a leader."
                     : WhyRefused(node.Address, refusals),
             }),
@@ -92,7 +95,8 @@ internal sealed class StatusView(
                 kernel.Best.Name,
                 [.. me.Warnings, .. worker.Obstacle is { } obstacle ? [obstacle] : Array.Empty<string>(),
                     .. DescribeStrangers(refusals, nodes)],
-                admission.FindRefusal()?.Detail),
+                admission.FindRefusal()?.Detail,
+                IsStalled(leader)),
             leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
             raft.AuditTrail.Term,
             raft.AuditTrail.LastCommittedEntryIndex,
@@ -151,11 +155,18 @@ internal sealed class StatusView(
     /// <summary>Leaders of earlier versions send all nodes instead of the totals.</summary>
     private static Totals TotalsOf(Report report) => report.Totals ?? report.Members.Sum();
 
+    /// <summary>Whether this node cannot commit. If its leader cannot, it need not wait for commands of its own to find out.
+    /// </summary>
+    private bool IsStalled(string? leader) => progress.CannotCommit || (leaders.IsSelf
+        ? progress.IsDiskHung
+        : roster.Report?.Members.FirstOrDefault(member => member.IsLeader) is { IsStalled: true } it && it.Address == leader);
+
     private string StateOf(Member me, string? leader) =>
         me.Draining ? "draining"
         : formation.Obstacle is not null ? "starting"
         : worker.Obstacle is not null ? "disconnected"
         : leader is null ? (formation.Voters.Count == 0 && roster.Report is null ? "starting" : "noQuorum")
+        : IsStalled(leader) ? "stalled"
         : me is { DiskLow: true, IsVoter: true } ? "diskLow"
         : me.MemoryLow ? "memoryLow"
         : "ready";
@@ -181,5 +192,6 @@ internal sealed class StatusView(
         member.Quarantine.Length == 0 ? null : member.Quarantine,
         member.Failure.Length == 0 ? null : member.Failure,
         [.. member.Warnings],
-        Differs: member.Difference.Length == 0 ? null : member.Difference);
+        Differs: member.Difference.Length == 0 ? null : member.Difference,
+        Stalled: member.IsStalled);
 }

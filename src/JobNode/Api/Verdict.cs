@@ -14,7 +14,9 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     {
         MemberStatus[] voters = [.. status.Nodes.Where(node => node.Role is "leader" or "voter")];
         int majority = (voters.Length / 2) + 1;
-        int spare = voters.Count(IsWell) - majority;
+
+        // Without a leader, all nodes stall, and what they last reported about that is out of date.
+        int spare = voters.Count(node => IsWell(status.Leader is null ? node with { Stalled = false } : node)) - majority;
         if (status.Node.State == "starting" || (status.Leader is not null && status.Nodes.Count == 0))
         {
             string[] warnings = [.. status.Node.Warnings.Where(warning => warning != status.Node.Refusal)];
@@ -31,6 +33,16 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         }
 
         string[] findings = [.. FindingsOf(status)];
+        if (status.Node.Stalled && (status.Leader is not null || voters.Count(node => node.Alive) >= majority))
+        {
+            return new(
+                "down",
+                "Stalled",
+                "Nothing that this node sends is committed. Accepted jobs are safe, but it can neither accept jobs nor deliver "
+                + "results now.",
+                findings);
+        }
+
         if (status.Leader is null)
         {
             return spare >= 0
@@ -72,7 +84,8 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     }
 
     /// <summary>Whether it could keep the cluster going if others were lost.</summary>
-    private static bool IsWell(MemberStatus node) => node is { Alive: true, EntriesBehind: null or 0, Failure: null };
+    private static bool IsWell(MemberStatus node) =>
+        node is { Alive: true, EntriesBehind: null or 0, Failure: null, Stalled: false };
 
     private static IEnumerable<string> FindingsOf(ClusterStatus status)
     {

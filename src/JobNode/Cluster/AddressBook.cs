@@ -8,6 +8,7 @@ namespace JobNode.Cluster;
 internal sealed class AddressBook
 {
     private readonly DataFolder _folder;
+    private readonly BackgroundWriter? _writer;
     private readonly string _own;
     private readonly Lock _gate = new();
 
@@ -20,9 +21,15 @@ internal sealed class AddressBook
     private IReadOnlyCollection<string> _voters;
     private IReadOnlyList<string> _saved;
 
-    public AddressBook(DataFolder folder, NodeAddress self)
+    /// <summary>Addresses of voters that were removed during this run, until a node is heard there.</summary>
+    private ImmutableHashSet<string> _retired = [];
+
+    /// <param name="folder">Where the book is kept.</param>
+    /// <param name="self">This node.</param>
+    /// <param name="writer">Null to write on the caller's thread.</param>
+    public AddressBook(DataFolder folder, NodeAddress self, BackgroundWriter? writer = null)
     {
-        (_folder, _own, _saved) = (folder, folder.VoterName!.Authority, folder.KnownVoters);
+        (_folder, _writer, _own, _saved) = (folder, writer, folder.VoterName!.Authority, folder.KnownVoters);
 
         // A line has the name, the protocol if known, and the address. Up to version 0.3, it had only the address, which was also
         // the name. The disk may have changed it.
@@ -44,6 +51,12 @@ internal sealed class AddressBook
     /// <summary>The addresses of the last known voters.</summary>
     public IEnumerable<string> OfVoters => _voters.Select(Find).OfType<string>();
 
+    public bool HasVoters => _voters.Count > 0;
+
+    public bool IsVoter(string name) => _voters.Contains(name);
+
+    public bool IsRetired(string address) => _retired.Contains(address);
+
     /// <summary>Returns null if nobody has said yet where this voter is.</summary>
     public string? Find(string name) =>
         _addresses.GetValueOrDefault(name) is { } address && _names.GetValueOrDefault(address) == name ? address : null;
@@ -56,7 +69,7 @@ internal sealed class AddressBook
 
     public void Learn(string name, string address)
     {
-        if (Find(name) != address && name != _own)
+        if ((Find(name) != address || IsRetired(address)) && name != _own)
         {
             Set(name, address);
         }
@@ -71,6 +84,7 @@ internal sealed class AddressBook
                 return;
             }
 
+            _retired = _retired.Union(_voters.Except(names).Select(Find).OfType<string>());
             _voters = names;
 
             // Up to version 0.3, the address was the name.
@@ -102,6 +116,7 @@ internal sealed class AddressBook
             // Whoever had this address before is somewhere else now, and will say where, or has lost its data. This node knows
             // best where it is: a leader that has just been elected may still name a voter that was here before.
             _addresses = _addresses.SetItem(name, address);
+            _retired = _retired.Remove(address);
             _names = _names.SetItem(address, address == _addresses.GetValueOrDefault(_own) ? _own : name);
             Save();
         }
@@ -113,16 +128,34 @@ internal sealed class AddressBook
             .Select(name => ProtocolOf(name) is > 0 and var protocol
                 ? $"{name} {protocol} {_addresses[name]}"
                 : $"{name} {_addresses[name]}")];
-        if (!known.SequenceEqual(_saved))
+        if (known.SequenceEqual(_saved))
         {
-            try
+            return;
+        }
+
+        _saved = known;
+        if (_writer is null)
+        {
+            Write(known);
+        }
+        else
+        {
+            _writer.Post(this, () => Write(known));
+        }
+    }
+
+    private void Write(string[] known)
+    {
+        try
+        {
+            _folder.KnownVoters = known;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // NodeCondition reports a disk that is full or fails. The leader's next report leads to another attempt.
+            lock (_gate)
             {
-                _folder.KnownVoters = known;
-                _saved = known;
-            }
-            catch (IOException)
-            {
-                // The disk is full, which NodeCondition reports. The addresses only save time after the next start.
+                _saved = [];
             }
         }
     }

@@ -21,6 +21,8 @@ internal sealed partial class Formation(
     NodeAddress self,
     NodeOptions options,
     NodeLife life,
+    ClusterIdentity identity,
+    TimeProvider time,
     IHostApplicationLifetime node,
     ILogger<Formation> logger) : BackgroundService
 {
@@ -31,6 +33,10 @@ internal sealed partial class Formation(
 
     private volatile IReadOnlyList<string> _voters = [];
     private volatile bool _isAdmitted;
+
+    /// <summary>Whether this node, if it ran alone, has asked its peers. Until then, it may be about to give up its cluster, and
+    /// no worker should be bound to that.</summary>
+    private volatile bool _hasAskedPeers = self.Peers.All(peer => peer == self.Cluster);
 
     /// <summary>The leader of the cluster that this node can only join once it has no more jobs, or null.</summary>
     private volatile string? _leaderToJoin;
@@ -70,6 +76,11 @@ internal sealed partial class Formation(
         if (!log.IsOpen || IsRestored)
         {
             return log.IsOpen ? "it is about to found a cluster of its own" : "it is still reading its data";
+        }
+
+        if (identity.IsForeign(history))
+        {
+            return "it belongs to another cluster";
         }
 
         if (AwaitsAdmission)
@@ -114,7 +125,8 @@ internal sealed partial class Formation(
             book.Learn(name, greeting.Address);
         }
 
-        string? leader = _leaderToJoin ?? leaders.Current;
+        bool isAlone = IsVoter && _voters.Count == 1;
+        string? leader = isAlone && !_hasAskedPeers ? null : _leaderToJoin ?? leaders.Current;
         return new GreetingReply
         {
             Node = folder.NodeId,
@@ -124,7 +136,8 @@ internal sealed partial class Formation(
             Partners = { founding.Partners },
             Founders = { folder.Founders },
             IsMember = _voters.Count > 0 || !log.IsOpen || IsRestored,
-            IsAlone = IsVoter && _voters.Count == 1,
+            IsAlone = isAlone,
+            History = identity.Id,
             Leader = leader == greeting.Address ? "" : leader ?? "",
             Obstacle = Obstacle ?? "",
             Twin = twin ?? "",
@@ -158,6 +171,7 @@ internal sealed partial class Formation(
 
         Obstacle = null;
         await EnterClusterAsync([.. self.Peers.Where(peer => peer != self.Cluster)], stoppingToken);
+        _hasAskedPeers = true;
         await WatchMajorityAsync(stoppingToken);
     }
 
@@ -204,7 +218,7 @@ internal sealed partial class Formation(
     /// <summary>Says what to do if so many voters have lost their data that no majority can ever be found.</summary>
     private async Task WatchMajorityAsync(CancellationToken token)
     {
-        for (; ; await Task.Delay(Pause, token))
+        for (; ; await Task.Delay(Pause, time, token))
         {
             if (leaders.Current is not null || !IsVoter || _voters.Count == 1)
             {
@@ -235,11 +249,12 @@ internal sealed partial class Formation(
         }
 
         // Others may join this node. But if they hold jobs as well, somebody must decide which jobs to keep.
-        for (; _voters.Count == 1; await Task.Delay(Pause, token))
+        for (; _voters.Count == 1; await Task.Delay(Pause, time, token))
         {
             GreetingReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetingReply>()];
             _leaderToJoin = replies.Where(reply => !ShouldJoinThis(reply)).Select(reply => reply.Leader)
                 .FirstOrDefault(leader => leader.Length > 0);
+            _hasAskedPeers = true;
             string[] alone = [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)];
             Obstacle = (_leaderToJoin, alone) switch
             {
@@ -267,7 +282,7 @@ internal sealed partial class Formation(
     private async Task JoinOrFormAsync(string[] others, CancellationToken token)
     {
         bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.Founders).Contains(self.Cluster);
-        for (; ; await Task.Delay(isInList || founding.Partners.Contains(self.Cluster) ? PauseOfFounders : Pause, token))
+        for (; ; await Task.Delay(isInList || founding.Partners.Contains(self.Cluster) ? PauseOfFounders : Pause, time, token))
         {
             GreetingReply?[] replies = await GreetAsync(others, token);
             if (replies.FirstOrDefault(reply => reply?.Founders.Contains(folder.NodeId) == true) is { } founded)
@@ -307,7 +322,9 @@ internal sealed partial class Formation(
     /// <summary>Forms a cluster of the nodes with these ids, the first of which identifies it.</summary>
     private async Task FormAsync(IReadOnlyList<string> founders, CancellationToken token)
     {
-        folder.Founders = founders;
+        // The sync must not block a pool thread.
+        await Task.Factory.StartNew(
+            () => folder.Founders = founders, token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         log.Found(founders[0]);
         await SaveVotersAsync(founders.Select(VoterName.Of), token);
         Obstacle = null;

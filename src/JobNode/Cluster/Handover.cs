@@ -16,6 +16,7 @@ internal sealed class Handover(
     Roster roster,
     NodeAddress self,
     NodeCondition condition,
+    TimeProvider time,
     IHostApplicationLifetime node)
 {
     /// <summary>Longer than elections usually take, but shorter than callers wait for a leader.</summary>
@@ -33,10 +34,16 @@ internal sealed class Handover(
     /// <returns>The next leader's cluster address, or null if no other voter took over in time.</returns>
     public async Task<string?> TransferAsync(IEnumerable<string>? rivals)
     {
-        await Task.WhenAll((rivals ?? FindWeak(roster.Nodes, self.Cluster)).Select(AskToStandByAsync));
-        await StandByAsync(LeaderStandby);
+        await StepDownAsync(rivals);
         await _standby;
         return raft.Leader is { IsRemote: true } next ? book.AddressOf(VoterName.Of(next)) : null;
+    }
+
+    /// <summary>As <see cref="TransferAsync"/>, but does not wait for the next leader.</summary>
+    public async Task StepDownAsync(IEnumerable<string>? rivals = null)
+    {
+        await Task.WhenAll((rivals ?? FindWeak(roster.Nodes, self.Cluster)).Select(AskToStandByAsync));
+        await StandByAsync(LeaderStandby);
     }
 
     /// <summary>Goes on standby as a rival of the next leader, or because this node shuts down.</summary>
@@ -59,11 +66,11 @@ internal sealed class Handover(
 
     /// <summary>Goes on standby until another node leads, or this time is over. A node that is shutting down stays on
     /// standby.</summary>
-    private async Task StandByAsync(TimeSpan time)
+    private async Task StandByAsync(TimeSpan duration)
     {
         IClusterMember? last = raft.Leader;
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(node.ApplicationStopping);
-        limit.CancelAfter(time);
+        using var timeout = new CancellationTokenSource(duration, time);
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(node.ApplicationStopping, timeout.Token);
         try
         {
             if (last is { IsRemote: false })
@@ -73,7 +80,7 @@ internal sealed class Handover(
             }
 
             await raft.EnableStandbyModeAsync(limit.Token);
-            _standby = EndStandbyAsync(last, time);
+            _standby = EndStandbyAsync(last, duration);
         }
         catch (OperationCanceledException)
         {
@@ -81,12 +88,12 @@ internal sealed class Handover(
         }
     }
 
-    private async Task EndStandbyAsync(IClusterMember? last, TimeSpan time)
+    private async Task EndStandbyAsync(IClusterMember? last, TimeSpan duration)
     {
-        long started = Environment.TickCount64;
-        while ((raft.Leader is not { } leader || leader == last) && Environment.TickCount64 - started < time.TotalMilliseconds)
+        long started = time.GetTimestamp();
+        while ((raft.Leader is not { } leader || leader == last) && time.GetElapsedTime(started) < duration)
         {
-            await Task.Delay(Pause, node.ApplicationStopping);
+            await Task.Delay(Pause, time, node.ApplicationStopping);
         }
 
         if (!condition.IsDraining)

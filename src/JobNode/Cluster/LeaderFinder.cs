@@ -1,12 +1,12 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Grpc.Core;
 using JobNode.Protocol;
 
 namespace JobNode.Cluster;
 
-/// <summary>Finds the leader. Voters know it from raft, and other nodes ask them.</summary>
+/// <summary>Finds the leader. Voters know it from raft, and other nodes ask them. It is never that of another
+/// cluster.</summary>
 internal sealed class LeaderFinder(
     IRaftCluster raft,
     Leadership leadership,
@@ -15,14 +15,18 @@ internal sealed class LeaderFinder(
     DataFolder folder,
     NodeAddress self,
     NodeLife life,
+    ClusterIdentity identity,
+    NodeProgress progress,
+    Refusals refusals,
+    TimeProvider time,
     IHostApplicationLifetime node)
 {
-    /// <summary>Raft reports a dead leader until the next election, so it is ignored for this long, while others are
-    /// asked.</summary>
-    private const int LostMs = 200;
-
     /// <summary>Raft sends messages all the time, and waits for an answer as long as two elections take.</summary>
     private const int SilentElections = 4;
+
+    /// <summary>Raft reports a dead leader until the next election, so it is ignored for this long, while others are
+    /// asked.</summary>
+    private static readonly TimeSpan LostTime = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan PauseBetweenLooks = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan PauseBetweenQuestions = TimeSpan.FromMilliseconds(200);
@@ -40,10 +44,11 @@ internal sealed class LeaderFinder(
     {
         get
         {
-            string? leader = raft.Leader is { } known && (known.IsRemote || HasMajority)
+            // While raft waits for a hung disk, it handles no messages, and would name the same leader for ever.
+            string? leader = raft.Leader is { } known && (known.IsRemote ? !progress.IsDiskHung : HasMajority)
                 ? book.Find(VoterName.Of(known))
                 : _heard;
-            return leader == _lost && Environment.TickCount64 - Interlocked.Read(ref _lostAt) < LostMs ? null : leader;
+            return leader == _lost && time.GetElapsedTime(Interlocked.Read(ref _lostAt)) < LostTime ? null : leader;
         }
     }
 
@@ -68,7 +73,7 @@ internal sealed class LeaderFinder(
             _heard = null;
         }
 
-        Interlocked.Exchange(ref _lostAt, Environment.TickCount64);
+        Interlocked.Exchange(ref _lostAt, time.GetTimestamp());
         _lost = leader;
     }
 
@@ -89,43 +94,82 @@ internal sealed class LeaderFinder(
 
     private async Task<string> SearchAsync(CancellationToken token)
     {
-        for (long? asked = null; ; await Task.Delay(PauseBetweenLooks, token))
+        for (long? asked = null; ; await Task.Delay(PauseBetweenLooks, time, token))
         {
             if (Current is { } leader)
             {
                 return leader;
             }
 
-            if (asked is null || Stopwatch.GetElapsedTime(asked.Value) > PauseBetweenQuestions)
+            if ((asked is null || time.GetElapsedTime(asked.Value) > PauseBetweenQuestions) && identity.MayFollow)
             {
                 // Does not wait for the answers, because one may take a second, and raft may know the leader earlier.
-                asked = Stopwatch.GetTimestamp();
+                asked = time.GetTimestamp();
                 _ = AskAsync(token);
             }
         }
     }
 
+    /// <summary>Believes the nodes of this cluster. Only if none of them answers may a node without a cluster believe any of its
+    /// peers.</summary>
     private async Task AskAsync(CancellationToken token)
     {
-        await foreach (Task<GreetingReply?> answer in Task.WhenEach(GreetOthers(token)).WithCancellation(token))
+        var strangers = new List<GreetingReply>();
+        bool isOwnHeard = false;
+        bool knowsVoters = book.HasVoters;
+        var answers = OtherAddresses().Select(async address => (address, await GreetAsync(address, token)));
+        await foreach (Task<(string, GreetingReply?)> answer in Task.WhenEach(answers).WithCancellation(token))
         {
-            if (await answer is { Leader.Length: > 0 } reply)
+            (string address, GreetingReply? reply) = await answer;
+            if (reply is null || identity.IsForeign(reply))
             {
-                _heard = reply.Leader;
-                if (!book.OfVoters.Contains(reply.Leader))
-                {
-                    // It has moved while this node could not be reached. Its answer says who it is.
-                    await GreetAsync(reply.Leader, token);
-                }
-
-                return;
+                continue;
             }
+
+            isOwnHeard |= identity.IsOwn(reply);
+            if (identity.IsOwn(reply) || !knowsVoters)
+            {
+                if (await TryFollowAsync(reply, token))
+                {
+                    return;
+                }
+            }
+            else if (self.Peers.Contains(address))
+            {
+                strangers.Add(reply);
+            }
+        }
+
+        foreach (GreetingReply reply in strangers.Where(_ => !isOwnHeard && identity.IsFree))
+        {
+            await TryFollowAsync(reply, token);
         }
     }
 
-    /// <summary>Greets all other voters and peers.</summary>
-    public IEnumerable<Task<GreetingReply?>> GreetOthers(CancellationToken token) => book.OfVoters.Concat(self.Peers).Distinct()
-        .Where(address => address != self.Cluster).Select(address => GreetAsync(address, token));
+    /// <summary>Takes the leader that a node names, if it is of this cluster: another one may have got its address.</summary>
+    private async Task<bool> TryFollowAsync(GreetingReply informant, CancellationToken token)
+    {
+        if (informant.Leader.Length == 0)
+        {
+            return false;
+        }
+
+        // A leader that does not answer is taken, too, so that this node can say that it is cut off from it. But a node that is
+        // alone may name the leader of the cluster that it should join.
+        GreetingReply? leader = informant.Leader == informant.Address ? informant : await GreetAsync(informant.Leader, token);
+        GreetingReply? witness = leader ?? (informant.IsAlone || Current is not null ? null : informant);
+        if (witness?.Leader != informant.Leader || !identity.MayFollow || !identity.Adopt(witness))
+        {
+            return false;
+        }
+
+        _heard = informant.Leader;
+        return true;
+    }
+
+    /// <summary>Greets all other voters and peers. Spares those that were removed, unless no voter answers.</summary>
+    public IEnumerable<Task<GreetingReply?>> GreetOthers(CancellationToken token) =>
+        OtherAddresses().Select(address => GreetAsync(address, token));
 
     /// <returns>Null if the node does not answer within a second.</returns>
     public async Task<GreetingReply?> GreetAsync(string address, CancellationToken token)
@@ -134,10 +178,18 @@ internal sealed class LeaderFinder(
         try
         {
             GreetingReply reply = await network.ClientOf(address).GreetAsync(_greeting, cancellationToken: limit.Token);
-            Hear(address);
-            if (reply.Twin.Length > 0)
+            if (identity.IsForeign(reply))
             {
-                life.YieldTo(reply.Twin);
+                _silent[address] = true;
+                refusals.Note(address, ClusterIdentity.Foreign);
+            }
+            else
+            {
+                Hear(address);
+                if (reply.Twin.Length > 0)
+                {
+                    life.YieldTo(reply.Twin);
+                }
             }
 
             book.Learn(VoterName.Of(reply.VoterName, reply.Address), reply.Address);
@@ -148,6 +200,13 @@ internal sealed class LeaderFinder(
             _silent[address] = true;
             return null;
         }
+    }
+
+    private IEnumerable<string> OtherAddresses()
+    {
+        string[] voters = [.. book.OfVoters.Where(address => address != self.Cluster)];
+        bool isCutOff = Current is null && voters.All(IsSilent);
+        return voters.Union(self.Peers.Where(peer => peer != self.Cluster && (isCutOff || !book.IsRetired(peer))));
     }
 }
 

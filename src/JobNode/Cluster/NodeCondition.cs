@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Reflection;
 using JobNode.Cluster.Earlier;
 using JobNode.Protocol;
@@ -17,8 +16,15 @@ internal sealed partial class NodeCondition(
     NodeAddress self,
     NodeOptions options,
     NodeLife life,
+    NodeProgress progress,
+    LeaderFinder leaders,
+    TimeProvider time,
     ILogger<NodeCondition> logger) : BackgroundService
 {
+    /// <summary>The warning of a node that has a leader, but whose commands get no answers.</summary>
+    public const string CannotCommit = "Nothing that this node sends to the leader is committed, so it can neither accept jobs "
+        + "nor deliver results. Check the disks of the voters, and the network between the nodes.";
+
     /// <summary>Warnings are logged only if they persist, because some appear briefly at every start.</summary>
     private const int LooksBeforeLogged = 10;
 
@@ -50,6 +56,9 @@ internal sealed partial class NodeCondition(
     /// <summary>Whether the disk has less free space than <c>--min-free-disk</c>.</summary>
     public bool IsDiskLow { get; private set; }
 
+    /// <summary>The free space on the disk, as last measured.</summary>
+    public long FreeBytes { get; private set; }
+
     /// <summary>Whether writes to the disk have taken long for several seconds.</summary>
     public bool IsDiskSlow { get; private set; }
 
@@ -68,6 +77,10 @@ internal sealed partial class NodeCondition(
         .. new[]
         {
             formation.Obstacle,
+            !progress.IsDiskHung ? null
+                : $"The disk of {folder.Root} does not complete writes, so this voter stores nothing. Check the disk "
+                    + "('dmesg' may say more), or replace the machine.",
+            progress.CannotCommit && leaders.Current is not null ? CannotCommit : null,
             !IsDiskLow ? null
                 : $"The disk of {folder.Root} has less than {options.FreeDiskBytesMin >> 20} MiB left. Free some space: "
                     + (formation.IsVoter ? "new jobs are refused while most voters are short of it."
@@ -76,8 +89,8 @@ internal sealed partial class NodeCondition(
             // With a number that changes each second, it would never persist, and so not reach the log.
             !IsDiskSlow ? null
                 : $"The disk of {folder.Root} needs more than "
-                    + $"{Math.Floor(log.WriteTime / SlowWrite) * SlowWrite.TotalMilliseconds} ms for a write, and new jobs wait "
-                    + "for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
+                    + $"{Math.Floor(progress.WriteTime / SlowWrite) * SlowWrite.TotalMilliseconds} ms for a write, and new jobs "
+                    + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
             !IsMemoryLow ? null
                 : $"jobnode is using more than {_memoryMax >> 20} MiB of memory, so "
                     + (formation.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
@@ -111,8 +124,9 @@ internal sealed partial class NodeCondition(
         IsLeaving = IsLeaving,
         DiskLow = IsDiskLow,
         MemoryLow = IsMemoryLow,
+        IsStalled = progress.CannotCommit || progress.IsDiskHung,
         LogIndex = log.LastIndex,
-        WriteSeconds = log.WriteTime.TotalSeconds,
+        WriteSeconds = progress.WriteTime.TotalSeconds,
         CountsCopies = true,
         VoterName = folder.VoterName!.ToString(),
         Failure = life.Failure ?? "",
@@ -123,24 +137,32 @@ internal sealed partial class NodeCondition(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        long started = Stopwatch.GetTimestamp();
+        long started = time.GetTimestamp();
         int slowLooks = 0;
         var contention = new CpuContention(Math.Min(Threads, Environment.ProcessorCount));
         TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
         var garbage = new Garbage(log);
         var seen = new Dictionary<string, int>();
-        for (; ; await Task.Delay(Pause, stoppingToken))
+        Task measuring = Task.CompletedTask;
+        for (; ; await Task.Delay(Pause, time, stoppingToken))
         {
             garbage.Look(jobs.Read(tables => tables.Jobs.Count), isMemoryShort: Environment.WorkingSet > _memoryMax);
             IsMemoryLow = MemoryInUse > _memoryMax;
 
-            if (Stopwatch.GetElapsedTime(started) > FailureShown && !life.StartsOver)
+            if (time.GetElapsedTime(started) > FailureShown && !life.StartsOver)
             {
                 life.Failure = null;
             }
 
-            IsDiskLow = !options.ComputeOnly && new DriveInfo(folder.Root).AvailableFreeSpace < options.FreeDiskBytesMin;
-            slowLooks = formation.IsVoter && log.WriteTime > SlowWrite ? slowLooks + 1 : 0;
+            if (measuring.IsCompleted)
+            {
+                // A network file system that hangs would block a pool thread even for this.
+                await measuring;
+                measuring = Task.Factory.StartNew(
+                    MeasureFreeSpace, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            }
+
+            slowLooks = formation.IsVoter && progress.WriteTime > SlowWrite ? slowLooks + 1 : 0;
             IsDiskSlow = slowLooks >= LooksBeforeSlow;
             TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
             cpuTime += used;
@@ -158,6 +180,12 @@ internal sealed partial class NodeCondition(
                 return;
             }
         }
+    }
+
+    private void MeasureFreeSpace()
+    {
+        FreeBytes = new DriveInfo(folder.Root).AvailableFreeSpace;
+        IsDiskLow = !options.ComputeOnly && FreeBytes < options.FreeDiskBytesMin;
     }
 
     [LoggerMessage(1, LogLevel.Warning, "{Warning}")]

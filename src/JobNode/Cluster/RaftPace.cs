@@ -5,10 +5,10 @@ namespace JobNode.Cluster;
 
 /// <summary>
 /// Makes raft's time-outs follow the disks. A voter writes its vote before it answers, so on a slow disk, no election would ever
-/// end within the usual time-outs.
+/// end within the usual time-outs. While there are no jobs, the probes of <see cref="CommitProbe"/> keep measuring the disks.
 /// </summary>
 internal sealed class RaftPace(
-    IRaftCluster raft, VoterLog log, Roster roster, ClusterNetwork network, Proposer proposer) : BackgroundService
+    IRaftCluster raft, NodeProgress progress, Roster roster, ClusterNetwork network, TimeProvider time) : BackgroundService
 {
     private const int ElectionMsLimit = 10_000;
 
@@ -17,28 +17,13 @@ internal sealed class RaftPace(
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Nothing may have been written for so long before a measurement, because the next job waits for it.</summary>
-    private static readonly TimeSpan Rest = TimeSpan.FromSeconds(3);
-
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        long lastIndex = 0;
-        TimeSpan rest = TimeSpan.Zero;
-        Task measuring = Task.CompletedTask;
-        for (; ; await Task.Delay(Pause, stoppingToken))
+        for (; ; await Task.Delay(Pause, time, stoppingToken))
         {
             double slowest = roster.Report?.Members.Where(member => member is { IsVoter: true, IsSilent: false })
                 .Max(member => (double?)member.WriteSeconds) ?? 0;
-            Follow(TimeSpan.FromSeconds(Math.Max(slowest, log.WriteTime.TotalSeconds)));
-
-            // Only the leader knows all nodes.
-            rest = lastIndex == (lastIndex = log.LastIndex) ? rest + Pause : TimeSpan.Zero;
-            if (rest >= Rest && measuring.IsCompleted && slowest > NodeCondition.SlowWrite.TotalSeconds && roster.Nodes.Count > 0)
-            {
-                // All voters write an empty entry. While there are no jobs, nothing else would show that a disk is fast again. If
-                // it fails, the next leader will do it.
-                measuring = proposer.ProposeAsync([], stoppingToken);
-            }
+            Follow(TimeSpan.FromSeconds(Math.Max(slowest, progress.WriteTime.TotalSeconds)));
         }
     }
 

@@ -6,22 +6,22 @@ using System.Security.Authentication;
 namespace JobNode.Cluster;
 
 /// <summary>
-/// Which nodes and this one refuse each other, because their tokens or certificates do not match. Nodes that are just down are
-/// not among them.
+/// Which nodes and this one refuse each other, because their tokens or certificates do not match, or they are of
+/// different clusters. Nodes that are just down are not among them.
 /// </summary>
-internal sealed class Refusals
+internal sealed class Refusals(TimeProvider time)
 {
-    /// <summary>Nodes try again within a second.</summary>
-    private const int LastingMs = 10_000;
-
     private const int NodesMax = 32;
+
+    /// <summary>Nodes try again within a second.</summary>
+    private static readonly TimeSpan Lasting = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<string, (string Reason, long At)> _noted = new();
 
     /// <summary>The reasons by cluster address, or by IP address for a node that called this one. Each is a clause about that
     /// node, and what to do.</summary>
     public Dictionary<string, string> Current => _noted
-        .Where(refusal => Environment.TickCount64 - refusal.Value.At < LastingMs)
+        .Where(refusal => time.GetElapsedTime(refusal.Value.At) < Lasting)
         .ToDictionary(refusal => refusal.Key, refusal => refusal.Value.Reason);
 
     /// <summary>The name of a node that called this one.</summary>
@@ -43,7 +43,7 @@ internal sealed class Refusals
             _noted.Clear();
         }
 
-        _noted[node] = (reason, Environment.TickCount64);
+        _noted[node] = (reason, time.GetTimestamp());
     }
 
     /// <summary>Notes the refusals among the calls that are sent through <paramref name="inner"/>.</summary>
@@ -53,7 +53,7 @@ internal sealed class Refusals
     private static string? FindReason(HttpRequestException error, string scheme) =>
         (error.HttpRequestError, error.InnerException) switch
         {
-            (_, CertificateRefusedException refusal) => refusal.Message,
+            (_, PeerRefusedException refusal) => refusal.Message,
             (HttpRequestError.SecureConnectionError, AuthenticationException { InnerException: null }) =>
                 "it has no certificate, but others have. Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
             (HttpRequestError.InvalidResponse, _) => scheme == Uri.UriSchemeHttps
@@ -92,6 +92,6 @@ internal sealed class Refusals
     }
 }
 
-/// <summary>This node does not accept the certificate of another one that it called.</summary>
+/// <summary>This node does not accept another one that it called, because of its certificate or its join token.</summary>
 /// <param name="reason">A clause about that node, and what to do.</param>
-internal sealed class CertificateRefusedException(string reason) : AuthenticationException(reason);
+internal sealed class PeerRefusedException(string reason) : AuthenticationException(reason);

@@ -29,7 +29,8 @@ internal sealed record KnownNode(Member Member, TimeSpan Silence)
     public bool IsSilent => Silence > TimeSpan.FromSeconds(3);
 
     /// <summary>Whether it would slow down or stop the cluster as its leader.</summary>
-    public bool HasWeakDisk => Member.DiskLow || Member.WriteSeconds > NodeCondition.SlowWrite.TotalSeconds;
+    public bool HasWeakDisk =>
+        Member.DiskLow || Member.IsStalled || Member.WriteSeconds > NodeCondition.SlowWrite.TotalSeconds;
 
     public bool MayVote =>
         !IsSilent && Member is { ComputeOnly: false, IsLeaving: false, Draining: false, DiskLow: false };

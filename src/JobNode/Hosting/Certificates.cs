@@ -28,13 +28,16 @@ internal sealed class Certificates(
 
     private readonly WatchedFiles<Material>? _api = Watch("API certificate", options.ApiTls, time, logger);
     private readonly WatchedFiles<Material>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
-    private readonly RefusalLog _log = new(logger);
+    private readonly RefusalLog _log = new(logger, time);
 
     /// <summary>When the API's certificate expires; null without one.</summary>
     public DateTime? ApiEnd => _api?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
 
     /// <summary>When the certificate for the cluster port expires; null without one.</summary>
     public DateTime? ClusterEnd => _cluster?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
+
+    /// <summary>The certificate of the cluster port, as in <see cref="TokenProof.BindingOf"/>.</summary>
+    public string Binding => TokenProof.BindingOf(_cluster?.Current.Own.TargetCertificate);
 
     /// <summary>Which of this node's certificates expire soon, and what to do.</summary>
     public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Material>>()
@@ -112,7 +115,7 @@ internal sealed class Certificates(
 
     /// <summary>Ends the connection of a node soon after its CA was removed from the file, because it could last for months.
     /// Dispose of the timer after the connection.</summary>
-    public ITimer? EndWith(X509Certificate? shown, Action abort)
+    public ITimer? EndWith(X509Certificate? shown, Action abort, string usage = TlsFiles.ClientAuthentication)
     {
         if (_cluster is null)
         {
@@ -124,7 +127,7 @@ internal sealed class Certificates(
             _ =>
             {
                 Material current = _cluster.Current;
-                if (current != checkedWith && WhyRefused(shown, sent: null, TlsFiles.ClientAuthentication) is not null)
+                if (current != checkedWith && WhyRefused(shown, sent: null, usage) is not null)
                 {
                     // If the node has a new certificate by now, it connects again.
                     abort();
@@ -141,9 +144,10 @@ internal sealed class Certificates(
     private async Task<bool?> StartsWithTlsAsync(ConnectionContext connection)
     {
         const byte Handshake = 22; // RFC 8446, section 5.1
+        using var timeout = new CancellationTokenSource(options.SilenceMax, time);
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(
-            connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default);
-        patience.CancelAfter(options.SilenceMax);
+            connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default,
+            timeout.Token);
         try
         {
             ReadResult begin = await connection.Transport.Input.ReadAsync(patience.Token);
@@ -178,14 +182,14 @@ internal sealed class Certificates(
             : throw new IOException($"{files.Certificate}: {refusal}");
     }
 
-    /// <exception cref="CertificateRefusedException">It is refused. Returning false would hide the reason from the
+    /// <exception cref="PeerRefusedException">It is refused. Returning false would hide the reason from the
     /// caller.</exception>
     private bool AdmitsServer(X509Certificate? shown, X509Chain? sent)
     {
         if (WhyRefused(shown, sent, TlsFiles.ServerAuthentication) is { } refusal)
         {
             _log.Write("a node that was called", refusal);
-            throw new CertificateRefusedException(refusal);
+            throw new PeerRefusedException(refusal);
         }
 
         return true;
@@ -259,21 +263,22 @@ internal sealed class Certificates(
 }
 
 /// <summary>Logs refused connections, at most once a minute so that a flood cannot fill the log.</summary>
-internal sealed partial class RefusalLog(ILogger logger)
+internal sealed partial class RefusalLog(ILogger logger, TimeProvider? time = null)
 {
+    private readonly TimeProvider _time = time ?? TimeProvider.System;
     private long _quietUntil;
     private int _untold;
 
     public void Write(object? remote, string reason)
     {
-        long now = Environment.TickCount64;
+        long now = _time.GetTimestamp();
         if (now < Interlocked.Read(ref _quietUntil))
         {
             Interlocked.Increment(ref _untold);
             return;
         }
 
-        Interlocked.Exchange(ref _quietUntil, now + 60_000);
+        Interlocked.Exchange(ref _quietUntil, now + (60 * _time.TimestampFrequency));
         int untold = Interlocked.Exchange(ref _untold, 0);
         LogRefused(remote, untold == 0 ? reason : $"{reason} ({untold} more were refused since the last message)");
     }

@@ -81,6 +81,7 @@ internal static class NodeApp
             .AddSingleton<Certificates>()
             .AddSingleton<ApiTokens>()
             .AddSingleton<JoinToken>()
+            .AddSingleton<PeerAuthenticator>()
             .AddSingleton<Refusals>()
             .AddSingleton<WarningSource>(services => () => services.GetRequiredService<Certificates>().Warnings)
             .AddSingleton<NodeLife>()
@@ -98,10 +99,7 @@ internal static class NodeApp
 
         WebApplication app = builder.Build();
         int clusterPort = options.ClusterListen.Port;
-        app.Use((http, next) => KeepPortsApart(http, next, clusterPort));
-        app.Use((http, next) => http.Connection.LocalPort == clusterPort
-            ? app.Services.GetRequiredService<JoinToken>().CheckAsync(http, next)
-            : next(http));
+        UsePortChecks(app, clusterPort);
         app.Use((http, next) =>
         {
             http.Response.Headers[ClusterNetwork.NodeHeader] = self.Api;
@@ -152,6 +150,22 @@ internal static class NodeApp
 
     private const string RaftPath = "/cluster-consensus";
     private const string GrpcPath = "/jobnode.Nodes";
+
+    /// <summary>Lets only the nodes of this cluster use the cluster port, and them only that.</summary>
+    private static void UsePortChecks(WebApplication app, int clusterPort)
+    {
+        var joinToken = app.Services.GetRequiredService<JoinToken>();
+        var certificates = app.Services.GetRequiredService<Certificates>();
+        var identity = app.Services.GetRequiredService<ClusterIdentity>();
+        app.Use((http, next) => http.Connection.LocalPort == clusterPort && http.Request.Path == TokenProof.Path
+            ? joinToken.ProveAsync(http, certificates.Binding)
+            : KeepPortsApart(http, next, clusterPort));
+        app.UseWhen(http => http.Connection.LocalPort == clusterPort, nodes =>
+        {
+            nodes.Use(joinToken.CheckAsync);
+            nodes.Use(identity.CheckAsync);
+        });
+    }
 
     /// <summary>Gives a connection what is the same for all its calls.</summary>
     private static void AddFeatures(ListenOptions port) => port.Use(next => connection =>
@@ -255,9 +269,12 @@ internal static class NodeApp
             .AddSingleton<EntryClock>()
             .AddSingleton<LogApplier>()
             .AddSingleton<IPersistentState, RaftLog>()
+            .AddSingleton<BackgroundWriter>()
             .AddSingleton<Logbook>()
             .AddSingleton<Roster>()
             .AddSingleton<AddressBook>()
+            .AddSingleton<ClusterIdentity>()
+            .AddSingleton<NodeProgress>()
             .AddSingleton<LeaderFinder>()
             .AddSingleton<CommandRouter>()
             .AddSingleton<Handover>()
@@ -275,6 +292,7 @@ internal static class NodeApp
             .AddSingleton<MemberKeeper>()
             .AddHosted<LeaderDuties>()
             .AddHosted<RaftPace>()
+            .AddHosted<Watchdog>()
             .AddSingleton(services => new HashPool(
                 services.GetRequiredService<NodeCondition>().Threads,
                 services.GetRequiredService<ChainKernel>(),
@@ -328,21 +346,13 @@ internal static class NodeApp
     private static ClusterNetwork CreateNetwork(IServiceProvider services, NodeOptions options)
     {
         var token = services.GetRequiredService<JoinToken>();
-        var certificates = services.GetRequiredService<Certificates>();
+        var peers = services.GetRequiredService<PeerAuthenticator>();
+        var identity = services.GetRequiredService<ClusterIdentity>();
         var refusals = services.GetRequiredService<Refusals>();
         var wires = services.GetRequiredService<Wires>();
         var nodes = new ClusterNetwork(
             SchemeOf(options),
-            () =>
-            {
-                SocketsHttpHandler plain = ClusterNetwork.CreateHandler();
-                if (options.ClusterTls is not null)
-                {
-                    plain.SslOptions = certificates.ForCallsToNodes;
-                }
-
-                return refusals.Watch(token.ShowOver(wires.Calls(plain)));
-            },
+            () => refusals.Watch(identity.ShowOver(peers.CreateHandler(wires.Calls))),
             services.GetRequiredService<NodeAddress>(),
             services.GetRequiredService<VoterLog>(),
             services.GetRequiredService<AddressBook>());

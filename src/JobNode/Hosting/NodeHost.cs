@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DotNext.IO.Log;
 using JobNode.Cluster;
 using JobNode.Hashing;
@@ -33,6 +32,7 @@ internal static partial class NodeHost
         {
             await using WebApplication app = NodeApp.Create(options, folder, kernel);
             var life = app.Services.GetRequiredService<NodeLife>();
+            var time = app.Services.GetRequiredService<TimeProvider>();
             life.Failure = failure;
             bool isAlone = options.Peers.All(peer => peer == (options.Advertise ?? options.ClusterListen));
             try
@@ -103,11 +103,11 @@ internal static partial class NodeHost
 
             if (life.SetsLogAside)
             {
-                await SetAsideAsync(folder, life, signals.Stop);
+                await SetAsideAsync(folder, life, time, signals.Stop);
             }
 
             failure = life.Failure;
-            await Task.Delay(PauseBetweenRuns, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(PauseBetweenRuns, time, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         return 0;
@@ -122,7 +122,7 @@ internal static partial class NodeHost
     }
 
     /// <summary>Sets the log aside. If the disk is full, waits until there is space for a new one.</summary>
-    private static async Task SetAsideAsync(DataFolder folder, NodeLife life, CancellationToken stop)
+    private static async Task SetAsideAsync(DataFolder folder, NodeLife life, TimeProvider time, CancellationToken stop)
     {
         for (bool hasSaid = false; !stop.IsCancellationRequested; hasSaid = true)
         {
@@ -139,7 +139,7 @@ internal static partial class NodeHost
                         $"This node waits until it can write to {folder.Root}: {error.Message.TrimEnd('.')}. Free some space.");
                 }
 
-                await Task.Delay(PauseBetweenRuns, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(PauseBetweenRuns, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
@@ -160,8 +160,9 @@ internal static partial class NodeHost
     /// </summary>
     private static async Task DrainAsync(IServiceProvider node)
     {
-        long began = Stopwatch.GetTimestamp();
-        using var patience = new CancellationTokenSource(DrainTimeout);
+        var time = node.GetRequiredService<TimeProvider>();
+        long began = time.GetTimestamp();
+        using var patience = new CancellationTokenSource(DrainTimeout, time);
         var condition = node.GetRequiredService<NodeCondition>();
         var formation = node.GetRequiredService<Formation>();
         var leaders = node.GetRequiredService<LeaderFinder>();
@@ -171,7 +172,7 @@ internal static partial class NodeHost
         if (formation is { IsVoter: true, Voters.Count: > 1 })
         {
             await node.GetRequiredService<Handover>().StandByAsync();
-            await WaitAsync(() => leaders.Current is not null && !leaders.IsSelf, patience.Token);
+            await WaitAsync(() => leaders.Current is not null && !leaders.IsSelf, time, patience.Token);
 
             // With two voters, the other one can continue only as the sole voter.
             condition.IsLeaving |= formation.Voters.Count == 2;
@@ -180,21 +181,22 @@ internal static partial class NodeHost
                 string self = node.GetRequiredService<NodeAddress>().Cluster;
                 await WaitAsync(
                     () => roster.Report?.Members.Any(member => member.Address == self && member.IsVoter) == false,
+                    time,
                     patience.Token);
             }
         }
 
         // The next leader must hear why this node is gone, and may need a moment until it can.
         node.GetRequiredService<HashPool>().Stop();
-        TimeSpan left = DrainTimeout - Stopwatch.GetElapsedTime(began);
+        TimeSpan left = DrainTimeout - time.GetElapsedTime(began);
         await worker.LeaveAsync(left > LeaveTimeoutMin ? left : LeaveTimeoutMin);
     }
 
-    private static async Task WaitAsync(Func<bool> isSo, CancellationToken patience)
+    private static async Task WaitAsync(Func<bool> isSo, TimeProvider time, CancellationToken patience)
     {
         while (!isSo() && !patience.IsCancellationRequested)
         {
-            await Task.Delay(50, CancellationToken.None);
+            await Task.Delay(TimeSpan.FromMilliseconds(50), time, CancellationToken.None);
         }
     }
 

@@ -39,6 +39,7 @@ internal sealed class NodeMeters : IDisposable
         CallMeters.AddTo(_meter);
         AddQueue(view, node.GetRequiredService<ReplicatedJobs>(), node.GetRequiredService<TimeProvider>());
         AddNodes(view);
+        AddProgress(view, node.GetRequiredService<NodeProgress>());
         AddData(node);
         AddProcess();
 
@@ -215,15 +216,23 @@ internal sealed class NodeMeters : IDisposable
             view.Describe().Nodes.Count(node => node.Differs is not null));
     }
 
+    private void AddProgress(StatusView view, NodeProgress progress)
+    {
+        Gauge("ready", "1 while /readyz answers 200", () => view.Describe().Node.State == "ready" ? 1 : 0);
+        Gauge("commit_stall_seconds", "How long commands have had no answer", () => progress.CommitStall.TotalSeconds);
+        Gauge("disk_stall_seconds", "How long a write has waited for the disk", () => progress.DiskStall.TotalSeconds);
+    }
+
     /// <summary>The log, its snapshots, and their disk.</summary>
     private void AddData(IServiceProvider node)
     {
         var folder = node.GetRequiredService<DataFolder>();
+        var condition = node.GetRequiredService<NodeCondition>();
         var jobs = node.GetRequiredService<ReplicatedJobs>();
         var options = node.GetRequiredService<NodeOptions>();
         var proposer = node.GetRequiredService<Proposer>();
         var raft = node.GetRequiredService<IRaftCluster>();
-        Gauge("disk_free_bytes", "Free space on the disk of --data-dir", () => new DriveInfo(folder.Root).AvailableFreeSpace);
+        Gauge("disk_free_bytes", "Free space on the disk of --data-dir", () => condition.FreeBytes);
         Gauge<double>("disk_free_wanted_bytes", "With less, the node takes no new jobs", () => options.FreeDiskBytesMin);
         Gauge<double>("log_bytes", "Size of the log on disk", () => new DirectoryInfo(folder.Journal) is { Exists: true } journal
             ? journal.EnumerateFiles().Sum(file => file.Length)

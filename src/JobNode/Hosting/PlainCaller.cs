@@ -8,7 +8,7 @@ namespace JobNode.Hosting;
 
 /// <summary>Connects a voter with the <see cref="PlainPort"/> of another one.</summary>
 internal sealed class PlainCaller(
-    Certificates certificates, JoinToken joinToken, ClusterNetwork network, AddressBook book, VoterLog log, Wires wires)
+    Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook book, VoterLog log, Wires wires)
 {
     /// <inheritdoc cref="EntryConnector"/>
     public MessageLine ConnectForEntries(string voter, CancellationToken token) =>
@@ -37,6 +37,7 @@ internal sealed class PlainCaller(
         {
             using CancellationTokenSource limit = ClusterNetwork.LimitCall(token);
             using CancellationTokenRegistration end = limit.Token.Register(socket.Dispose);
+            string joinToken = peers.AuthenticateAsync(place, limit.Token).AsTask().GetAwaiter().GetResult();
             socket.Connect(place.DnsSafeHost, place.Port);
             PlainPort.NoticeLoss(socket);
             Stream connection = new NetworkStream(socket, ownsSocket: true);
@@ -49,8 +50,8 @@ internal sealed class PlainCaller(
                 connection = secure;
             }
 
-            var line = new MessageLine(wires.Plain(place.Port, connection));
-            line.Send(new PlainGreeting { Receiver = receiver, History = log.History, JoinToken = joinToken.Own });
+            var line = new MessageLine(wires.Plain(place.Port, peers.Watch(place, connection)));
+            line.Send(new PlainGreeting { Receiver = receiver, History = log.History, JoinToken = joinToken });
             if (receiver == PlainPort.Leader)
             {
                 using CancellationTokenRegistration silence = limit.Token.Register(line.Dispose);
@@ -60,7 +61,7 @@ internal sealed class PlainCaller(
             return line;
         }
         catch (Exception error) when (
-            error is SocketException or AuthenticationException || ClusterNetwork.EndsCall(error))
+            error is SocketException or AuthenticationException or OperationCanceledException || ClusterNetwork.EndsCall(error))
         {
             socket.Dispose();
             throw new IOException($"{place} cannot be reached: {error.Message}", error);

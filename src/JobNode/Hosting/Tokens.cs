@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
@@ -193,30 +194,70 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
 
 /// <summary>
 /// The secret shared by the cluster's nodes. A node sends the first token of its file and accepts all of them, so that the
-/// secret can be replaced while the cluster is running.
+/// secret can be replaced while the cluster is running. <see cref="PeerAuthenticator"/> decides who is sent one.
 /// </summary>
-internal sealed class JoinToken(NodeOptions options, Refusals refusals, TimeProvider time, ILogger<JoinToken> logger)
+internal sealed class JoinToken
 {
     private const string Header = "Jobnode-Token";
 
-    private readonly RefusalLog _log = new(logger);
+    /// <summary>Marks the calls of nodes that send a token only after a handshake.</summary>
+    private const string HandshakeHeader = "Jobnode-Handshake";
 
-    private readonly WatchedFiles<TokenFile>? _file = options.JoinTokenFile is { } path
-        ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
-        : null;
+    private readonly Refusals _refusals;
+    private readonly TimeProvider _time;
+    private readonly RefusalLog _log;
+    private readonly WatchedFiles<TokenFile>? _file;
 
-    private string? _sent;
+    /// <summary>The tokens that <see cref="ForEarlierNodes"/> may return.</summary>
+    private readonly ConcurrentDictionary<string, bool> _ofEarlierNodes = new();
+    private string _first;
+
+    public JoinToken(NodeOptions options, Refusals refusals, TimeProvider time, ILogger<JoinToken> logger)
+    {
+        (_refusals, _time, _log) = (refusals, time, new RefusalLog(logger, time));
+        _file = options.JoinTokenFile is { } path
+            ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
+            : null;
+        _first = _file?.Current.First ?? "";
+        _ofEarlierNodes[_first] = true;
+    }
 
     /// <summary>Happens when this node has a new secret. Its calls to the others still have the old one.</summary>
     public event Action? Replaced;
 
-    /// <summary>What this node sends; empty if there is none.</summary>
-    public string Own => _file?.Current.First ?? "";
+    public bool IsRequired => _file is not null;
+
+    /// <summary>The content of the file, if <see cref="IsRequired"/>. It is a new object after each change.</summary>
+    public TokenFile Tokens
+    {
+        get
+        {
+            TokenFile tokens = _file!.Current;
+            string first = tokens.First;
+            if (Interlocked.Exchange(ref _first, first) != first)
+            {
+                Replaced?.Invoke();
+            }
+
+            return tokens;
+        }
+    }
+
+    /// <summary>The token for nodes up to version 0.8.2, which cannot prove that they know one; null if there is none. A node
+    /// that was shut out may pose as one. So it is the token that this node started with, or one that such a node has
+    /// shown.</summary>
+    public string? ForEarlierNodes => _file?.Current.All.FirstOrDefault(_ofEarlierNodes.ContainsKey);
+
+    public static void AddTo(HttpRequestMessage request, string token)
+    {
+        request.Headers.TryAddWithoutValidation(Header, token);
+        request.Headers.TryAddWithoutValidation(HandshakeHeader, "1");
+    }
 
     public bool Admits(string shown) => _file is null || _file.Current.Find(shown) is not null;
 
     /// <summary>Ends a connection soon after its token was removed from the file.</summary>
-    public ITimer? EndWith(string shown, Action abort) => _file?.EndWithToken(shown, abort, time);
+    public ITimer? EndWith(string shown, Action abort) => _file?.EndWithToken(shown, abort, _time);
 
     /// <summary>Middleware of the cluster port.</summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
@@ -224,40 +265,45 @@ internal sealed class JoinToken(NodeOptions options, Refusals refusals, TimeProv
         string shown = http.Request.Headers[Header].ToString();
         if (!Admits(shown))
         {
-            string reason = $"it sent {(shown.Length == 0 ? "no" : "a different")} join token. Use the same --join-token-file on "
-                + "all nodes.";
-            _log.Write(http.Connection.RemoteIpAddress, reason);
-            refusals.Note(Refusals.NameOf(http.Connection.RemoteIpAddress), reason);
-            http.Response.StatusCode = StatusCodes.Status403Forbidden;
+            Refuse(http, shown.Length == 0 ? "it sent no" : "it sent a different");
             return;
+        }
+
+        if (IsRequired && !http.Request.Headers.ContainsKey(HandshakeHeader))
+        {
+            _ofEarlierNodes[shown] = true;
         }
 
         await using ITimer? check = EndWith(shown, http.Abort);
         await next(http);
     }
 
-    /// <summary>Adds the token to every request sent through <paramref name="inner"/>.</summary>
-    public HttpMessageHandler ShowOver(HttpMessageHandler inner) => new Handler(this, inner);
-
-    private sealed class Handler(JoinToken token, HttpMessageHandler inner) : DelegatingHandler(inner)
+    /// <summary>Answers the handshake of <see cref="TokenProof"/>.</summary>
+    /// <param name="http">The call.</param>
+    /// <param name="binding">See <see cref="Certificates.Binding"/>.</param>
+    public Task ProveAsync(HttpContext http, string binding)
     {
-        protected override Task<HttpResponseMessage> SendAsync(
-            HttpRequestMessage request, CancellationToken cancellationToken)
+        string nonce = http.Request.Headers[TokenProof.NonceHeader].ToString();
+        string shown = http.Request.Headers[TokenProof.Header].ToString();
+        if (_file?.Current.All.FirstOrDefault(own => TokenProof.Matches(TokenProof.OfCaller(own, binding, nonce), shown))
+            is { } token)
         {
-            if (token._file is not null)
-            {
-                string secret = token._file.Current.First;
-                string? last = Interlocked.Exchange(ref token._sent, secret);
-                if (last is not null && last != secret)
-                {
-                    token.Replaced?.Invoke();
-                }
-
-                request.Headers.TryAddWithoutValidation(Header, secret);
-            }
-
-            return base.SendAsync(request, cancellationToken);
+            http.Response.Headers[TokenProof.Header] = TokenProof.OfCalled(token, binding, nonce);
         }
+        else
+        {
+            Refuse(http, "it sent a different");
+        }
+
+        return Task.CompletedTask;
+    }
+
+    private void Refuse(HttpContext http, string beginning)
+    {
+        string reason = $"{beginning} join token. Use the same --join-token-file on all nodes.";
+        _log.Write(http.Connection.RemoteIpAddress, reason);
+        _refusals.Note(Refusals.NameOf(http.Connection.RemoteIpAddress), reason);
+        http.Response.StatusCode = StatusCodes.Status403Forbidden;
     }
 }
 

@@ -77,6 +77,8 @@ internal sealed partial class TokenFile
 
     public string First => Encoding.ASCII.GetString(_tokens[0].Secret);
 
+    public IEnumerable<string> All => _tokens.Select(token => Encoding.ASCII.GetString(token.Secret));
+
     /// <summary>Reads a token outside of a file. Returns null if it cannot be sent. That of a proxy may be longer.</summary>
     public static string? Read(string text)
     {

@@ -13,7 +13,8 @@ internal sealed class LeaderDuties(
     MemberKeeper members,
     ClusterTime time,
     Expiry expiry,
-    Forecaster forecaster)
+    Forecaster forecaster,
+    TimeProvider clock)
     : BackgroundService
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
@@ -32,7 +33,7 @@ internal sealed class LeaderDuties(
 
     private async Task DoAsync(Func<CancellationToken, Task> duty, CancellationToken stoppingToken)
     {
-        for (; ; await Task.Delay(Pause, stoppingToken))
+        for (; ; await Task.Delay(Pause, clock, stoppingToken))
         {
             CancellationToken leading = await leadership.WaitAsync(stoppingToken);
             using var ended = CancellationTokenSource.CreateLinkedTokenSource(leading, stoppingToken);

@@ -12,6 +12,7 @@ internal sealed class WorkDesk
 {
     private readonly Leadership _leadership;
     private readonly Roster _roster;
+    private readonly TimeProvider _time;
     private readonly Func<DispatchLoop> _createLoop;
 
     /// <summary>Null while this node is not the leader.</summary>
@@ -29,7 +30,7 @@ internal sealed class WorkDesk
         TimeProvider time,
         ILogger<WorkDesk> logger)
     {
-        (_leadership, _roster) = (leadership, roster);
+        (_leadership, _roster, _time) = (leadership, roster, time);
         _createLoop = () => new DispatchLoop(
             new Dispatcher(options.VerifyShare, Random.Shared),
             new Sessions(raft, leaders, book, time),
@@ -142,7 +143,8 @@ internal sealed class WorkDesk
             return;
         }
 
-        using var silence = CancellationTokenSource.CreateLinkedTokenSource(token);
+        using var lease = new CancellationTokenSource(Timeout.InfiniteTimeSpan, _time);
+        using var silence = CancellationTokenSource.CreateLinkedTokenSource(token, lease.Token);
         Session? session = null;
         Task writing = Task.CompletedTask;
         try
@@ -152,7 +154,7 @@ internal sealed class WorkDesk
             bool isConnected = true;
             while (isConnected)
             {
-                silence.CancelAfter(WorkRules.Lease);
+                lease.CancelAfter(WorkRules.Lease);
                 isConnected = await fromWorker.MoveNext(silence.Token)
                     && await loop.HearAsync(session, fromWorker.Current, token);
             }

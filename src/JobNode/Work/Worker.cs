@@ -22,6 +22,7 @@ internal sealed partial class Worker(
     NodeCondition condition,
     Formation formation,
     NodeLife life,
+    ClusterIdentity identity,
     TimeProvider time,
     ILogger<Worker> logger) : BackgroundService
 {
@@ -82,7 +83,7 @@ internal sealed partial class Worker(
     public async Task LeaveAsync(TimeSpan patience)
     {
         _leaving.TrySetResult();
-        await ExecuteTask!.WaitAsync(patience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ExecuteTask!.WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -122,7 +123,7 @@ internal sealed partial class Worker(
                 leaders.Forget(leader);
             }
 
-            await Task.Delay(PauseBetweenLeaders, stoppingToken);
+            await Task.Delay(PauseBetweenLeaders, time, stoppingToken);
         }
     }
 
@@ -187,7 +188,7 @@ internal sealed partial class Worker(
         {
             if (message.WasRemoved)
             {
-                life.StartOver("the cluster removed this voter while it was away, so it rejoins as a new one", setLogAside: true);
+                await RejoinAsync(leader, token);
                 return;
             }
 
@@ -207,6 +208,20 @@ internal sealed partial class Worker(
                 }
             }
         }
+    }
+
+    /// <summary>Sets the log aside, unless the leader is of another cluster. Up to version 0.8.2, a leader tells every voter that
+    /// it does not know that it was removed.</summary>
+    private async Task RejoinAsync(string leader, CancellationToken token)
+    {
+        if (identity.MayFollow && await leaders.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
+        {
+            life.StartOver("the cluster removed this voter while it was away, so it rejoins as a new one", setLogAside: true);
+        }
+
+        async Task<bool> IsOwnAsync(GreetingReply node) => identity.IsOwn(node)
+            || (!identity.IsForeign(node) && (await Task.WhenAll(leaders.GreetOthers(token)))
+                .Any(other => other?.Leader == leader && identity.IsOwn(other)));
     }
 
     private void LearnVoters(Member[] voters)
