@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Diagnostics;
 using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
@@ -54,7 +53,8 @@ internal static class BatchEndpoint
         Enqueuer cluster,
         Admission admission,
         MessageLanes lanes,
-        NodeOptions options)
+        NodeOptions options,
+        TimeProvider time)
     {
         admission.Check();
         PipeReader unread = http.Request.BodyReader;
@@ -115,7 +115,7 @@ internal static class BatchEndpoint
             {
                 // Now the client has no more to send, and must read.
                 last = sent;
-                await Task.WhenAny(sending, Task.Delay(options.SilenceMax, http.RequestAborted));
+                await Task.WhenAny(sending, Task.Delay(options.SilenceMax, time, http.RequestAborted));
             }
 
             if (!sending.IsCompleted)
@@ -227,7 +227,7 @@ internal static class BatchEndpoint
             var together = new List<Task<(string Line, int Status)>>();
             while (!isRefused && await BeginJobsAsync())
             {
-                var watch = Stopwatch.StartNew();
+                long began = time.GetTimestamp();
                 foreach (Task<(string Line, int Status)> answer in together)
                 {
                     (string line, int status) = await answer;
@@ -251,9 +251,10 @@ internal static class BatchEndpoint
                 // Clients that send one job at a time must not wait for those that send thousands. They may be at other nodes;
                 // then slow answers show that the cluster is busy.
                 TimeSpan free = admission.HasSingleJobs ? TimeSpan.Zero : QuickAnswer;
-                if (watch.Elapsed > free)
+                TimeSpan took = time.GetElapsedTime(began);
+                if (took > free)
                 {
-                    await Task.Delay(BackOff * (watch.Elapsed - free), http.RequestAborted);
+                    await Task.Delay(BackOff * (took - free), time, http.RequestAborted);
                 }
             }
 
@@ -265,10 +266,12 @@ internal static class BatchEndpoint
                 bool isEnd = false;
                 while (!isEnd && (lines.Count == 0 || ReadsAhead(lines, firstAt)))
                 {
-                    ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
+                    ReadResult read = lines.Count == 0
+                        ? await body.ReadAsync().OrCutAsync(http, options.SilenceMax)
+                        : await ReadWithinAsync(body, ReadAheadTimeMax - time.GetElapsedTime(firstAt), time);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
-                    firstAt = lines.Count == 0 ? Stopwatch.GetTimestamp() : firstAt;
+                    firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
                     while (lines.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
                     {
                         lines.Add((job, line));
@@ -294,12 +297,13 @@ internal static class BatchEndpoint
             }
 
             // One read rarely has enough long lines to fill the lanes. A client that has announced its length does not wait for
-            // an answer before it sends more.
+            // an answer before it sends more. A read through a decoder cannot be interrupted without breaking it.
             bool ReadsAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
                 http.Request.ContentLength is not null
+                && body == unread
                 && lines[0].Text.Length is >= MessageLanes.BytesMin and <= ReadAheadLineBytesMax
                 && lines.Count < 4 * lanes.Lanes
-                && Stopwatch.GetElapsedTime(firstAt) < ReadAheadTimeMax;
+                && time.GetElapsedTime(firstAt) < ReadAheadTimeMax;
 
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {
@@ -330,6 +334,22 @@ internal static class BatchEndpoint
                 return (problem.ToJson(http.Response), problem.Status);
             }
         }
+    }
+
+    /// <summary>Returns what has arrived when the time is up, which may be nothing new.</summary>
+    private static async ValueTask<ReadResult> ReadWithinAsync(PipeReader body, TimeSpan timeout, TimeProvider time)
+    {
+        // Timers drop fractions of a millisecond.
+        timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
+        Task<ReadResult> reading = body.ReadAsync().AsTask();
+        await ((Task)reading.WaitAsync(timeout, time)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompleted)
+        {
+            // After a cancelled token, Kestrel would refuse further reads.
+            body.CancelPendingRead();
+        }
+
+        return await reading;
     }
 
     /// <summary>Windows programs save text in UTF-16, with a byte order mark or without.</summary>

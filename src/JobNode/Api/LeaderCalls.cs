@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DotNext.IO.Log;
 using JobNode.Cluster;
 using Microsoft.AspNetCore.Http.Features;
@@ -10,7 +9,7 @@ namespace JobNode.Api;
 /// unchanged, with the caller's token, to the leader's cluster port.
 /// </summary>
 internal sealed class LeaderCalls(
-    Leadership leadership, LeaderFinder leaders, ClusterNetwork network, IHostApplicationLifetime node)
+    Leadership leadership, LeaderFinder leaders, ClusterNetwork network, IHostApplicationLifetime node, TimeProvider time)
 {
     /// <summary>Path of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -20,6 +19,9 @@ internal sealed class LeaderCalls(
 
     /// <summary>The answer to a forwarded call if this node is not the leader.</summary>
     private const int DoesNotLead = StatusCodes.Status421MisdirectedRequest;
+
+    /// <summary>A fencing token goes stale whenever another change gets ahead (<see cref="ChangeSequencer"/>).</summary>
+    private const int FencedAttemptsMax = 10;
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(50);
@@ -31,6 +33,10 @@ internal sealed class LeaderCalls(
         string name = http.Request.Headers[CallerHeader].ToString();
         http.Features.Set(node with { IsPassedOn = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
         http.Request.Path = rest;
+
+        // Headers between nodes are ASCII.
+        http.Request.Headers[JobEndpoints.KeyHeader] =
+            Uri.UnescapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString());
     }
 
     /// <summary>Endpoint filter: runs the call if this node is the leader, and forwards it otherwise.</summary>
@@ -38,12 +44,10 @@ internal sealed class LeaderCalls(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         HttpContext http = context.HttpContext;
-        long began = Stopwatch.GetTimestamp();
-        using var impatience = CancellationTokenSource.CreateLinkedTokenSource(
-            http.RequestAborted, node.ApplicationStopping);
+        long began = time.GetTimestamp();
+        using var impatience = new TimeLimit(Patience, time, http.RequestAborted, node.ApplicationStopping);
         try
         {
-            impatience.CancelAfter(Patience);
             while (true)
             {
                 string leader = await leaders.FindAsync(impatience.Token);
@@ -51,10 +55,17 @@ internal sealed class LeaderCalls(
                 {
                     if (await leadership.ConfirmAsync(impatience.Token))
                     {
-                        return await next(context);
+                        try
+                        {
+                            return await next(context);
+                        }
+                        catch (LeaderLostException)
+                        {
+                            // The next leader finishes it.
+                        }
                     }
 
-                    await Task.Delay(PauseBetweenTries, impatience.Token);
+                    await Task.Delay(PauseBetweenTries, time, impatience.Token);
                     continue;
                 }
 
@@ -64,18 +75,18 @@ internal sealed class LeaderCalls(
                 }
 
                 // The call itself may take minutes. A connection that fails takes seconds.
-                long tried = Stopwatch.GetTimestamp();
-                impatience.CancelAfter(Timeout.InfiniteTimeSpan);
+                long tried = time.GetTimestamp();
+                impatience.Restart(Timeout.InfiniteTimeSpan);
                 if (await TryPassOnAsync(http, leader, impatience.Token))
                 {
                     return Results.Empty;
                 }
 
                 leaders.Forget(leader);
-                began = Stopwatch.GetElapsedTime(tried) > Patience ? Stopwatch.GetTimestamp() : began;
-                TimeSpan left = Patience - Stopwatch.GetElapsedTime(began);
-                impatience.CancelAfter(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-                await Task.Delay(PauseBetweenTries, impatience.Token);
+                began = time.GetElapsedTime(tried) > Patience ? time.GetTimestamp() : began;
+                TimeSpan left = Patience - time.GetElapsedTime(began);
+                impatience.Restart(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+                await Task.Delay(PauseBetweenTries, time, impatience.Token);
             }
         }
         catch (Exception error) when (
@@ -88,8 +99,11 @@ internal sealed class LeaderCalls(
     }
 
     /// <returns>False if the other node is down or is not the leader.</returns>
-    private async Task<bool> TryPassOnAsync(HttpContext http, string leader, CancellationToken token)
+    private async Task<bool> TryPassOnAsync(
+        HttpContext http, string leader, CancellationToken token, string fence = "none", int attempt = 1)
     {
+        http.ThrowIfDisconnected();
+
         // As it was sent, because the decoded path no longer tells %2F from %252F.
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         string path = Prefix
@@ -105,6 +119,9 @@ internal sealed class LeaderCalls(
         }
 
         request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
+        request.Headers.TryAddWithoutValidation(
+            JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
+        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, fence);
         try
         {
             using HttpResponseMessage response = await network.Calls.SendAsync(
@@ -114,11 +131,17 @@ internal sealed class LeaderCalls(
                 return false;
             }
 
+            if (response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? current))
+            {
+                return attempt < FencedAttemptsMax && await TryPassOnAsync(http, leader, token, current.First(), attempt + 1);
+            }
+
             http.Response.StatusCode = (int)response.StatusCode;
             http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
             http.Response.ContentLength = response.Content.Headers.ContentLength;
             foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
-                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)))
+                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+                    || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
             {
                 http.Response.Headers[name] = values.ToArray();
             }
