@@ -62,6 +62,26 @@ public sealed partial class DurabilityTests
         Assert.NotNull(await crashes.FindLossAsync());
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task A_node_knows_its_voters_and_its_term_after_a_power_failure(int nodes)
+    {
+        await using var cluster = new ClusterUnderTest(nodes);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync([.. cluster.Running]);
+        await cluster.EnqueueAsync(0);
+        int leader = await cluster.WaitForLeaderAsync();
+        byte[] voters = await File.ReadAllBytesAsync(cluster.Get<DataFolder>(leader).Voters);
+
+        await cluster.CrashAsync([.. cluster.Running]);
+
+        await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataFolder);
+        left.Folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
+        Assert.Equal(voters, await File.ReadAllBytesAsync(left.Folder.Voters));
+        Assert.NotEqual(0, left.Log.Term);
+    }
+
     [Fact]
     public void The_table_has_every_sync_of_the_product()
     {

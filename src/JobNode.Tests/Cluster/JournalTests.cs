@@ -103,6 +103,22 @@ public sealed class JournalTests : IDisposable
         Assert.Equal(TimeSpan.FromMilliseconds(400), meanwhile);
     }
 
+    [Theory]
+    [InlineData("")]
+    [InlineData("0123456789abcdef")]
+    public async Task Its_node_and_its_cluster_are_known_after_a_power_failure(string history)
+    {
+        using var disk = new SimulatedDisk(Path.Combine(_folder, "node"));
+        using var folder = new DataFolder(Path.Combine(_folder, "node"));
+        using var journal = new Journal(folder.Journal, _ => { }, time: new FakeTimeProvider());
+        await journal.ClaimAsync(folder);
+        journal.Found(history);
+
+        disk.CopySurvivors(Path.Combine(_folder, "left"));
+        using var left = new Journal(Path.Combine(_folder, "left", "journal"), _ => { });
+        Assert.Equal((folder.NodeId, history), (left.Owner.Node, left.Owner.History));
+    }
+
     [Fact]
     public async Task A_torn_end_is_dropped_and_damage_before_it_is_reported()
     {

@@ -89,7 +89,7 @@ internal sealed partial class SimulatedDisk : IDisposable
             {
                 if (!inode.IsFolder)
                 {
-                    File.WriteAllBytes(path, luck is null ? inode.Content.ToArray() : Mix(inode, IsLucky));
+                    WriteSparse(path, luck is null ? inode.Content.ToArray() : Mix(inode, IsLucky));
                     return;
                 }
 
@@ -124,6 +124,14 @@ internal sealed partial class SimulatedDisk : IDisposable
     }
 
     private static string PathOf(SafeFileHandle file) => $"/proc/self/fd/{file.DangerousGetHandle()}";
+
+    /// <summary>A small journal is mostly zeros.</summary>
+    private static void WriteSparse(string path, ReadOnlySpan<byte> content)
+    {
+        using SafeFileHandle file = File.OpenHandle(path, FileMode.CreateNew, FileAccess.Write);
+        RandomAccess.Write(file, content[..(content.LastIndexOfAnyExcept((byte)0) + 1)], 0);
+        RandomAccess.SetLength(file, content.Length);
+    }
 
     /// <summary>Returns a file of which some sectors are as they were synced, and the others as they are in the cache.</summary>
     private static byte[] Mix(Inode file, Func<bool> isLucky)

@@ -156,12 +156,13 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Notes to which cluster the data belongs, if that is unknown.</summary>
+    /// <summary>Notes to which cluster the data belongs, if that is unknown. Waits for the disk: a node that has saved
+    /// a list of voters is never told again, and would accept the messages of any cluster.</summary>
     public void Found(string history)
     {
         if (Owner.History.Length == 0 && history.Length > 0)
         {
-            AddOwner(new JournalOwner(Owner) { History = history });
+            Sync(AddOwner(new JournalOwner(Owner) { History = history }));
         }
     }
 
