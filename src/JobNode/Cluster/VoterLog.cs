@@ -43,6 +43,13 @@ internal sealed class VoterLog : IDisposable
     /// <summary>Identifies the cluster by the node that founded it. Empty if unknown, as in data of older builds.</summary>
     public string History => _journal?.Owner.History ?? "";
 
+    /// <summary>How far long messages for this log have come.</summary>
+    public Progress Progress { get; } = new();
+
+    /// <summary>Whether the last change of the voters has not been applied yet. Searches the log.</summary>
+    public bool IsChangingVoters => Locked(
+        static log => log._entries.FindConfiguration(log._entries.LastIndex)?.Index > log._commitment.Applied);
+
     public long Term => Volatile.Read(ref _term);
 
     public long LastIndex => Locked(static log => log._entries.LastIndex);
@@ -132,6 +139,8 @@ internal sealed class VoterLog : IDisposable
 
     /// <summary>Appends an entry as the leader of this term. It is written while it is sent to the others.</summary>
     /// <exception cref="LeaderLostException">This node no longer leads.</exception>
+    /// <exception cref="InvalidOperationException">It would change the voters while an earlier change is pending. Majorities
+    /// of voters that differ by two need not overlap.</exception>
     public long Append(long term, byte[] content, ProposedEntry? proposed, bool isConfiguration = false)
     {
         Journal journal = OpenJournal;
@@ -141,6 +150,11 @@ internal sealed class VoterLog : IDisposable
             if (term != _term || _term != _ledTerm)
             {
                 throw new LeaderLostException(mayBeLogged: false);
+            }
+
+            if (isConfiguration && IsChangingVoters)
+            {
+                throw new InvalidOperationException("the last change of the voters is not committed yet");
             }
 
             index = _entries.LastIndex + 1;
@@ -184,24 +198,31 @@ internal sealed class VoterLog : IDisposable
 
     /// <summary>Returns the entries from this index on that the leader may send directly: those of its own term, up to a change
     /// of the voters. Null if it has written none yet, or no longer leads.</summary>
-    public NewEntries? ReadNew(long term, long first)
+    public JournalEntry[]? FindNew(long term, long first)
     {
-        JournalEntry[] entries = [];
+        using Lock.Scope gate = _gate.EnterScope();
+        return _term != term || _ledTerm != term
+            ? null
+            : _entries.TakeMessage(first, entry => entry.Term == term && !entry.IsConfiguration);
+    }
+
+    /// <summary>Returns the message with the entries of <see cref="FindNew"/>, which may have to be read from disk.</summary>
+    public NewEntries ReadNew(long term, long first, JournalEntry[] entries)
+    {
         var message = new NewEntries { Term = term, First = first };
         lock (_gate)
         {
-            if (_term != term || _ledTerm != term)
-            {
-                return null;
-            }
-
-            message.Committed = _commitment.Index;
-            entries = _entries.TakeMessage(first, entry => entry.Term == term && !entry.IsConfiguration);
+            // What a later leader has committed may differ from these entries.
+            message.Committed = _term == term ? _commitment.Index : 0;
         }
 
         message.Entries.Add(Load(entries).Select(entry => UnsafeByteOperations.UnsafeWrap(entry.Content)));
         return message;
     }
+
+    /// <inheritdoc cref="FindNew"/>
+    public NewEntries? ReadNew(long term, long first) =>
+        FindNew(term, first) is { } entries ? ReadNew(term, first, entries) : null;
 
     /// <summary>Stores new entries that the leader has sent directly, and waits for the disk on this thread.</summary>
     /// <returns>The last entry of the leader's term that is on disk here, or 0 if there is none.</returns>
@@ -266,14 +287,30 @@ internal sealed class VoterLog : IDisposable
         Commit();
     }
 
-    /// <summary>Reads entries, as many as fit into a message.</summary>
+    /// <summary>Finds entries, as many as fit into a message. Does not read their content (<see cref="Load"/>).</summary>
     /// <returns>None if the first one is only in the snapshot; null if the last one does not exist.</returns>
-    public JournalEntry[]? Read(long first, long last)
+    public JournalEntry[]? Find(long first, long last) =>
+        Locked(_ => last > _entries.LastIndex ? null : _entries.TakeMessage(first, entry => entry.Index <= last));
+
+    /// <summary>Like <see cref="Find"/>, with their content.</summary>
+    public JournalEntry[]? Read(long first, long last) => Find(first, last) is { } entries ? Load(entries) : null;
+
+    /// <summary>Reads what is only on disk. If that has changed, this node must start over with the data of the others.</summary>
+    public JournalEntry[] Load(JournalEntry[] entries)
     {
-        JournalEntry[]? entries = Locked(_ =>
-            last > _entries.LastIndex ? null : _entries.TakeMessage(first, entry => entry.Index <= last));
-        return entries is null ? null : Load(entries);
+        try
+        {
+            return Array.ConvertAll(entries, entry => entry.Load());
+        }
+        catch (IntegrityException damage)
+        {
+            Fail(damage);
+            throw;
+        }
     }
+
+    /// <summary>Returns the term of an entry, or null if it is not in the journal.</summary>
+    public long? FindTerm(long index) => Locked(_ => _entries.Find(index)?.Term);
 
     /// <summary>Returns the last change of the voters up to an index, or null.</summary>
     public JournalEntry? FindConfiguration(long lastIndex) => Locked(_ => _entries.FindConfiguration(lastIndex));
@@ -307,7 +344,7 @@ internal sealed class VoterLog : IDisposable
 
             if (!isKnown)
             {
-                OpenJournal.Clear(index);
+                await OwnThread.RunAsync(() => OpenJournal.Clear(index));
             }
         }
         finally
@@ -381,19 +418,5 @@ internal sealed class VoterLog : IDisposable
     {
         using Lock.Scope gate = _gate.EnterScope();
         return function(this);
-    }
-
-    /// <summary>Reads what is only on disk. If that has changed, this node must start over with the data of the others.</summary>
-    private JournalEntry[] Load(JournalEntry[] entries)
-    {
-        try
-        {
-            return Array.ConvertAll(entries, entry => entry.Load());
-        }
-        catch (IntegrityException damage)
-        {
-            Fail(damage);
-            throw;
-        }
     }
 }
