@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 
 namespace JobNode.Cluster;
@@ -6,8 +7,12 @@ namespace JobNode.Cluster;
 /// <summary>
 /// Sends and receives messages over a connection, each after its length. One caller at a time may send, and another receive.
 /// Threads that block wait in the system itself, which wakes them sooner than .NET could.
+/// Whatever the connection throws becomes an <see cref="IOException"/>: sockets, TLS and buffers each report its end in their own
+/// way, even as <see cref="NotSupportedException"/>.
 /// </summary>
-internal sealed class MessageLine(Stream connection) : IDisposable
+/// <param name="connection">Is disposed of with this.</param>
+/// <param name="progress">Counts the pieces of long messages that <see cref="Receive"/> gets.</param>
+internal sealed class MessageLine(Stream connection, Progress? progress = null) : IDisposable
 {
     public const int BytesMax = 1 << 30;
 
@@ -18,34 +23,82 @@ internal sealed class MessageLine(Stream connection) : IDisposable
     private readonly byte[] _received = new byte[KeptBytes];
 
     /// <summary>Gets a short message together with its length, in one system call.</summary>
-    private readonly BufferedStream _incoming = new(connection);
+    private BufferedStream Incoming => field ??= new(connection);
 
-    public void Send(IMessage message) => connection.Write(Pack(message).Span);
+    /// <exception cref="IOException">The connection has ended.</exception>
+    public void Send(IMessage message)
+    {
+        Memory<byte> bytes = Pack(message);
+        try
+        {
+            connection.Write(bytes.Span);
+        }
+        catch (Exception error) when (error is not IOException)
+        {
+            throw Ended(error);
+        }
+    }
 
-    public ValueTask SendAsync(IMessage message, CancellationToken token) => connection.WriteAsync(Pack(message), token);
+    /// <inheritdoc cref="Send"/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask SendAsync(IMessage message, CancellationToken token)
+    {
+        Memory<byte> bytes = Pack(message);
+        try
+        {
+            await connection.WriteAsync(bytes, token);
+        }
+        catch (Exception error) when (error is not (IOException or OperationCanceledException))
+        {
+            throw Ended(error);
+        }
+    }
 
     /// <exception cref="IOException">The connection has ended, or this is not such a message.</exception>
     public T Receive<T>(MessageParser<T> parser, int bytesMax = BytesMax)
         where T : IMessage<T>
     {
-        _incoming.ReadExactly(_received, 0, LengthBytes);
-        Span<byte> message = MakeRoom(bytesMax).Span;
-        _incoming.ReadExactly(message);
-        return parser.ParseFrom(message);
+        try
+        {
+            Incoming.ReadExactly(_received, 0, LengthBytes);
+            Span<byte> message = MakeRoom(bytesMax).Span;
+            Span<byte> rest = message;
+            while (rest.Length > Progress.ShortBytes)
+            {
+                rest = rest[Incoming.ReadAtLeast(rest, minimumBytes: 1)..];
+                progress?.Step();
+            }
+
+            Incoming.ReadExactly(rest);
+            return parser.ParseFrom(message);
+        }
+        catch (Exception error) when (error is not IOException)
+        {
+            throw Ended(error);
+        }
     }
 
     /// <inheritdoc cref="Receive"/>
     public async ValueTask<T> ReceiveAsync<T>(MessageParser<T> parser, int bytesMax, CancellationToken token)
         where T : IMessage<T>
     {
-        await _incoming.ReadExactlyAsync(_received, 0, LengthBytes, token);
-        Memory<byte> message = MakeRoom(bytesMax);
-        await _incoming.ReadExactlyAsync(message, token);
-        return parser.ParseFrom(message.Span);
+        try
+        {
+            await Incoming.ReadExactlyAsync(_received, 0, LengthBytes, token);
+            Memory<byte> message = MakeRoom(bytesMax);
+            await Incoming.ReadExactlyAsync(message, token);
+            return parser.ParseFrom(message.Span);
+        }
+        catch (Exception error) when (error is not (IOException or OperationCanceledException))
+        {
+            throw Ended(error);
+        }
     }
 
     /// <summary>Any thread may call this, to end the waits of the others.</summary>
     public void Dispose() => connection.Dispose();
+
+    private static IOException Ended(Exception cause) => new($"The connection has ended: {cause.Message}", cause);
 
     private Memory<byte> Pack(IMessage message)
     {

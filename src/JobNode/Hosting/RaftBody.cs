@@ -1,5 +1,5 @@
 using System.IO.Pipelines;
-using JobNode.Api;
+using JobNode.Cluster;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Hosting;
@@ -17,14 +17,29 @@ internal sealed class RaftBody(HttpContext http) : PipeReader, IRequestBodyPipeF
 
     PipeReader IRequestBodyPipeFeature.Reader => this;
 
+    /// <summary>Also tells senders the <see cref="Progress"/>.</summary>
     public static Task UseAsync(HttpContext http, RequestDelegate next)
     {
+        if (http.Request.Path.Value == Progress.Path)
+        {
+            http.Response.Headers[Progress.Header] = $"{ProgressOf(http).Steps}";
+            return Task.CompletedTask;
+        }
+
         http.Features.Set<IRequestBodyPipeFeature>(new RaftBody(http));
         return next(http);
     }
 
-    public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default) =>
-        _body.ReadAsync(cancellationToken).OrCutAsync(http, SilenceMax);
+    public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+    {
+        if (http.Request.ContentLength > Progress.ShortBytes)
+        {
+            ProgressOf(http).Step();
+        }
+
+        ValueTask<ReadResult> reading = _body.ReadAsync(cancellationToken);
+        return reading.IsCompleted ? reading : AbortIfSilentAsync(reading);
+    }
 
     public override bool TryRead(out ReadResult result) => _body.TryRead(out result);
 
@@ -35,4 +50,13 @@ internal sealed class RaftBody(HttpContext http) : PipeReader, IRequestBodyPipeF
     public override void CancelPendingRead() => _body.CancelPendingRead();
 
     public override void Complete(Exception? exception = null) => _body.Complete(exception);
+
+    private static Progress ProgressOf(HttpContext http) => http.RequestServices.GetRequiredService<VoterLog>().Progress;
+
+    private async ValueTask<ReadResult> AbortIfSilentAsync(ValueTask<ReadResult> reading)
+    {
+        await using ITimer silence = http.RequestServices.GetRequiredService<TimeProvider>().CreateTimer(
+            static http => ((HttpContext)http!).Abort(), http, SilenceMax, Timeout.InfiniteTimeSpan);
+        return await reading;
+    }
 }
