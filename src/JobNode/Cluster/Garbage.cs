@@ -1,10 +1,8 @@
-using System.Diagnostics;
-
 namespace JobNode.Cluster;
 
 /// <summary>Returns free memory to the system when it is worth a pause. .NET does so only while a program needs new memory, and
 /// an idle node needs none.</summary>
-internal sealed class Garbage(VoterLog log)
+internal sealed class Garbage(VoterLog log, TimeProvider? time = null)
 {
     /// <summary>Once so many jobs were forgotten, and more than are left, their memory is returned.</summary>
     private const int JobsFreedMin = 100_000;
@@ -20,10 +18,17 @@ internal sealed class Garbage(VoterLog log)
 
     private static readonly TimeSpan PauseBetweenCollections = TimeSpan.FromSeconds(30);
 
+    private readonly TimeProvider _time = time ?? TimeProvider.System;
     private long? _collected;
     private long _allocatedThen;
     private long _allocatedBefore;
     private int _mostJobs;
+
+    public static void Collect(VoterLog log)
+    {
+        log.ForgetContent();
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+    }
 
     /// <summary>Called about once a second.</summary>
     public void Look(int jobs, bool isMemoryShort)
@@ -36,11 +41,10 @@ internal sealed class Garbage(VoterLog log)
                 || _mostJobs - jobs > Math.Max(JobsFreedMin, jobs)
                 || (isIdle && allocated - _allocatedThen > GarbageMin
                     && GC.GetTotalMemory(forceFullCollection: false) < MovedMax))
-            && (_collected is null || Stopwatch.GetElapsedTime(_collected.Value) > PauseBetweenCollections))
+            && (_collected is null || _time.GetElapsedTime(_collected.Value) > PauseBetweenCollections))
         {
-            log.ForgetContent();
-            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
-            (_collected, _mostJobs, _allocatedThen) = (Stopwatch.GetTimestamp(), jobs, allocated);
+            Collect(log);
+            (_collected, _mostJobs, _allocatedThen) = (_time.GetTimestamp(), jobs, allocated);
         }
     }
 }

@@ -44,9 +44,13 @@ internal sealed class LogApplier(
                 NoteApplied(entries[^1].Index);
             }
 
-            if (jobs.DeleteOldSnapshots() is { } snapshot)
+            if (jobs.TakeNewSnapshot() is { } snapshot)
             {
-                log.DeleteBefore(snapshot.Index + 1);
+                await OwnThread.RunAsync(() =>
+                {
+                    snapshot.DeleteOlder();
+                    log.DeleteBefore(snapshot.Index + 1);
+                });
             }
         }
         catch (Exception error)
@@ -81,7 +85,7 @@ internal sealed class LogApplier(
     public async Task InstallAsync(IRaftLogEntry snapshot, long index, CancellationToken token)
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(token);
-        await log.InstallAsync(index, snapshot.Term, () => jobs.InstallAsync(snapshot, index, token));
+        await log.InstallAsync(index, snapshot.Term, () => jobs.InstallAsync(snapshot, index, log, token));
         NoteApplied(index);
     }
 

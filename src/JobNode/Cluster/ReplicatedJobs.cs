@@ -1,4 +1,4 @@
-using DotNext.IO;
+using System.Runtime.CompilerServices;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using JobNode.Jobs;
@@ -18,6 +18,9 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
     private const long SnapshotBytesMin = 64 << 20;
 
     private const int MarksMax = 8;
+
+    /// <summary>A state with fewer jobs is not worth a pause of the collector.</summary>
+    private const int JobsCollectedMin = 10_000;
 
     private readonly Lock _gate = new();
     private readonly JobStateMachine _machine = new();
@@ -40,20 +43,19 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
     /// <summary>The newest snapshot on disk, or null.</summary>
     public SnapshotFile? Snapshot => _snapshot;
 
+    /// <summary>A snapshot from the leader is here until it has been checked.</summary>
+    private string Received => Path.Combine(folder, "received");
+
     /// <summary>Reads the newest snapshot.</summary>
     /// <exception cref="InvalidDataException">It is damaged.</exception>
     public void Load()
     {
         Directory.CreateDirectory(folder);
+        File.Delete(Received);
         if (SnapshotFile.FindNewest(folder) is { } snapshot)
         {
             JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
-            lock (_gate)
-            {
-                _machine.Tables = tables;
-                AppliedIndex = snapshot.Index;
-            }
-
+            Replace(tables, snapshot.Index);
             (_snapshot, _jobsInSnapshot) = (snapshot.Remember(), tables.Jobs.Count);
         }
     }
@@ -135,9 +137,8 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         }
     }
 
-    /// <summary>Deletes the snapshots before the newest one.</summary>
-    /// <returns>The newest one if it is new since the last call, or else null.</returns>
-    public SnapshotFile? DeleteOldSnapshots()
+    /// <summary>Returns the newest snapshot if it is new since the last call, or else null.</summary>
+    public SnapshotFile? TakeNewSnapshot()
     {
         if (!_isSnapshotNew || _snapshot is not { } newest)
         {
@@ -145,7 +146,6 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         }
 
         _isSnapshotNew = false;
-        SnapshotFile.DeleteOlder(folder, newest.Index);
         return newest;
     }
 
@@ -156,8 +156,7 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         _entriesSinceSnapshot = 0;
         _jobsInSnapshot = jobs;
 
-        // It may take seconds, and the pool has only one thread for each core.
-        _writing = Task.Factory.StartNew(Write, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _writing = OwnThread.RunAsync(Write);
 
         void Write()
         {
@@ -173,35 +172,85 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         }
     }
 
-    /// <summary>Installs a snapshot from the leader, after writing it to disk and checking it.</summary>
-    public async Task InstallAsync(IRaftLogEntry entry, long index, CancellationToken token)
+    /// <summary>
+    /// Installs a snapshot from the leader. Two states may not fit into memory, so the old one is dropped once the new one is on
+    /// disk. The old snapshot and the log stay until the new one has been checked, and restore the old state if that fails.
+    /// </summary>
+    public async Task InstallAsync(IRaftLogEntry entry, long index, VoterLog log, CancellationToken token)
     {
+        // Calls that still wait from this node's time as the leader must end now, or they could read the empty state.
+        Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
         await _writing;
-        string received = Path.Combine(folder, "received");
         try
         {
-            await using (FileStream stream = File.Create(received))
-            {
-                await entry.WriteToAsync(IAsyncBinaryWriter.Create(stream, new byte[1 << 16]), token);
-                DurableFile.Sync(stream);
-            }
-
-            JobTables tables = SnapshotFile.Load(received);
-            SnapshotFile snapshot = SnapshotFile.Adopt(received, folder, index, entry.Term);
-            lock (_gate)
-            {
-                _machine.Tables = tables;
-                AppliedIndex = index;
-                _marks.Clear();
-            }
-
-            (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
+            await SnapshotFile.ReceiveAsync(entry, Received, token);
+            await OwnThread.RunAsync(() => Install(index, entry.Term, log));
         }
         finally
         {
-            File.Delete(received);
+            await OwnThread.RunAsync(() => File.Delete(Received));
         }
 
         Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
+    }
+
+    private void Install(long index, long term, VoterLog log)
+    {
+        long applied = AppliedIndex;
+        bool isLarge = Read(tables => tables.Jobs.Count) >= JobsCollectedMin;
+        Replace(new JobTables(), index: 0);
+        if (isLarge)
+        {
+            Garbage.Collect(log);
+        }
+
+        try
+        {
+            Adopt(index, term, log.Progress);
+        }
+        catch
+        {
+            Restore(applied, log);
+            throw;
+        }
+    }
+
+    /// <summary>Not inlined, so that a state that it fails to adopt is garbage afterwards.</summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Adopt(long index, long term, Progress progress)
+    {
+        JobTables tables = SnapshotFile.Load(Received, progress);
+        SnapshotFile snapshot = SnapshotFile.Adopt(Received, folder, index, term);
+        Replace(tables, index);
+        (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
+    }
+
+    /// <summary>Builds the state up to this entry again, from this node's own snapshot and log.</summary>
+    private void Restore(long applied, VoterLog log)
+    {
+        try
+        {
+            var machine = new JobStateMachine { Tables = _snapshot is null ? new() : SnapshotFile.Load(_snapshot.File.FullName) };
+            for (long index = (_snapshot?.Index ?? 0) + 1; index <= applied; index++)
+            {
+                machine.Apply(log.Read(index, index)![0].Commands);
+            }
+
+            Replace(machine.Tables, applied);
+        }
+        catch (Exception error)
+        {
+            // No entry may be applied to the empty state.
+            throw log.Fail(error);
+        }
+    }
+
+    private void Replace(JobTables tables, long index)
+    {
+        lock (_gate)
+        {
+            (_machine.Tables, AppliedIndex) = (tables, index);
+            _marks.Clear();
+        }
     }
 }

@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using System.IO.Pipelines;
 using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -9,7 +10,7 @@ namespace JobNode.Cluster;
 /// <summary>A snapshot on disk. Its name contains the index and term of the last entry in it.</summary>
 internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnapshot
 {
-    private const int BytesAtOnce = 1 << 16;
+    private const int BytesAtOnce = 1 << 20;
     private const string Prefix = "snapshot-";
 
     private ulong _sum;
@@ -45,18 +46,51 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
 
     public static SnapshotFile? FindNewest(string folder) => Find(folder).MaxBy(snapshot => snapshot.Index);
 
-    public static void DeleteOlder(string folder, long index)
+    public void DeleteOlder()
     {
-        foreach (SnapshotFile old in Find(folder).Where(snapshot => snapshot.Index < index))
+        foreach (SnapshotFile old in Find(file.DirectoryName!).Where(snapshot => snapshot.Index < index))
         {
             old.File.Delete();
         }
     }
 
-    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
-    public static JobTables Load(string path)
+    /// <summary>Writes a snapshot from the leader to a file, and syncs it.</summary>
+    public static async Task ReceiveAsync(IDataTransferObject snapshot, string path, CancellationToken token)
     {
-        using FileStream stream = System.IO.File.OpenRead(path);
+        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: BytesAtOnce, resumeWriterThreshold: BytesAtOnce / 2));
+        Task writing = OwnThread.RunAsync(() =>
+        {
+            try
+            {
+                using FileStream stream = DurableFile.Create(path);
+                pipe.Reader.AsStream().CopyTo(stream);
+                DurableFile.Sync(stream);
+                pipe.Reader.Complete();
+            }
+            catch (Exception error)
+            {
+                pipe.Reader.Complete(error);
+                throw;
+            }
+        });
+        try
+        {
+            await snapshot.WriteToAsync(IAsyncBinaryWriter.Create(pipe.Writer.AsStream(), new byte[1 << 16]), token);
+            await pipe.Writer.CompleteAsync();
+        }
+        catch (Exception error)
+        {
+            await pipe.Writer.CompleteAsync(error);
+        }
+
+        // Throws the error of either side.
+        await writing;
+    }
+
+    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
+    public static JobTables Load(string path, Progress? progress = null)
+    {
+        using FileStream stream = new CountedFile(path, progress);
         try
         {
             return JobSnapshot.Read(stream);
@@ -83,16 +117,20 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         await using FileStream stream = file.OpenRead();
         var sum = new XxHash3();
         byte[] bytes = new byte[BytesAtOnce];
-        for (int count; (count = await stream.ReadAsync(bytes, token)) > 0;)
+        for (long left = file.Length; left > 0;)
         {
+            int count = await OwnThread.RunAsync(() => stream.Read(bytes));
             sum.Append(bytes.AsSpan(0, count));
-            await writer.Invoke(bytes.AsMemory(0, count), token);
-        }
+            left -= count;
 
-        if (sum.GetCurrentHashAsUInt64() != _sum)
-        {
-            IsDamaged = true;
-            throw new IntegrityException($"{file} has changed on the disk");
+            // Without the last part, the receiver does not give up its state for a damaged one.
+            if (count == 0 || (left <= 0 && sum.GetCurrentHashAsUInt64() != _sum))
+            {
+                IsDamaged = true;
+                throw new IntegrityException($"{file} has changed on the disk");
+            }
+
+            await writer.Invoke(bytes.AsMemory(0, count), token);
         }
     }
 
@@ -109,5 +147,15 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         }
 
         return found;
+    }
+
+    private sealed class CountedFile(string path, Progress? progress) : FileStream(path, FileMode.Open, FileAccess.Read)
+    {
+        /// <summary>In a derived class, the other synchronous overload ends here, too.</summary>
+        public override int Read(byte[] buffer, int offset, int count)
+        {
+            progress?.Step();
+            return base.Read(buffer, offset, count);
+        }
     }
 }
