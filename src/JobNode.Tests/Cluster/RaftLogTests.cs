@@ -171,31 +171,39 @@ public sealed class RaftLogTests : IDisposable
         Assert.Equal((7, 5), (afterwards.Log.LastIndex, afterwards.Log.Committed));
     }
 
-    [Fact]
-    public async Task A_voter_that_got_only_a_part_of_the_entries_does_not_count_for_the_majority()
+    [Theory]
+    [InlineData(HeartbeatResult.ReplicatedWithLeaderTerm, true, false, HeartbeatResult.ReplicatedWithLeaderTerm)]
+    [InlineData(HeartbeatResult.ReplicatedWithLeaderTerm, false, false, HeartbeatResult.Replicated)]
+    [InlineData(HeartbeatResult.ReplicatedWithLeaderTerm, true, true, HeartbeatResult.Replicated)]
+    [InlineData(HeartbeatResult.Rejected, false, true, HeartbeatResult.Replicated)]
+    [InlineData(HeartbeatResult.Rejected, true, false, HeartbeatResult.Rejected)]
+    public void A_voter_that_got_only_a_part_of_the_entries_does_not_count_for_the_majority(
+        HeartbeatResult answer, bool isComplete, bool isSnapshot, HeartbeatResult counted)
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
-        BinaryLogEntry[] entries = [.. Enumerable.Range(0, 6).Select(_ => LogUnderTest.EntryOf(term: 1, size: 2 << 20))];
-        await log.Raft.AppendAsync(new LogEntryProducer<BinaryLogEntry>(entries), 1, skipCommitted: true);
-
-        Assert.Equal((3, HeartbeatResult.Replicated), await ReadAsync(1));
-        Assert.Equal((3, HeartbeatResult.ReplicatedWithLeaderTerm), await ReadAsync(4));
-
-        async Task<(long, HeartbeatResult)> ReadAsync(long from)
-        {
-            Result<ReplicationStatus> result = await log.Raft.ReadAsync(new Follower(), from, 6);
-            return (result.Value.LastIndex, result.Value.Result);
-        }
+        var sent = new Result<ReplicationStatus> { Term = 1, Value = new() { Result = answer, LastIndex = 3 } };
+        Assert.Equal(counted, RaftPeer.Judge(sent, isComplete, isSnapshot, term: 1).Value.Result);
     }
 
     [Fact]
-    public async Task An_entry_that_was_just_removed_has_no_term_but_cannot_be_sent()
+    public async Task A_change_of_the_voters_is_refused_until_the_last_one_is_committed()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await log.Raft.AppendAsync(new EmptyLogEntry { Term = await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)) });
+        long first = log.Log.Append(1, [], proposed: null, isConfiguration: true);
+
+        Assert.Throws<InvalidOperationException>(() => log.Log.Append(1, [], proposed: null, isConfiguration: true));
+
+        await log.CommitAsync(first);
+        Assert.Equal(first + 1, log.Log.Append(1, [], proposed: null, isConfiguration: true));
+    }
+
+    [Fact]
+    public async Task An_entry_that_was_just_removed_has_no_term()
     {
         await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
         await log.AppendAsync(1, 1, 1, 1);
         await log.AppendAsync(2, 2);
         Assert.Equal([0], await log.Raft.ReadAsync(new LogUnderTest.Terms(), 3, 3));
-        await Assert.ThrowsAnyAsync<ArgumentException>(async () => await log.Raft.ReadAsync(new Follower(), 3, 3));
     }
 
     [Fact]
@@ -231,17 +239,4 @@ public sealed class RaftLogTests : IDisposable
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
-
-    /// <summary>Confirms all entries that it gets, and returns their number as the last index.</summary>
-    private sealed class Follower : ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>>
-    {
-        public ValueTask<Result<ReplicationStatus>> ReadAsync<TEntry, TList>(
-            TList entries, long? snapshotIndex, CancellationToken token)
-            where TEntry : IRaftLogEntry
-            where TList : IReadOnlyList<TEntry> => new(new Result<ReplicationStatus>
-            {
-                Term = 1,
-                Value = new() { Result = HeartbeatResult.ReplicatedWithLeaderTerm, LastIndex = entries.Count },
-            });
-    }
 }

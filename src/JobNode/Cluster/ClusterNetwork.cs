@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Net.Sockets;
+using System.Security.Authentication;
 using Grpc.Core;
 using Grpc.Net.Client;
 using JobNode.Protocol;
@@ -8,7 +10,7 @@ namespace JobNode.Cluster;
 
 /// <summary>Connects this node to the others, for raft, gRPC and forwarded API calls.</summary>
 internal sealed class ClusterNetwork(
-    string scheme, Func<HttpMessageHandler> connect, NodeAddress self, VoterLog log, AddressBook book)
+    string scheme, Func<HttpMessageHandler> connect, NodeAddress self, VoterLog log, AddressBook book, TimeProvider? time = null)
     : IHttpMessageHandlerFactory, IDisposable
 {
     /// <summary>A header of every API response: the address of the node that sent it.</summary>
@@ -25,6 +27,16 @@ internal sealed class ClusterNetwork(
     /// one.</summary>
     public const int RequestBytesMax = 64 << 20;
 
+    private const string TypeHeader = "X-Raft-Message-Type";
+
+    /// <summary>A voter that does not report its <see cref="Progress"/> must receive at least this much.</summary>
+    private const long BytesPerSecondMin = 10_000;
+
+    /// <summary>A slow disk may take seconds.</summary>
+    private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(1);
+
+    private readonly TimeProvider _time = time ?? TimeProvider.System;
     private readonly ConcurrentDictionary<string, GrpcChannel> _channels = new();
 
     /// <summary>When each voter, by <see cref="VoterName"/>, last answered a raft message.</summary>
@@ -38,16 +50,44 @@ internal sealed class ClusterNetwork(
 
     /// <summary>Whether a majority of the voters, with this node, has answered a raft message since then.</summary>
     /// <param name="since">As in <see cref="Environment.TickCount64"/>.</param>
-    public bool HearsMajority(long since)
+    public bool HearsMajority(long since) => HearsMajority(TimeSpan.FromMilliseconds(Environment.TickCount64 - since));
+
+    /// <summary>Whether a majority of the voters, with this node, has answered a raft message within this time.</summary>
+    public bool HearsMajority(TimeSpan within)
     {
         IReadOnlyList<string> voters = log.Voters;
         int heard = 1;
         for (int i = 0; i < voters.Count; i++)
         {
-            heard += _answeredAt.TryGetValue(voters[i], out long at) && at >= since ? 1 : 0;
+            heard += _answeredAt.TryGetValue(voters[i], out long at) && _time.GetElapsedTime(at) <= within ? 1 : 0;
         }
 
         return heard > voters.Count / 2;
+    }
+
+    /// <summary>Waits for the answer to a message, however long it takes, while the voter reports <see cref="Progress"/>.
+    /// </summary>
+    /// <returns>False if the transfer has stalled, or the token is cancelled.</returns>
+    public async Task<bool> WatchAsync(string voter, Task answer, long bytes, CancellationToken token)
+    {
+        var timeout = TimeSpan.FromMilliseconds(Math.Max(StallTimeout.TotalMilliseconds, 2 * ElectionMsMax));
+        long began = _time.GetTimestamp();
+        long progressAt = began;
+        string? last = null;
+        while (true)
+        {
+            await answer.WaitAsync(ProgressInterval, _time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            string? steps = answer.IsCompleted ? null : await AskProgressAsync(voter, answer, token);
+            if (steps is "" ? _time.GetElapsedTime(began).TotalSeconds < bytes / BytesPerSecondMin : (steps ?? last) != last)
+            {
+                (progressAt, last) = (_time.GetTimestamp(), steps);
+            }
+
+            if (answer.IsCompleted || token.IsCancellationRequested || _time.GetElapsedTime(progressAt) > timeout)
+            {
+                return answer.IsCompleted;
+            }
+        }
     }
 
     /// <summary>Creates a plain connection handler, which detects dead connections within three seconds.</summary>
@@ -64,7 +104,8 @@ internal sealed class ClusterNetwork(
     /// <summary>Whether a stream to another node ends like this if that node or the connection fails. It depends on the
     /// moment.</summary>
     public static bool EndsCall(Exception error) =>
-        error is RpcException or HttpRequestException or IOException or InvalidOperationException;
+        error is RpcException or HttpRequestException or IOException or InvalidOperationException or SocketException
+            or AuthenticationException;
 
     /// <summary>Limits a short call to one second. A deadline of gRPC would follow the calendar, which may be put back.</summary>
     public static CancellationTokenSource LimitCall(CancellationToken token)
@@ -125,7 +166,7 @@ internal sealed class ClusterNetwork(
         }
     }
 
-    HttpMessageHandler IHttpMessageHandlerFactory.CreateHandler(string name) => new RaftMessages(this, log, book, connect());
+    HttpMessageHandler IHttpMessageHandlerFactory.CreateHandler(string name) => new RaftMessages(this, connect());
 
     public void Dispose()
     {
@@ -133,107 +174,163 @@ internal sealed class ClusterNetwork(
         Calls.Dispose();
     }
 
-    /// <summary>
-    /// Sends raft messages to the current addresses of the voters.
-    /// DotNext has a single time-out for all messages. But a snapshot of gigabytes takes minutes, while an election waits for
-    /// every voter, including the dead leader. So DotNext's time-out is long, and this class enforces the shorter ones.
-    /// </summary>
-    private sealed class RaftMessages(ClusterNetwork network, VoterLog log, AddressBook book, HttpMessageHandler inner)
-        : DelegatingHandler(inner)
+    /// <summary>Addresses a raft message to a voter.</summary>
+    private void Address(HttpRequestMessage request, string voter, string path)
     {
-        private const string TypeHeader = "X-Raft-Message-Type";
+        if (log.History.Length > 0)
+        {
+            request.Headers.Add(HistoryHeader, log.History);
+        }
 
+        string address = book.Find(voter) ?? throw new HttpRequestException($"The address of voter {voter} is unknown.");
+        request.Headers.Add(ToHeader, voter);
+        request.RequestUri = new Uri(UriOf(address), path);
+    }
+
+    /// <returns>Null without a reply, and empty if the voter is of a version that does not count.</returns>
+    private async Task<string?> AskProgressAsync(string voter, Task answer, CancellationToken token)
+    {
+        using var timeout = new CancellationTokenSource(StallTimeout / 2, _time);
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
+        using var question = new HttpRequestMessage
+        {
+            Version = HttpVersion.Version20,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            Headers = { { TypeHeader, nameof(Progress) } },
+        };
+        try
+        {
+            Address(question, voter, Progress.Path);
+            Task<HttpResponseMessage> asking = Calls.SendAsync(question, end.Token);
+            if (await Task.WhenAny(asking, answer) == answer)
+            {
+                await end.CancelAsync();
+            }
+
+            using HttpResponseMessage reply = await asking;
+            return reply.Headers.TryGetValues(Progress.Header, out IEnumerable<string>? steps) ? steps.First()
+                : reply.StatusCode is HttpStatusCode.ServiceUnavailable or HttpStatusCode.Forbidden ? null
+                : "";
+        }
+        catch (Exception error) when (error is OperationCanceledException || EndsCall(error))
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Connects without keep-alive pings, which would time out behind the data on a slow link.</summary>
+    private HttpMessageInvoker ConnectForTransfers()
+    {
+        HttpMessageHandler handler = connect();
+        HttpMessageHandler inner = handler;
+        while (inner is DelegatingHandler outer)
+        {
+            inner = outer.InnerHandler!;
+        }
+
+        var sockets = (SocketsHttpHandler)inner;
+        sockets.KeepAlivePingDelay = Timeout.InfiniteTimeSpan;
+        sockets.PooledConnectionIdleTimeout = StallTimeout / 2;
+        return new HttpMessageInvoker(handler);
+    }
+
+    /// <summary>
+    /// Sends raft messages to the current address of one voter.
+    /// DotNext has a single timeout for all messages. But a snapshot may take hours, while an election waits for every voter,
+    /// including the dead leader. So DotNext's timeout never ends, and this class enforces the real ones.
+    /// </summary>
+    private sealed class RaftMessages(ClusterNetwork network, HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
         /// <summary>A voter first gets this share of the time of an election to answer.</summary>
         private const double VoteShareMin = 0.2;
 
-        /// <summary>A voter always gets this share of the time of an election to answer the leader, and more for
-        /// entries.</summary>
-        private const double PatienceShare = 0.25;
-        private const long BytesPerMs = 10_000;
+        private readonly long _createdAt = network._time.GetTimestamp();
+        private long? _lastVoteMs;
+        private long _firstVoteMs;
 
-        /// <summary>For this share, a voter that did not answer gets no further messages. Otherwise, those in DotNext's queue
-        /// would take longer than an election.</summary>
-        private const double PauseShare = 0.125;
-
-        private long _firstVoteAt;
-        private long _lastVoteAt;
-        private long _gaveUpAt;
+        /// <summary>The idle connection for long messages, or null.</summary>
+        private HttpMessageInvoker? _transfers;
 
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            if (log.History.Length > 0)
-            {
-                request.Headers.Add(HistoryHeader, log.History);
-            }
-
             string name = request.RequestUri!.Authority;
-            string address = book.Find(name) ?? throw new HttpRequestException($"The address of voter {name} is unknown.");
-            request.Headers.Add(ToHeader, name);
-            request.RequestUri = new Uri(network.UriOf(address), request.RequestUri.PathAndQuery);
-
+            network.Address(request, name, request.RequestUri.PathAndQuery);
             string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
-            if (type == "InstallSnapshot")
+            long bytes = request.Content?.Headers.ContentLength ?? 0;
+            HttpResponseMessage answer;
+            if (type == "InstallSnapshot" || bytes > Progress.ShortBytes)
             {
-                return await base.SendAsync(request, cancellationToken);
+                answer = await TransferAsync(request, name, bytes, cancellationToken);
+            }
+            else
+            {
+                long timeoutMs = type is "RequestVote" or "PreVote" ? ChooseVoteMs() : 2 * network.ElectionMsMax;
+                using var timeout = new CancellationTokenSource(TimeSpan.FromMilliseconds(timeoutMs), network._time);
+                using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timeout.Token);
+                answer = await base.SendAsync(request, end.Token);
             }
 
-            if (type == "AppendEntries" && Environment.TickCount64 - _gaveUpAt < PauseShare * network.ElectionMsMax)
-            {
-                throw new HttpRequestException($"Voter {name} does not answer.");
-            }
-
-            using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            limit.CancelAfter(TimeSpan.FromMilliseconds(
-                type is "RequestVote" or "PreVote" ? ChooseVoteMs() : 2 * network.ElectionMsMax));
-            Task<HttpResponseMessage> answering = base.SendAsync(request, limit.Token);
-            if (type == "AppendEntries")
-            {
-                await WaitForMajorityAsync(answering, request.Content?.Headers.ContentLength ?? 0, limit);
-            }
-
-            HttpResponseMessage answer = await answering;
             if (answer.IsSuccessStatusCode)
             {
-                network._answeredAt[name] = Environment.TickCount64;
+                network._answeredAt[name] = network._time.GetTimestamp();
             }
 
             return answer;
         }
 
-        /// <summary>
-        /// Gives up on a voter once the others suffice. After an election, they lack the new leader's first entry, and DotNext
-        /// sends it only when all have answered. Meanwhile, they would stand for election: a single voter that accepts messages
-        /// and never answers would cause one after the other, for ever.
-        /// </summary>
-        private async Task WaitForMajorityAsync(Task answering, long bytes, CancellationTokenSource limit)
+        protected override void Dispose(bool disposing)
         {
-            long sent = Environment.TickCount64;
-            var patience = TimeSpan.FromMilliseconds((PatienceShare * network.ElectionMsMax) + (bytes / BytesPerMs));
-            while (!answering.IsCompleted && !limit.IsCancellationRequested)
+            Interlocked.Exchange(ref _transfers, null)?.Dispose();
+            base.Dispose(disposing);
+        }
+
+        /// <summary>Sends a long message over a connection of its own, so that votes do not queue behind it. After a failure,
+        /// the connection is dropped with whatever it still holds.</summary>
+        private async Task<HttpResponseMessage> TransferAsync(
+            HttpRequestMessage request, string name, long bytes, CancellationToken token)
+        {
+            using var end = CancellationTokenSource.CreateLinkedTokenSource(token);
+            HttpMessageInvoker? connection = Interlocked.Exchange(ref _transfers, null) ?? network.ConnectForTransfers();
+            try
             {
-                await answering.WaitAsync(patience, CancellationToken.None)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!answering.IsCompleted && network.HearsMajority(sent))
+                Task<HttpResponseMessage> answering = AskAsync(connection, request, end.Token);
+                if (!await network.WatchAsync(name, answering, bytes, token))
                 {
-                    _gaveUpAt = Environment.TickCount64;
-                    await limit.CancelAsync();
+                    await end.CancelAsync();
                 }
+
+                HttpResponseMessage answer = await answering;
+                connection = Interlocked.Exchange(ref _transfers, connection);
+                return answer;
             }
+            finally
+            {
+                connection?.Dispose();
+            }
+        }
+
+        private static async Task<HttpResponseMessage> AskAsync(
+            HttpMessageInvoker connection, HttpRequestMessage request, CancellationToken token)
+        {
+            // Nothing watches the connection afterwards.
+            HttpResponseMessage answer = await connection.SendAsync(request, token);
+            await answer.Content.LoadIntoBufferAsync(token);
+            return answer;
         }
 
         /// <summary>Increases with each failed election, because a voter may be slow but not dead, and then begins again: while
         /// one voter accepts calls but never answers, only an election with a short limit succeeds.</summary>
         private long ChooseVoteMs()
         {
-            long now = Environment.TickCount64;
-            if (now - _lastVoteAt > 3 * network.ElectionMsMax)
+            long now = (long)network._time.GetElapsedTime(_createdAt).TotalMilliseconds;
+            if (_lastVoteMs is null || now - _lastVoteMs > 3 * network.ElectionMsMax)
             {
-                _firstVoteAt = now;
+                _firstVoteMs = now;
             }
 
-            _lastVoteAt = now;
-            return Math.Max((now - _firstVoteAt) / 2 % network.ElectionMsMax, (long)(VoteShareMin * network.ElectionMsMax));
+            _lastVoteMs = now;
+            return Math.Max((now - _firstVoteMs) / 2 % network.ElectionMsMax, (long)(VoteShareMin * network.ElectionMsMax));
         }
     }
 }

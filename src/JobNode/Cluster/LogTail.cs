@@ -9,7 +9,7 @@ namespace JobNode.Cluster;
 /// <param name="bytesInMemoryMax">How much content to keep in memory.</param>
 internal sealed class LogTail(long bytesInMemoryMax = 8 << 20)
 {
-    /// <summary>A message has at most this many bytes of entries, so that it arrives within the time-out.</summary>
+    /// <summary>A message has at most this many bytes of entries, because it is held in memory.</summary>
     private const long BytesPerMessage = 8 << 20;
 
     private readonly List<JournalEntry> _entries = [];

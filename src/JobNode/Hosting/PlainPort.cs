@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Authentication;
 using JobNode.Cluster;
 using JobNode.Protocol;
 using JobNode.Settings;
@@ -80,7 +79,7 @@ internal sealed partial class PlainPort(
                 Serve(connection, socket);
             }
         }
-        catch (Exception error) when (error is AuthenticationException or SocketException || ClusterNetwork.EndsCall(error))
+        catch (Exception error) when (ClusterNetwork.EndsCall(error))
         {
             // The other voter connects again. If this node refuses its certificate, that is logged.
         }
@@ -101,7 +100,7 @@ internal sealed partial class PlainPort(
         using SslStream? tls = certificates.ForCallsFrom(socket.RemoteEndPoint) is { } options
             ? Secure(connection, options)
             : null;
-        using var line = new MessageLine((Stream?)tls ?? connection);
+        using var line = new MessageLine((Stream?)tls ?? connection, log.Progress);
         PlainGreeting greeting = line.Receive(PlainGreeting.Parser, GreetingBytesMax);
         bool isForCommands = greeting.Receiver == Leader;
         if (!joinToken.Admits(greeting.JoinToken)
@@ -179,9 +178,10 @@ internal sealed partial class PlainPort(
         {
             while (true)
             {
+                Socket? socket = null;
                 try
                 {
-                    Socket socket = await _socket.AcceptAsync(cancellationToken);
+                    socket = await _socket.AcceptAsync(cancellationToken);
                     socket.NoDelay = true;
                     if (!_port.TryServe(socket))
                     {
@@ -196,6 +196,7 @@ internal sealed partial class PlainPort(
                 catch (SocketException)
                 {
                     // This connection has ended while it waited.
+                    socket?.Dispose();
                 }
             }
         }
