@@ -21,20 +21,28 @@ internal sealed partial class MemberKeeper(
     DataFolder folder,
     NodeOptions options,
     Proposer proposer,
+    Replicator replicator,
+    TimeProvider time,
     ILogger<MemberKeeper> logger)
 {
+    /// <summary>After so many failed attempts to give a node a vote, the others get their turn.</summary>
+    private const int AttemptsPerTurn = 3;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
 
     /// <summary>Ids of the nodes that have answered that they take part in raft. Their last reports may be older.</summary>
     private readonly HashSet<string> _admitted = [];
+
+    /// <summary>Failed attempts since the last node got a vote, by node id.</summary>
+    private readonly Dictionary<string, int> _failures = [];
 
     /// <summary>Looks for a change that is needed, again and again, as long as this node leads.</summary>
     public async Task KeepAsync(CancellationToken leading)
     {
         while (true)
         {
-            await Task.Delay(Pause, leading);
+            await Task.Delay(Pause, time, leading);
             await ChangeAsync(leading);
             await GreetSilentAsync();
         }
@@ -47,7 +55,8 @@ internal sealed partial class MemberKeeper(
         IReadOnlyCollection<string> founders,
         IReadOnlyCollection<KnownNode> nodes,
         string self,
-        TimeSpan replaceAfter)
+        TimeSpan replaceAfter,
+        IReadOnlyDictionary<string, int>? failures = null)
     {
         KnownNode? Find(string name) => nodes.FirstOrDefault(node => VoterName.Of(node.Member) == name);
 
@@ -61,7 +70,8 @@ internal sealed partial class MemberKeeper(
             && voters.All(voter => Find(voter) is { Member.CountsCopies: true });
         KnownNode? candidate = able
             .Where(node => !voters.Contains(VoterName.Of(node.Member)))
-            .OrderBy(node => voters.Count(voter => Find(voter)?.Member.Zone == node.Member.Zone))
+            .OrderBy(node => (failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
+            .ThenBy(node => voters.Count(voter => Find(voter)?.Member.Zone == node.Member.Zone))
             .ThenBy(node => node.Member.Address, StringComparer.Ordinal)
             .FirstOrDefault();
 
@@ -97,42 +107,42 @@ internal sealed partial class MemberKeeper(
             : null;
     }
 
+    private Change? Plan(IEnumerable<IRaftClusterMember> voters) => Plan(
+        [.. voters.Select(VoterName.Of)],
+        [.. folder.Founders, .. _admitted],
+        roster.Nodes,
+        folder.VoterName!.Authority,
+        options.ReplaceAfter,
+        _failures);
+
     private async Task ChangeAsync(CancellationToken leading)
     {
         IReadOnlyCollection<IRaftClusterMember> voters = ((IRaftCluster)raft).Members;
-        string self = folder.VoterName!.Authority;
-        string[] founders = [.. folder.Founders, .. _admitted];
-        if (Plan([.. voters.Select(VoterName.Of)], founders, roster.Nodes, self, options.ReplaceAfter) is not { } change)
+
+        // DotNext begins to use a change some time after it was applied.
+        if (Plan(voters) is not { } change
+            || log.IsChangingVoters
+            || !voters.Select(VoterName.Of).ToHashSet().SetEquals(log.Voters))
         {
             return;
         }
 
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(leading);
-        limit.CancelAfter(ChangeTimeout);
+        // A change has no timeout. A transfer ends if it stalls, and an entry is committed unless leadership ends.
         string address = change.Node.Address;
         try
         {
             if (change.Removal is { } reason)
             {
                 LogRemoval(logger, address, reason);
-                await raft.RemoveMemberAsync(VoterName.Find(voters, change.Node)!, limit.Token);
+                await raft.RemoveMemberAsync(VoterName.Find(voters, change.Node)!, leading);
             }
             else
             {
-                roster.Admitted = VoterName.Of(change.Node);
-                await AdmitAsync(change.Node, voters, limit.Token);
-
-                // DotNext considers a node caught up only if it has an entry of this leader's term.
-                await proposer.ProposeAsync([], limit.Token);
-                if (!await raft.AddMemberAsync(new Uri(change.Node.VoterName), limit.Token))
-                {
-                    LogNotAdded(logger, address);
-                    return;
-                }
+                await AddAsync(change.Node, voters, leading);
             }
         }
         catch (Exception error) when (error is OperationCanceledException or RaftProtocolException or NotLeaderException
-            or LeaderLostException or RpcException)
+            or LeaderLostException || ClusterNetwork.EndsCall(error))
         {
             // The next round, or the next leader, will see whether the change took effect.
             LogNotChanged(logger, address, (error as RpcException)?.Status.Detail ?? error.Message);
@@ -141,6 +151,42 @@ internal sealed partial class MemberKeeper(
         {
             roster.Admitted = null;
         }
+    }
+
+    private async Task AddAsync(Member node, IEnumerable<IRaftClusterMember> voters, CancellationToken leading)
+    {
+        // The attempt counts as failed until it has succeeded.
+        _failures[node.Id] = _failures.GetValueOrDefault(node.Id) + 1;
+        roster.Admitted = VoterName.Of(node);
+        await AdmitAsync(node, voters, leading);
+
+        // DotNext considers a node caught up only if it has an entry of this leader's term.
+        await proposer.ProposeAsync([], leading);
+        if (await CatchUpAndAddAsync(node, leading))
+        {
+            _failures.Clear();
+            return;
+        }
+
+        LogNotAdded(logger, node.Address);
+        if (replicator.IsTermBehind)
+        {
+            // The node rejects this leader, and DotNext ignores the term of a node without a vote. An election raises ours.
+            await raft.ResignAsync(leading);
+        }
+    }
+
+    /// <summary>Catching up may take hours. A removal cannot wait for that: the majority may depend on it.</summary>
+    private async Task<bool> CatchUpAndAddAsync(Member node, CancellationToken leading)
+    {
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(leading);
+        Task<bool> adding = raft.AddMemberAsync(new Uri(node.VoterName), end.Token);
+        while (await Task.WhenAny(adding, Task.Delay(Pause, time, CancellationToken.None)) != adding)
+        {
+            await (Plan(((IRaftCluster)raft).Members) is { Removal: not null } ? end.CancelAsync() : GreetSilentAsync());
+        }
+
+        return await adding;
     }
 
     /// <summary>Greets the others if a voter is silent. If all of them have moved while it could not be reached, it does not know
@@ -166,14 +212,16 @@ internal sealed partial class MemberKeeper(
             History = log.History,
             Voters = { voters.Select(voter => VoterName.UriOf(voter).ToString()) },
         };
+        using var timeout = new CancellationTokenSource(AdmissionTimeout, time);
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
         try
         {
-            await network.ClientOf(node.Address).AdmitAsync(admission, cancellationToken: token);
+            await network.ClientOf(node.Address).AdmitAsync(admission, cancellationToken: end.Token);
             _admitted.Add(node.Id);
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
         {
-            await new OldAdmission(VoterName.Of(node), log.History).WaitAsync(roster, token);
+            await new OldAdmission(VoterName.Of(node), log.History).WaitAsync(roster, end.Token);
         }
     }
 
