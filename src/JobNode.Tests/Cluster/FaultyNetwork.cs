@@ -43,7 +43,7 @@ internal sealed class FaultyNetwork(int seed)
     public Wires Of(int from) => new(
         inner =>
         {
-            ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult(
+            ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult<Stream>(
                 Throttle(from, connection.InitialRequestMessage.RequestUri!.Port, connection.PlaintextStream));
             return new Wire(this, from, inner);
         },
@@ -94,8 +94,8 @@ internal sealed class FaultyNetwork(int seed)
 
     private Bandwidth BandwidthOf(int from, int to) => _bandwidths.GetOrAdd((from, to), _ => new Bandwidth());
 
-    private Stream Throttle(int from, int to, Stream connection) =>
-        new ThrottledStream(connection, BandwidthOf(from, to), BandwidthOf(to, from));
+    private ThrottledStream Throttle(int from, int to, Stream connection) =>
+        new(connection, BandwidthOf(from, to), BandwidthOf(to, from));
 
     private double Next()
     {

@@ -23,7 +23,7 @@ public sealed class FollowerTests : IDisposable
         Exception[] errors =
         [
             new NotSupportedException(), new SocketException(), new CryptographicException(), new Win32Exception(),
-            new ArgumentException("disposed"),
+            new ArgumentException("disposed", nameof(moment)),
         ];
         int attempts = 0;
         using Follower follower = Follow(log, (_, _) =>

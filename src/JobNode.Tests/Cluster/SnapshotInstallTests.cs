@@ -2,7 +2,6 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
-using JobNode.Cluster;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -18,7 +17,7 @@ public sealed class SnapshotInstallTests : IDisposable
     [Theory]
     [InlineData(3)]
     [InlineData(int.MaxValue)]
-    public async Task The_old_state_is_dropped_before_a_snapshot_is_read_and_built_again_if_that_is_damaged(int entriesPerSnapshot)
+    public async Task The_old_state_is_dropped_before_a_snapshot_is_read_and_rebuilt_if_that_is_damaged(int entriesPerSnapshot)
     {
         await using LogUnderTest log = await OpenWithJobsAsync(entriesPerSnapshot);
         (long, UInt128) before = log.Jobs.Fingerprint();
