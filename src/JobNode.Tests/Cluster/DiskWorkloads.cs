@@ -66,7 +66,8 @@ internal static class DiskWorkloads
             await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
             Assert.Equal(_id ?? log.Folder.NodeId, log.Folder.NodeId);
             Assert.InRange(log.Log.Term, _votedTerm, long.MaxValue);
-            Assert.False(_votedTerm > 0 && log.Log.Term == _votedTerm && log.Raft.IsVotedFor(LogUnderTest.Node(2)), "votes twice");
+            bool hasVoted = _votedTerm > 0 && log.Log.Term == _votedTerm;
+            Assert.False(hasVoted && log.Raft.IsVotedFor(LogUnderTest.Node(2)), "it would vote twice");
             Assert.InRange(log.Log.LastIndex, _last.Index, long.MaxValue);
             Assert.InRange(TermOf(log, _last.Index), _last.Term, long.MaxValue);
         }
@@ -225,7 +226,7 @@ internal static class DiskWorkloads
         }
     }
 
-    /// <summary>The node is the old one with all its files, or a new one with none of them, and then the old one is kept.</summary>
+    /// <summary>The node is the old one with all its files, or a new one with none of them beside the old one.</summary>
     private class SetAside : DiskWorkload
     {
         private string _oldId = "";
@@ -291,7 +292,8 @@ internal static class DiskWorkloads
             _jobs = await DescribeAsync(root);
         }
 
-        public override async Task CheckAsync(string root) => Assert.Equal(_jobs, _jobs is null ? null : await DescribeAsync(root));
+        public override async Task CheckAsync(string root) =>
+            Assert.Equal(_jobs, _jobs is null ? null : await DescribeAsync(root));
     }
 
     /// <summary>The file is the old backup or the new one.</summary>

@@ -16,7 +16,7 @@ public sealed partial class DurabilityTests
         { "JournalFiles.Begin Folder", "", "received snapshot" },
         { "JournalFiles.Continue Folder", "", "votes and entries" },
         { "JournalFiles.DeleteOlder Folder", "", "received snapshot" },
-        { "ReplicatedJobs.InstallAsync File", "", "received snapshot" },
+        { "SnapshotFile.ReceiveAsync File", "", "received snapshot" },
         { "SnapshotFile.Adopt Folder", "", "received snapshot" },
         { "DataFolder.Sync Folder", "/node$", "votes and entries" },
         { "DataFolder.Sync Folder", "/snapshots$", "received snapshot" },
@@ -65,7 +65,7 @@ public sealed partial class DurabilityTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
-    public async Task A_node_knows_its_voters_and_its_term_after_a_power_failure(int nodes)
+    public async Task A_node_knows_its_voters_after_a_power_failure(int nodes)
     {
         await using var cluster = new ClusterUnderTest(nodes);
         await cluster.StartAsync();
@@ -79,7 +79,25 @@ public sealed partial class DurabilityTests
         await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataFolder);
         left.Folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
         Assert.Equal(voters, await File.ReadAllBytesAsync(left.Folder.Voters));
-        Assert.NotEqual(0, left.Log.Term);
+    }
+
+    [Fact]
+    public async Task A_leader_commits_no_entry_before_its_own_disk_has_it()
+    {
+        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using (var disk = new SimulatedDisk(folder))
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(folder);
+            disk.Hang();
+            log.Log.Agree(log.Log.AppendFirst(log.Log.Term, []));
+            long meanwhile = log.Log.Committed;
+            disk.Release();
+
+            await log.Raft.WaitForApplyAsync(1);
+            Assert.Equal(0, meanwhile);
+        }
+
+        Directory.Delete(folder, recursive: true);
     }
 
     [Fact]

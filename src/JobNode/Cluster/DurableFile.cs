@@ -9,7 +9,7 @@ internal static partial class DurableFile
 {
     private const string Unfinished = ".new";
 
-    /// <summary>Null, except in tests, whose simulated disks take over the syncs of their files. Returns whether it did.</summary>
+    /// <summary>Null, except in tests, where a simulated disk may take over a sync. Returns whether one did.</summary>
     public static Func<SyncRequest, bool>? Simulator { get; set; }
 
     /// <summary>Writes and syncs a new file, then renames it.</summary>
