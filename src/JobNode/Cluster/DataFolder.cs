@@ -202,7 +202,7 @@ internal sealed class DataFolder : IDisposable
     /// sync, and DotNext writes the list of a lone voter without an event.</summary>
     public void Sync()
     {
-        if (File.Exists(Voters) && !ReadBytes(Voters).SequenceEqual(VotersWithoutSum))
+        if (File.Exists(Voters) && !File.Exists(SavedVoters))
         {
             SecureVoters();
         }
