@@ -62,8 +62,15 @@ internal sealed class LeaderFinder(
     /// <summary>Whether the node did not answer when it was last called.</summary>
     public bool IsSilent(string address) => _silent.ContainsKey(address);
 
-    /// <summary>Call this if the node has answered.</summary>
-    public void Hear(string address) => _silent.TryRemove(address, out _);
+    /// <summary>Call this with each report of the leader.</summary>
+    public void Hear(string leader)
+    {
+        _silent.TryRemove(leader, out _);
+        if (progress.IsDiskHung && leader != self.Cluster)
+        {
+            _heard = leader;
+        }
+    }
 
     /// <summary>Call this if the leader does not answer or has lost leadership.</summary>
     public void Forget(string leader)
@@ -185,7 +192,7 @@ internal sealed class LeaderFinder(
             }
             else
             {
-                Hear(address);
+                _silent.TryRemove(address, out _);
                 if (reply.Twin.Length > 0)
                 {
                     life.YieldTo(reply.Twin);

@@ -114,7 +114,7 @@ internal static class NodeApp
             raft =>
             {
                 raft.Use(NodeMeters.DropTraceAsync);
-                raft.Use((http, next) => RefuseStrangers(http, next, app.Services.GetRequiredService<Formation>()));
+                raft.Use((http, next) => RefuseRaft(http, next, app.Services));
                 raft.Use((http, next) => TellTerm(http, next, app.Services.GetRequiredService<VoterLog>()));
                 raft.Use(RaftBody.UseAsync);
                 raft.UseConsensusProtocolHandler();
@@ -211,9 +211,11 @@ internal static class NodeApp
                 .ExecuteAsync(http);
     }
 
-    private static Task RefuseStrangers(HttpContext http, RequestDelegate next, Formation formation)
+    /// <summary>Refuses the raft messages of strangers. While the disk hangs, it refuses all: they would never get an answer, and
+    /// every election and heartbeat would wait for its timeout.</summary>
+    private static Task RefuseRaft(HttpContext http, RequestDelegate next, IServiceProvider node)
     {
-        if (formation.Accepts(
+        if (!node.GetRequiredService<NodeProgress>().IsDiskHung && node.GetRequiredService<Formation>().Accepts(
             http.Request.Headers[ClusterNetwork.ToHeader].ToString(),
             http.Request.Headers[ClusterNetwork.HistoryHeader].ToString()))
         {
