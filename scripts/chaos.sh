@@ -4,7 +4,7 @@
 # Usage: scripts/chaos.sh TIME        (90s, 10m or 2h)
 #        scripts/chaos.sh obstacle    (prints why it cannot run on this machine, if so)
 # Environment: SEED, NODES (3 to 9), VOTERS (how many of them should vote; default: 5 of five or more nodes, otherwise 3),
-# FAULTS (all, or a comma-separated list), JOBNODE_BINARY.
+# FAULTS (all, or a comma-separated list), JOBNODE_BINARY. With EARLIER_BINARY, it upgrades from that instead (upgrade.sh).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -40,7 +40,8 @@ gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o $program/shim.so src/Job
 # In its own namespaces: however their first process ends, the kernel then ends everything else in them.
 setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child \
     dotnet $program/jobnode-chaos.dll "${JOBNODE_BINARY:-artifacts/jobnode}" $program/shim.so artifacts/chaos \
-    "$seconds" "${SEED:-$RANDOM}" "$nodes" "${VOTERS:-$((nodes < 5 ? 3 : 5))}" "${FAULTS:-all}" &
+    "$seconds" "${SEED:-$RANDOM}" "$nodes" "${VOTERS:-$((nodes < 5 ? 3 : 5))}" "${FAULTS:-all}" \
+    ${EARLIER_BINARY:+"$EARLIER_BINARY"} &
 harness=$!
 
 # unshare ignores signals. Its child stops gracefully on the first one, and at once on the second.

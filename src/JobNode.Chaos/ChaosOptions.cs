@@ -9,17 +9,18 @@ namespace JobNode.Chaos;
 /// <param name="Nodes">Number of nodes.</param>
 /// <param name="Voters">How many of them the cluster lets vote.</param>
 /// <param name="Faults">Names of the faults to use; empty for all.</param>
+/// <param name="Earlier">The binary from which to upgrade instead of injecting faults, or null.</param>
 internal sealed record ChaosOptions(
     string Binary, string Shim, string Results, TimeSpan Time, int Seed, int Nodes, int Voters,
-    IReadOnlyList<string> Faults)
+    IReadOnlyList<string> Faults, string? Earlier)
 {
     /// <exception cref="FormatException">The arguments are invalid; the message says why.</exception>
     public static ChaosOptions Parse(string[] arguments)
     {
-        if (arguments is not [var binary, var shim, var results, var time, var seed, var nodes, var voters, var faults])
+        if (arguments is not [var binary, var shim, var results, var time, var seed, var nodes, var voters, var faults, ..])
         {
             throw new FormatException(
-                "usage: jobnode-chaos BINARY SHIM RESULTS SECONDS SEED NODES VOTERS FAULTS (scripts/chaos.sh calls it)");
+                "usage: jobnode-chaos BINARY SHIM RESULTS SECONDS SEED NODES VOTERS FAULTS [EARLIER] (see scripts/chaos.sh)");
         }
 
         string[] names = faults == "all" ? [] : faults.Split(',', StringSplitOptions.RemoveEmptyEntries);
@@ -37,6 +38,7 @@ internal sealed record ChaosOptions(
             int.Parse(seed),
             int.Parse(nodes) is >= 3 and <= 9 and var count ? count : throw new FormatException("NODES must be from 3 to 9."),
             int.Parse(voters),
-            names);
+            names,
+            arguments[8..] is [var earlier] ? Path.GetFullPath(earlier) : null);
     }
 }

@@ -10,6 +10,8 @@ namespace JobNode.Chaos;
 /// </summary>
 internal sealed class ChaosRun(ChaosOptions options, Report report)
 {
+    private const double JudgeEverySeconds = 30;
+
     private static readonly TimeSpan WholeLimit = TimeSpan.FromSeconds(90);
     private static readonly TimeSpan SameStateLimit = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Breath = TimeSpan.FromSeconds(2);
@@ -20,23 +22,36 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
     /// <summary>Ends when the time is up, when the cluster does not recover from a round, or when it is stopped.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
-        report.Say($"seed {options.Seed}, {options.Nodes} nodes, {options.Time}; results in {report.Folder}");
+        string plan = options.Earlier is null ? $"{options.Time}" : $"upgrade from {options.Earlier}";
+        report.Say($"seed {options.Seed}, {options.Nodes} nodes, {plan}; results in {report.Folder}");
         var cluster = new Cluster(options, report);
         var ledger = new Ledger(report);
-        await cluster.StartAsync(options.Binary);
+        await cluster.StartAsync();
         var load = new LoadGenerator(cluster, ledger, report, options.Seed);
         var calm = new List<(double From, double To)>();
         bool isWhole = await IsWholeAsync(cluster);
         load.Start();
-        long begin = Stopwatch.GetTimestamp();
-        for (int round = 1; isWhole && !stop.IsCancellationRequested && Stopwatch.GetElapsedTime(begin) < options.Time; round++)
+        double judgeAt = JudgeEverySeconds;
+        foreach (Fault[] faults in options.Earlier is null ? ChooseRounds() : Upgrade.Plan(options, _random))
         {
-            await InflictAsync(round, cluster, load);
+            if (!isWhole || stop.IsCancellationRequested)
+            {
+                break;
+            }
+
+            await InflictAsync(calm.Count + 1, faults, cluster, load);
             isWhole = await IsWholeAsync(cluster);
             if (isWhole)
             {
                 load.Pause();
                 await cluster.CompareStatesAsync(SameStateLimit);
+                if (ledger.Now > judgeAt)
+                {
+                    // Less often as the history grows, because each time takes longer.
+                    ledger.JudgeHistory(calm, load.Elections.Periods);
+                    judgeAt = ledger.Now + Math.Max(JudgeEverySeconds, ledger.Now / 10);
+                }
+
                 load.Resume();
                 double calmSince = ledger.Now;
                 await Task.Delay(Breath, CancellationToken.None);
@@ -47,6 +62,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         if (!isWhole)
         {
             report.Say("the cluster cannot finish its jobs, so their results are not checked; its data is kept");
+            ledger.JudgeHistory(calm, load.Elections.Periods);
             cluster.KeepData();
             return;
         }
@@ -54,10 +70,19 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         report.Say("stopping the load; pulling and checking all results");
         await load.FinishAsync();
         await cluster.CompareStatesAsync(SameStateLimit);
-        ledger.Judge(calm);
+        ledger.JudgeHistory(calm, load.Elections.Periods);
+        ledger.JudgeJobs();
         if (!report.IsClean)
         {
             cluster.KeepData();
+        }
+    }
+
+    private IEnumerable<Fault[]> ChooseRounds()
+    {
+        for (long begin = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(begin) < options.Time;)
+        {
+            yield return Choose();
         }
     }
 
@@ -75,9 +100,8 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         return false;
     }
 
-    private async Task InflictAsync(int round, Cluster cluster, LoadGenerator load)
+    private async Task InflictAsync(int round, Fault[] faults, Cluster cluster, LoadGenerator load)
     {
-        Fault[] faults = Choose();
         report.Say($"round {round}: {string.Join(", ", faults.Select(fault => fault.Name))}");
         await Task.WhenAll(faults.Select(async fault =>
         {

@@ -52,6 +52,17 @@ internal sealed record FaultScene(Cluster Cluster, LoadGenerator Load, Report Re
         Report.Say($"  {what} {string.Join(' ', hosts.Select(host => host.Name))}, {Duration.TotalSeconds:F1} s");
 
     public Task LastAsync() => Task.Delay(Duration);
+
+    /// <summary>Returns the leader, or any voter if there is none.</summary>
+    public async Task<Host> LeaderAsync() => await Cluster.FindLeaderAsync() ?? (await ChooseAsync(1))[0];
+
+    /// <summary>Kills a node or stops it gracefully, and lets it start again within a second.</summary>
+    public Task RestartAsync(Host host, string role)
+    {
+        bool isKilled = Random.Next(2) == 0;
+        Report.Say($"  {(isKilled ? "kill -9" : "SIGTERM")} and restart of {role}, {host.Name}");
+        return host.RestartAsync(isKilled ? Posix.Kill : Posix.Terminate, TimeSpan.FromSeconds(Random.NextDouble()));
+    }
 }
 
 internal static class Faults
@@ -82,7 +93,7 @@ internal static class Faults
         new("wipe", FaultGroup.Process, WipeAsync, LosesData: true),
         new("move", FaultGroup.Process, MoveAsync),
         new("disk-slow", FaultGroup.Disk, DiskFaults.SlowAsync),
-        new("clock", FaultGroup.Disk, SetClocksAsync),
+        new("clock", FaultGroup.Disk, ClockFaults.SetAsync),
         new("disk-full-one", FaultGroup.Disk, scene => DiskFaults.FillAsync(scene, 1)),
         new("disk-full-two", FaultGroup.Disk, scene => DiskFaults.FillAsync(scene, 2)),
         new("sync-error", FaultGroup.Disk, DiskFaults.FailOneSyncAsync, LosesData: true),
@@ -91,6 +102,15 @@ internal static class Faults
         new("bit-flip", FaultGroup.Process, DiskFaults.FlipBitsAsync, LosesData: true),
         new("data-missing", FaultGroup.Process, DiskFaults.LosePartsAsync, LosesData: true),
         new("damage-lag", FaultGroup.Alone, DiskFaults.DamageLastToKnowAsync),
+        new("disk-hang", FaultGroup.Alone, HungDisks.HangMinorityAsync),
+        new("disk-hang-most", FaultGroup.Alone, HungDisks.HangMajorityAsync),
+        new("bandwidth", FaultGroup.Network, SlowLinks.LimitAllAsync),
+        new("bandwidth-lag", FaultGroup.Alone, SlowLinks.CatchUpAsync),
+        new("late-delivery", FaultGroup.Network, DeliverLateAsync),
+        new("join", FaultGroup.Alone, JoinFaults.RejoinAsync),
+        new("join-second", FaultGroup.Alone, JoinFaults.RegrowAsync),
+        new("foreign", FaultGroup.Alone, ForeignFault.RunAsync),
+        new("clock-restart", FaultGroup.Alone, ClockFaults.JumpAndRestartAsync),
     ];
 
     /// <summary>
@@ -168,9 +188,9 @@ internal static class Faults
     private static async Task TransferAsync(FaultScene scene)
     {
         scene.Say("leadership is transferred, twice");
-        await scene.Hosts[0].TransferAsync();
+        scene.Report.Say($"  {await scene.Hosts[0].TransferAsync()}");
         await scene.LastAsync();
-        await scene.Hosts[^1].TransferAsync();
+        scene.Report.Say($"  {await scene.Hosts[^1].TransferAsync()}");
     }
 
     private static async Task CutAsync(FaultScene scene)
@@ -222,14 +242,20 @@ internal static class Faults
         await scene.LastAsync();
     }
 
-    /// <summary>Sets clocks wrong by more than a minute, because nodes take smaller steps for corrections.</summary>
-    private static async Task SetClocksAsync(FaultScene scene)
+    private static async Task DeliverLateAsync(FaultScene scene)
     {
-        Host[] hosts = await scene.ChooseAsync(scene.Random.Next(1, 4));
-        TimeSpan error = TimeSpan.FromSeconds(scene.Random.Next(70, 7_200)) * (scene.Random.Next(2) == 0 ? 1 : -1);
-        scene.Say($"the clock is wrong by {error} at", hosts);
-        Array.ForEach(hosts, host => host.Disk.SetFaults(clockOffset: error));
-        await scene.LastAsync();
-        Array.ForEach(hosts, host => host.Disk.Heal());
+        scene.Say("a proxy loses connections of clients, and delivers their calls seconds later");
+        Task delivered = scene.Load.Proxy.DisturbAsync(scene.Duration);
+        await Task.WhenAll(delivered, scene.Load.NewClient().PauseAndResumeAsync(delivered), PullAsync(), PullAsync());
+
+        // Eager consumers, so that many of the late copies are of pulls that have found nothing.
+        async Task PullAsync()
+        {
+            Consumer consumer = scene.Load.NewClient().Consumer;
+            for (Task lasted = scene.LastAsync(); !lasted.IsCompleted; await Task.Delay(20))
+            {
+                await consumer.PullNowAsync();
+            }
+        }
     }
 }

@@ -25,7 +25,7 @@ internal static class Program
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         using var report = new Report(
-            Path.Join(options.Results, $"seed-{options.Seed}-nodes-{options.Nodes}"),
+            Path.Join(options.Results, $"{(options.Earlier is null ? "" : "upgrade-")}seed-{options.Seed}-nodes-{options.Nodes}"),
             $"seed {options.Seed}, {options.Nodes} nodes");
         await new ChaosRun(options, report).RunAsync(stop.Token);
         report.Summarize();

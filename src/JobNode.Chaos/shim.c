@@ -1,5 +1,5 @@
 /*
- * Preloaded into jobnode. Slows down syncs or lets them fail, and shifts the wall clock, as set in the file CHAOS_CONTROL
+ * Preloaded into jobnode. Lets syncs be slow, hang or fail, and shifts the wall clock, as set in the file CHAOS_CONTROL
  * (Hosts/Disk.cs). Keeps a copy of all synced data, so that everything else can be lost in a simulated power failure: each
  * file on the disk CHAOS_DISK has a twin in the directory CHAOS_SYNCED, named by its inode, and a map of the pages that have
  * changed since. These files outlive the process, as Linux's page cache does. Does not see writes to mapped memory.
@@ -30,7 +30,11 @@ struct control {
     /* How many of the next syncs fail, and with which error. */
     int64_t failing_syncs;
     volatile int64_t sync_error;
+    /* What blocks for as long as this is set. */
+    volatile int64_t hang;
 };
+
+enum { HANG_SYNCS = 1, HANG_WRITES_TOO = 2 };
 
 static struct control nothing;
 static struct control *control = &nothing;
@@ -133,11 +137,18 @@ static bool must_fail(void) {
     return left > 0;
 }
 
+static void hang_if(int64_t level) {
+    while (control->hang >= level) {
+        usleep(10000);
+    }
+}
+
 static int sync_file(int file, int call) {
     struct stat facts;
     if (!is_on_disk(file, &facts)) {
         return (int)syscall(call, file);
     }
+    hang_if(HANG_SYNCS);
     if (control->sync_delay_ms > 0) {
         usleep((useconds_t)control->sync_delay_ms * 1000);
     }
@@ -159,6 +170,7 @@ static bool begin_change(int file, off_t begin, off_t end) {
     if (!is_on_disk(file, &facts) || !S_ISREG(facts.st_mode)) {
         return false;
     }
+    hang_if(HANG_WRITES_TOO);
     pthread_mutex_lock(&lock);
     note_change(&facts, begin, end < 0 ? facts.st_size : end);
     return true;

@@ -18,7 +18,7 @@ internal sealed class Cluster
         _report = report;
         _voters = options.Voters;
         Hosts = [.. Enumerable.Range(1, options.Nodes).Select(
-            number => new Host(number, options.Binary, options.Shim, FindPeers, report.Folder))];
+            number => new Host(number, options.Earlier ?? options.Binary, options.Shim, FindPeers, report.Folder))];
         foreach (Host host in Hosts)
         {
             Network.Add(host.Number, host.Name);
@@ -42,8 +42,9 @@ internal sealed class Cluster
     /// Starts all nodes, the first one from a backup. So the log begins with a snapshot, which the leader sends to every new or
     /// wiped voter.
     /// </summary>
-    public async Task StartAsync(string binary)
+    public async Task StartAsync()
     {
+        string binary = Hosts[0].Binary;
         const int Jobs = 20_000;
         const string Backup = "/run/backup";
         string label = new('x', 100);
@@ -84,7 +85,7 @@ internal sealed class Cluster
         }
     }
 
-    private string FindPeers() => string.Join(',', Hosts.Select(host => host.ClusterAddress));
+    public string FindPeers() => string.Join(',', Hosts.Select(host => host.ClusterAddress));
 
     public async Task<Host?> FindLeaderAsync() =>
         (await AskAllAsync()).FirstOrDefault(answer => answer.Status is { Role: "leader", State: "ready" }).Host;
@@ -98,6 +99,10 @@ internal sealed class Cluster
             .MaxBy(status => status!.AppliedIndex)?.Voters;
         return voters is null ? Hosts : [.. Hosts.Where(host => voters.Contains(host.ClusterAddress))];
     }
+
+    /// <summary>Whether a node sees as many voters as there should be, without this host.</summary>
+    public bool HasAllVoters(NodeStatus status, Host but) =>
+        status.Voters.Count == _voters && !status.Voters.Contains(but.ClusterAddress);
 
     /// <summary>Ends all faults.</summary>
     public void Heal()

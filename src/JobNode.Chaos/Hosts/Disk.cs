@@ -3,6 +3,14 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Chaos.Hosts;
 
+/// <summary>Which calls block on a disk that does not answer. The numbers are those of shim.c.</summary>
+internal enum Hang
+{
+    None = 0,
+    Syncs = 1,
+    SyncsAndWrites = 2,
+}
+
 /// <summary>
 /// A small disk in memory. The preloaded library (shim.c) keeps a copy of all synced data, and reads from a control file what
 /// to do to syncs and to the clock.
@@ -41,12 +49,27 @@ internal sealed class Disk
     /// <param name="syncDelayMs">How much longer each sync takes.</param>
     /// <param name="failingSyncs">How many of the next syncs fail.</param>
     /// <param name="syncError">With which error they do.</param>
+    /// <param name="hang">What blocks until the disk is healed.</param>
     public void SetFaults(
-        TimeSpan clockOffset = default, int syncDelayMs = 0, long failingSyncs = 0, int syncError = Posix.InputOutputError)
+        TimeSpan clockOffset = default,
+        int syncDelayMs = 0,
+        long failingSyncs = 0,
+        int syncError = Posix.InputOutputError,
+        Hang hang = Hang.None)
     {
-        long[] settings = [(long)clockOffset.TotalMilliseconds, syncDelayMs, failingSyncs, syncError];
+        long[] settings = [(long)clockOffset.TotalMilliseconds, syncDelayMs, failingSyncs, syncError, (long)hang];
         using FileStream control = File.OpenWrite(_control);
         control.Write(MemoryMarshal.AsBytes(settings.AsSpan()));
+    }
+
+    /// <summary>Returns the logs that the node in this data directory has set aside.</summary>
+    public static string[] FindSetAside(string folder) => Directory.GetDirectories(folder, "set-aside-*");
+
+    /// <summary>Returns the size of a part of the data, which the node may be changing.</summary>
+    public long Measure(string part)
+    {
+        var folder = new DirectoryInfo(Path.Join(DataFolder, part));
+        return folder.Exists ? folder.GetFiles().Sum(file => file.Exists ? file.Length : 0) : 0;
     }
 
     /// <summary>Leaves at most this many bytes free.</summary>

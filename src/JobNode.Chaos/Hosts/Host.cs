@@ -10,6 +10,7 @@ internal sealed class Host
 {
     public static readonly TimeSpan ReplaceAfter = TimeSpan.FromSeconds(15);
 
+    private const int CommandSeconds = 20;
     private const int ExitTimeoutMs = 30_000;
     private const long LogBytesMax = 16 << 20;
 
@@ -23,7 +24,7 @@ internal sealed class Host
         Timeout = TimeSpan.FromSeconds(2),
     };
 
-    private readonly string _binary;
+    private readonly string _shim;
     private readonly Func<string> _peers;
     private readonly string _logPath;
     private readonly Lock _gate = new();
@@ -45,11 +46,7 @@ internal sealed class Host
         ClusterAddress = $"{Network.Prefix}{number}:5001";
         _logPath = Path.Join(logs, $"{Name}.log");
         Disk = new Disk(Name);
-
-        // Each program replaces the previous one, so the process is the node itself. In its own session, it is not affected by
-        // Ctrl-C.
-        _binary = $"exec setsid ip netns exec {Name} env LD_PRELOAD='{shim}' {Disk.Environment} '{binary}'";
-        _peers = peers;
+        (Binary, _shim, _peers) = (binary, shim, peers);
     }
 
     public int Number { get; }
@@ -62,11 +59,20 @@ internal sealed class Host
 
     public Disk Disk { get; }
 
+    /// <summary>The jobnode binary of the next start.</summary>
+    public string Binary { get; set; }
+
     public bool IsRunning => _process is { HasExited: false };
+
+    /// <summary>Begins a shell command that runs a program on this host. Each program replaces the previous one, so the process
+    /// is the last one itself. In its own session, it is not affected by Ctrl-C.</summary>
+    public string Enter => $"exec setsid ip netns exec {Name}";
+
+    private string Program => $"{Enter} env LD_PRELOAD='{_shim}' {Disk.Environment} '{Binary}'";
 
     /// <summary>Restores a backup, before the first start.</summary>
     public void Restore(string backup) =>
-        Posix.Run("sh", "-c", $"{_binary} restore {backup} --data-dir {Disk.DataFolder}");
+        Posix.Run("sh", "-c", $"{Program} restore {backup} --data-dir {Disk.DataFolder}");
 
     /// <summary>If the node has ended unexpectedly, describes how, but only once.</summary>
     public string? TakeSurprise()
@@ -92,7 +98,7 @@ internal sealed class Host
             {
                 LimitLog();
                 _startedAt = Stopwatch.GetTimestamp();
-                string command = $"{_binary} serve "
+                string command = $"{Program} serve "
                     + $"--data-dir {Disk.DataFolder} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
                     + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk 64MiB --threads 1 --insecure "
                     + $">>'{_logPath}' 2>&1";
@@ -135,6 +141,17 @@ internal sealed class Host
         return hasEnded;
     }
 
+    /// <summary>Stops the node with a signal, and lets it start again.</summary>
+    public async Task RestartAsync(int signal, TimeSpan down = default)
+    {
+        await HoldAsync(signal);
+        await Task.Delay(down);
+        Release();
+    }
+
+    /// <summary>Asks the node to give up its vote and stop, and keeps it down until <see cref="Release"/>.</summary>
+    public Task LeaveAsync() => Task.WhenAll(HoldAsync(Posix.NoSignal), RunAsync("drain --leave"));
+
     public void Release()
     {
         lock (_gate)
@@ -175,17 +192,37 @@ internal sealed class Host
         }
     }
 
-    /// <summary>Asks the leader, through this node, to transfer leadership.</summary>
-    public async Task TransferAsync()
+    /// <summary>Whether /readyz says within two seconds that the node can accept jobs.</summary>
+    public async Task<bool> IsReadyAsync()
     {
         try
         {
-            using HttpResponseMessage response = await Http.PostAsync(new Uri(Api, "transfer"), content: null);
+            using HttpResponseMessage response = await Http.GetAsync(new Uri(Api, "readyz"));
+            return response.IsSuccessStatusCode;
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
         {
-            // It does not matter whether this succeeds.
+            return false;
         }
+    }
+
+    /// <summary>Asks the leader, through this node, to transfer leadership: to this host, or to any.</summary>
+    /// <returns>What the command printed.</returns>
+    public Task<string> TransferAsync(Host? to = null) => RunAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
+
+    /// <summary>Runs jobnode on this host, as an operator does: without API tokens, a node takes such commands only from
+    /// there.</summary>
+    private async Task<string> RunAsync(string arguments)
+    {
+        using Process command = Process.Start(
+            new ProcessStartInfo("/bin/sh", ["-c", $"{Enter} timeout -s KILL {CommandSeconds} '{Binary}' {arguments} 2>&1"])
+            {
+                UseShellExecute = false,
+                RedirectStandardOutput = true,
+            })!;
+        string output = await command.StandardOutput.ReadToEndAsync();
+        await command.WaitForExitAsync();
+        return output.Trim().ReplaceLineEndings(" ");
     }
 
     private string LastWords()

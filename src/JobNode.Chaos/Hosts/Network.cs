@@ -14,6 +14,9 @@ internal sealed record Trouble
 
     /// <summary>Random additional delay, which reorders packets.</summary>
     public int JitterMs { get; init; }
+
+    /// <summary>The bandwidth; 0 for no limit.</summary>
+    public long BytesPerSecond { get; init; }
 }
 
 /// <summary>
@@ -30,8 +33,12 @@ internal sealed class Network
 
     private const int LatePacketsMax = 50_000;
 
+    /// <summary>A link with limited bandwidth buffers as much as it carries in this time, and drops the rest.</summary>
+    private const int BufferMs = 100;
+
     private readonly FileStream?[] _devices = new FileStream?[256];
     private readonly Trouble?[,] _links = new Trouble?[256, 256];
+    private readonly long[] _limitedBytes = new long[256];
     private readonly PriorityQueue<(int To, byte[] Packet), long> _late = new();
 
     public Network()
@@ -76,6 +83,9 @@ internal sealed class Network
         }
     }
 
+    /// <summary>Returns how many bytes have gone to a host over links with limited bandwidth.</summary>
+    public long CountLimitedBytes(Host to) => Interlocked.Read(ref _limitedBytes[to.Number]);
+
     public void Heal() => Array.Clear(_links);
 
     private static void Start(string name, ThreadStart run) =>
@@ -103,6 +113,7 @@ internal sealed class Network
         const int LastByteOfDestination = 19;
         byte[] buffer = new byte[65_536];
         var random = new Random();
+        long[] busyUntil = new long[_devices.Length];
         while (true)
         {
             int length = device.Read(buffer);
@@ -120,8 +131,21 @@ internal sealed class Network
             }
             else if (random.NextDouble() >= trouble.Loss)
             {
+                long sent = Stopwatch.GetTimestamp();
+                if (trouble.BytesPerSecond > 0)
+                {
+                    if (busyUntil[to] - sent > BufferMs * Stopwatch.Frequency / 1000)
+                    {
+                        continue;
+                    }
+
+                    sent = Math.Max(sent, busyUntil[to]) + (length * Stopwatch.Frequency / trouble.BytesPerSecond);
+                    busyUntil[to] = sent;
+                    Interlocked.Add(ref _limitedBytes[to], length);
+                }
+
                 int delayMs = trouble.DelayMs + random.Next(trouble.JitterMs + 1);
-                DeliverLater(to, buffer[..length], Stopwatch.GetTimestamp() + (delayMs * Stopwatch.Frequency / 1000));
+                DeliverLater(to, buffer[..length], sent + (delayMs * Stopwatch.Frequency / 1000));
             }
         }
     }

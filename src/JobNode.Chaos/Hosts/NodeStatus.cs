@@ -13,6 +13,9 @@ namespace JobNode.Chaos.Hosts;
 /// <param name="Voters">The voters' cluster addresses.</param>
 /// <param name="Alive">Number of nodes that the leader has contact with.</param>
 /// <param name="Warnings">The node's warnings.</param>
+/// <param name="Version">The node's version.</param>
+/// <param name="Term">The node's raft term.</param>
+/// <param name="IsAllWell">Whether its verdict is "All is well".</param>
 internal sealed record NodeStatus(
     string Role,
     string State,
@@ -23,7 +26,10 @@ internal sealed record NodeStatus(
     long Completed,
     IReadOnlyList<string> Voters,
     int Alive,
-    string Warnings)
+    string Warnings,
+    string Version,
+    long Term,
+    bool IsAllWell)
 {
     public static NodeStatus Parse(string json)
     {
@@ -43,6 +49,9 @@ internal sealed record NodeStatus(
             [.. nodes.Where(member => member.GetProperty("role").GetString() != "worker")
                 .Select(member => member.GetProperty("address").GetString()!)],
             nodes.Count(member => member.GetProperty("alive").GetBoolean()),
-            string.Join(' ', node.GetProperty("warnings").EnumerateArray().Select(warning => warning.GetString())));
+            string.Join(' ', node.GetProperty("warnings").EnumerateArray().Select(warning => warning.GetString())),
+            node.GetProperty("version").GetString()!,
+            root.GetProperty("term").GetInt64(),
+            root.GetProperty("verdict").GetProperty("health").GetString() == "well");
     }
 }

@@ -9,6 +9,7 @@ namespace JobNode.Chaos.Hosts;
 /// <summary>System calls that .NET does not offer, with the constants of Linux on x86-64.</summary>
 internal static partial class Posix
 {
+    public const int NoSignal = 0;
     public const int Kill = 9;
     public const int Terminate = 15;
     public const int Continue = 18;

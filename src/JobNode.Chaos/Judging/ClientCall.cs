@@ -22,6 +22,9 @@ internal enum CallKind
 /// <paramref name="Begin"/>, or never.</param>
 internal sealed record ClientCall(CallKind Kind, double Begin, double End)
 {
+    /// <summary>Begins the keys of pulls whose first answer is final, even an empty one.</summary>
+    public const string Once = "once:";
+
     /// <summary>The jobs in the answer, in their order, or if there was none, those in the call.</summary>
     public IReadOnlyList<string> Jobs { get; init; } = [];
 
@@ -42,6 +45,9 @@ internal sealed record ClientCall(CallKind Kind, double Begin, double End)
 
     /// <summary>For how many seconds its results are leased. Infinite if they were pulled for good.</summary>
     public double Lease { get; init; } = double.PositiveInfinity;
+
+    /// <summary>Whether a proxy sent it after its client had lost the connection. No client sees its answer.</summary>
+    public bool IsLateCopy { get; init; }
 
     public bool IsAnswered => double.IsFinite(End);
 

@@ -7,9 +7,8 @@ namespace JobNode.Chaos.Judging;
 /// </summary>
 internal sealed class HistoryJudge
 {
-    /// <summary>How much earlier or later than promised a lease may end, in seconds. If clocks are wrong, a new leader counts on
-    /// from the last entry, and that may have taken this long to reach it.</summary>
-    private const double LeaseError = 1;
+    /// <summary>A lease lasts at least its duration. This many seconds allow for rounding.</summary>
+    private const double Rounding = 0.02;
 
     /// <summary>A connection between nodes that was interrupted may deliver a copy of a call this many seconds later, which then
     /// renews its lease.</summary>
@@ -17,59 +16,28 @@ internal sealed class HistoryJudge
 
     private readonly Dictionary<string, JobLife> _jobs = [];
     private readonly List<Pull> _pulls = [];
+    private readonly LeaseEnds _leases;
+    private readonly Periods _elections;
+
+    /// <summary>When results may have been held by calls whose answers nobody saw.</summary>
     private readonly Periods _unclear;
 
-    public HistoryJudge(IEnumerable<ClientCall> calls)
+    /// <param name="calls">The calls of all clients.</param>
+    /// <param name="elections">Disjoint periods that contain all changes of leader; null if there were none.</param>
+    public HistoryJudge(IEnumerable<ClientCall> calls, IReadOnlyCollection<(double From, double To)>? elections = null)
     {
-        var unclear = new List<(double From, double To)>();
+        var unseen = new List<(double From, double To, double Lease)>();
         foreach (IGrouping<string, ClientCall> same in calls.OrderBy(call => call.Begin).GroupBy(call => call.Key))
         {
-            double? lostSince = null;
-            bool hadResults = false;
-            foreach (ClientCall call in same)
-            {
-                if (call.Kind is CallKind.Enqueue or CallKind.Read)
-                {
-                    Find(call.Jobs[0]).Note(call);
-                    continue;
-                }
-
-                double from = lostSince ?? call.Begin;
-                lostSince = call.IsAnswered ? null : from;
-                foreach (string id in call.Jobs)
-                {
-                    Find(id).Note(new Taking(call, from));
-                }
-
-                if (call.Kind == CallKind.Pull && call.IsAnswered && !hadResults)
-                {
-                    // If the answer to an earlier copy got lost, that one may have held other results until its lease ended.
-                    // While there is no leader, nodes keep such copies, too, and a lease may end before they get an answer.
-                    if (from < call.Begin && double.IsFinite(call.Lease))
-                    {
-                        unclear.Add((from, call.End + LateMax + call.Lease + LeaseError));
-                    }
-                    else if (call.End - call.Begin > call.Lease)
-                    {
-                        unclear.Add((from, call.End + LeaseError));
-                    }
-                    else
-                    {
-                        _pulls.Add(new Pull(call, from));
-                    }
-
-                    // From now on, this key gets the same results again, or those that are left of them.
-                    hadResults = call.Jobs.Count > 0;
-                }
-            }
-
-            if (lostSince is { } since && same.Last().Kind == CallKind.Pull)
-            {
-                unclear.Add((since, double.PositiveInfinity));
-            }
+            NoteCalls([.. same.Where(call => !call.IsLateCopy)], unseen);
+            unseen.AddRange(same.Where(call => call.IsLateCopy && double.IsFinite(call.Lease))
+                .Select(call => (call.Begin, call.End + LateMax, call.Lease)));
         }
 
-        _unclear = new Periods(unclear);
+        _elections = new Periods(elections ?? []);
+        _leases = new LeaseEnds(
+            elections ?? [], _pulls.Where(pull => pull.Call.Jobs.Count > 0).Select(pull => (pull.From, pull.Call.End)));
+        _unclear = new Periods(unseen.Select(held => (held.From, _leases.Of(held.To, held.Lease))));
     }
 
     /// <summary>Finds results that two consumers had at the same time, or that came back after an acknowledgement.</summary>
@@ -131,10 +99,62 @@ internal sealed class HistoryJudge
             return same.SelectMany(pull => calm.Select(period => FindLate(pull, free, period, limit)).OfType<string>().Take(1));
         });
 
+    /// <summary>Notes the calls with one key, or all without a key.</summary>
+    /// <param name="calls">In the order in which they were sent.</param>
+    /// <param name="unseen">Gets the periods in which they may have been granted leases that nobody saw.</param>
+    private void NoteCalls(ClientCall[] calls, List<(double From, double To, double Lease)> unseen)
+    {
+        double? lostSince = null;
+        bool isSettled = false;
+        foreach (ClientCall call in calls)
+        {
+            if (call.Kind is CallKind.Enqueue or CallKind.Read)
+            {
+                Find(call.Jobs[0]).Note(call);
+                continue;
+            }
+
+            double from = lostSince ?? call.Begin;
+            lostSince = call.IsAnswered ? null : from;
+            foreach (string id in call.Jobs)
+            {
+                Find(id).Note(new Taking(call, from));
+            }
+
+            if (call.Kind != CallKind.Pull || !call.IsAnswered)
+            {
+                continue;
+            }
+
+            // If the answer to an earlier copy got lost, that one may have held other results until its lease ended.
+            // While there is no leader, nodes keep such copies, too, and a lease may end before they get an answer.
+            if (from < call.Begin && double.IsFinite(call.Lease))
+            {
+                unseen.Add((from, call.End + LateMax, call.Lease));
+            }
+            else if (call.End - call.Begin > call.Lease)
+            {
+                unseen.Add((from, call.End, 0));
+            }
+            else if (!isSettled)
+            {
+                _pulls.Add(new Pull(call, from));
+            }
+
+            // From now on, this key gets the same results again, or those that are left of them.
+            isSettled = call.Jobs.Count > 0 || call.Key.StartsWith(ClientCall.Once, StringComparison.Ordinal);
+        }
+
+        if (lostSince is { } since && calls[^1].Kind == CallKind.Pull)
+        {
+            unseen.Add((since, double.PositiveInfinity, 0));
+        }
+    }
+
     private string? FindLate(Pull pull, Periods free, (double From, double To) calm, double limit)
     {
         (double begin, double end) = (Math.Max(pull.From, calm.From), Math.Min(pull.Call.End, calm.To));
-        if (end - begin <= limit || _unclear.Overlap(begin, end))
+        if (end - begin <= limit || _unclear.Overlap(begin, end) || _elections.Overlap(begin, end))
         {
             return null;
         }
@@ -145,7 +165,7 @@ internal sealed class HistoryJudge
         }
 
         // Its own results are not free while it waits.
-        double came = pull.Call.Jobs.Select(id => Find(id).FreeBefore(pull.Call, LeaseError))
+        double came = pull.Call.Jobs.Select(id => Find(id).FreeBefore(pull.Call, _leases))
             .DefaultIfEmpty(double.PositiveInfinity).Min();
         return end == pull.Call.End && end - Math.Max(begin, came) > limit
             ? $"{pull.Call} returned a result only {end - Math.Max(begin, came):F1} s after it came"
@@ -182,13 +202,13 @@ internal sealed class HistoryJudge
 
     private IEnumerable<FreeTime> FindFreeTimes(string batch) => _jobs.Values
         .Where(job => batch.Length == 0 || job.Batch == batch)
-        .SelectMany(job => job.FindFreeTimes(LeaseError));
+        .SelectMany(job => job.FindFreeTimes(_leases));
 
     /// <summary>Whether the second call may have got the result after the first one had it.</summary>
     private static bool CouldFollow(Taking first, Taking second) => double.IsFinite(first.Call.Lease)
         && first.From < second.Call.End
         && (second.Call.Kind == CallKind.Acknowledge
-            || second.Call.End >= first.Call.Begin + first.Call.Lease - LeaseError);
+            || second.Call.End >= first.Call.Begin + first.Call.Lease - Rounding);
 
     private JobLife Find(string id)
     {

@@ -42,15 +42,14 @@ internal sealed class JobLife(string id)
     }
 
     /// <summary>Returns since when anybody could certainly have had the result that this call got.</summary>
-    public double FreeBefore(ClientCall call, double leaseError) => Takings
+    public double FreeBefore(ClientCall call, LeaseEnds leases) => Takings
         .Where(taking => taking.Call.Key != call.Key && taking.From < call.End)
-        .Select(taking => taking.Call.End + taking.Call.Lease + leaseError)
+        .Select(taking => leases.Of(taking.Call.End, taking.Call.Lease))
         .Append(Latest)
         .Max();
 
     /// <summary>Returns the periods in which anybody could certainly have pulled the result.</summary>
-    /// <param name="leaseError">How much later than promised a lease may end.</param>
-    public IEnumerable<FreeTime> FindFreeTimes(double leaseError)
+    public IEnumerable<FreeTime> FindFreeTimes(LeaseEnds leases)
     {
         double free = Latest;
         foreach (Taking taking in Takings.OrderBy(taking => taking.From))
@@ -60,7 +59,7 @@ internal sealed class JobLife(string id)
                 yield return new FreeTime(this, free, taking.From);
             }
 
-            free = Math.Max(free, taking.Call.End + taking.Call.Lease + leaseError);
+            free = Math.Max(free, leases.Of(taking.Call.End, taking.Call.Lease));
         }
 
         if (double.IsFinite(free))

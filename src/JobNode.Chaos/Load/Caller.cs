@@ -21,7 +21,9 @@ internal enum Effect
 /// <param name="ledger">Has the clock.</param>
 /// <param name="report">Gets answers that no client should ever get.</param>
 /// <param name="random">Chooses the nodes and time limits.</param>
-internal sealed class Caller(HttpClient http, IReadOnlyList<Uri> nodes, Ledger ledger, Report report, Random random)
+/// <param name="proxy">Stands between this client and the nodes; null if none does.</param>
+internal sealed class Caller(
+    HttpClient http, IReadOnlyList<Uri> nodes, Ledger ledger, Report report, Random random, LateProxy? proxy = null)
 {
     /// <summary>Problems that guarantee that the call had no effect.</summary>
     private static readonly string[] Refusals =
@@ -33,10 +35,14 @@ internal sealed class Caller(HttpClient http, IReadOnlyList<Uri> nodes, Ledger l
     /// <summary>A call that has no definite answer after this time, which is longer than any fault, is a failure.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
+    /// <summary>The node of each first attempt; null for any.</summary>
+    public Uri? FirstNode { get; init; }
+
     public async Task UntilKnownAsync(string what, Func<Uri, TimeSpan, Task<bool>> attempt)
     {
         double begin = ledger.Now;
-        for (int delayMs = 20; !await attempt(AnyNode(), AnyLimit()); delayMs = Math.Min(2 * delayMs, 1_000))
+        Uri node = FirstNode ?? AnyNode();
+        for (int delayMs = 20; !await attempt(node, AnyLimit()); delayMs = Math.Min(2 * delayMs, 1_000))
         {
             if (ledger.Now - begin > Patience.TotalSeconds)
             {
@@ -45,6 +51,7 @@ internal sealed class Caller(HttpClient http, IReadOnlyList<Uri> nodes, Ledger l
             }
 
             await Task.Delay(random.Next(delayMs));
+            node = AnyNode();
         }
     }
 
@@ -54,8 +61,36 @@ internal sealed class Caller(HttpClient http, IReadOnlyList<Uri> nodes, Ledger l
     public TimeSpan AnyLimit() =>
         TimeSpan.FromMilliseconds(random.Next(30) == 0 ? random.Next(30) : random.Next(1_000, 12_000));
 
+    /// <summary>Makes one attempt. If the proxy delivers it late, <c>onLate</c> gets the answer that the client does not
+    /// see.</summary>
     public async Task<(Effect Effect, string Text, Call Call)> CallAsync(
-        string what, HttpMethod method, string path, Uri node, TimeSpan limit, string? key, HttpContent? body = null)
+        string what,
+        HttpMethod method,
+        string path,
+        Uri node,
+        TimeSpan limit,
+        string? key,
+        HttpContent? body = null,
+        Action<Effect, string, Call>? onLate = null)
+    {
+        double begin = ledger.Now;
+        if (method == HttpMethod.Get || proxy?.TryHold(DeliverAsync) != true)
+        {
+            return await SendAsync(what, method, path, node, limit, key, body);
+        }
+
+        return (Effect.Unknown, "", new Call($"{what} at the proxy", begin, ledger.Now));
+
+        async Task DeliverAsync()
+        {
+            (Effect effect, string text, Call call) = await SendAsync(
+                $"late-{what}", method, path, node, LateProxy.Timeout, key, body);
+            onLate?.Invoke(effect, text, call);
+        }
+    }
+
+    private async Task<(Effect Effect, string Text, Call Call)> SendAsync(
+        string what, HttpMethod method, string path, Uri node, TimeSpan limit, string? key, HttpContent? body)
     {
         // Without content, .NET silently sends a call again if its connection breaks. If nobody listens then, the error says that
         // it was never sent, although the first one may have taken effect.

@@ -13,6 +13,7 @@ internal sealed class Client
 
     private readonly string _name;
     private readonly Ledger _ledger;
+    private readonly Report _report;
     private readonly Random _random;
     private readonly Caller _caller;
     private readonly List<string> _remembered = [];
@@ -27,11 +28,20 @@ internal sealed class Client
     /// <param name="seed">Determines its calls.</param>
     /// <param name="leases">Whether the nodes know leases.</param>
     /// <param name="pauses">Whether they can pause jobs.</param>
+    /// <param name="proxy">Stands between it and the nodes; null if none does.</param>
     public Client(
-        string name, HttpClient http, IReadOnlyList<Uri> nodes, Ledger ledger, Report report, int seed, bool leases, bool pauses)
+        string name,
+        HttpClient http,
+        IReadOnlyList<Uri> nodes,
+        Ledger ledger,
+        Report report,
+        int seed,
+        bool leases,
+        bool pauses,
+        LateProxy? proxy = null)
     {
-        (_name, _ledger, _random, _pauses) = (name, ledger, new Random(seed), pauses);
-        _caller = new Caller(http, nodes, ledger, report, _random);
+        (_name, _ledger, _report, _random, _pauses) = (name, ledger, report, new Random(seed), pauses);
+        _caller = new Caller(http, nodes, ledger, report, _random, proxy);
         Consumer = new Consumer(name, _caller, ledger, report, _random, leases);
     }
 
@@ -54,17 +64,58 @@ internal sealed class Client
     {
         SentJob job = NewLongJob(500_000, 4_000_000);
         string? id = await EnqueueAsync(job, isKeyed: true);
-        if (_pauses && id is not null && _random.Next(3) == 0)
+        if (id is null)
+        {
+            return;
+        }
+
+        if (_pauses && _random.Next(3) == 0)
         {
             await ChangeAsync("pause", id);
             await Task.Delay(_random.Next(3_000));
             await ChangeAsync("resume", id);
         }
 
-        for (string? state = null; id is not null && state is null or "pending" or "running";)
+        for (string? state = null; state is null or "pending" or "running";)
         {
             await Task.Delay(500);
-            state = await ReadAsync(id!);
+            state = await ExpectResumedAsync(id);
+        }
+    }
+
+    /// <summary>Pauses and resumes a job a few times. Once all copies of these calls have arrived, the last must hold.</summary>
+    public async Task PauseAndResumeAsync(Task allArrived)
+    {
+        if (!_pauses || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
+        {
+            return;
+        }
+
+        for (int i = 0; i < 3; i++)
+        {
+            await ChangeAsync("pause", id);
+            await ChangeAsync("resume", id);
+        }
+
+        await allArrived;
+        await ExpectResumedAsync(id);
+        await CancelAsync(id);
+    }
+
+    /// <summary>Writes about this many bytes to the log, and leaves the jobs as they are: it acknowledges unknown ids.</summary>
+    public async Task PadLogAsync(int bytes)
+    {
+        const int IdsPerCall = 4_096;
+        const int BytesPerId = 18;
+        string ids = JsonSerializer.Serialize(Enumerable.Range(0, IdsPerCall).Select(_ => Guid.CreateVersion7()));
+        for (int i = 0; i < bytes / (IdsPerCall * BytesPerId); i++)
+        {
+            await _caller.UntilKnownAsync("padding", async (node, limit) =>
+            {
+                var body = new StringContent(ids, Encoding.UTF8, "application/json");
+                return (await _caller.CallAsync("padding", HttpMethod.Post, "ack", node, limit, key: null, body)).Effect
+                    == Effect.Done;
+            });
         }
     }
 
@@ -170,7 +221,20 @@ internal sealed class Client
     }
 
     /// <returns>The job's state, "unknown", or null if there was no answer.</returns>
-    private async Task<string?> ReadAsync(string id)
+    private async Task<string?> ExpectResumedAsync(string id)
+    {
+        JobRow? row = await ReadAsync(id);
+        if (row is { IsPaused: true })
+        {
+            _report.Find(Finding.Other, $"job {id} is paused, although the last change that was answered resumed it");
+            await ChangeAsync("resume", id);
+        }
+
+        return row?.State;
+    }
+
+    /// <returns>The job, whose state may be "unknown", or null if there was no answer.</returns>
+    private async Task<JobRow?> ReadAsync(string id)
     {
         (Effect effect, string text, Call call) = await _caller.CallAsync(
             "read", HttpMethod.Get, $"jobs/{id}", _caller.AnyNode(), _caller.AnyLimit(), key: null);
@@ -179,13 +243,13 @@ internal sealed class Client
             using JsonDocument answer = JsonDocument.Parse(text);
             var row = JobRow.From(answer.RootElement);
             _ledger.Read(id, row, call);
-            return row.State;
+            return row;
         }
 
         if (text.Contains("/problems/job-unknown", StringComparison.Ordinal))
         {
             _ledger.Read(id, row: null, call);
-            return "unknown";
+            return new JobRow(id, "unknown", Result: null);
         }
 
         return null;
@@ -207,11 +271,14 @@ internal sealed class Client
 
     private async Task SendAndCancelAsync()
     {
-        if (await EnqueueAsync(NewLongJob(100_000, 1_000_000), isKeyed: true) is not { } id)
+        if (await EnqueueAsync(NewLongJob(100_000, 1_000_000), isKeyed: true) is { } id)
         {
-            return;
+            await CancelAsync(id);
         }
+    }
 
+    private async Task CancelAsync(string id)
+    {
         await _caller.UntilKnownAsync($"cancel {id}", async (node, limit) =>
         {
             (Effect effect, string text, Call call) = await _caller.CallAsync(
@@ -225,11 +292,12 @@ internal sealed class Client
         });
     }
 
-    private Task ChangeAsync(string change, string id) => _caller.UntilKnownAsync($"{change} {id}", async (node, limit) =>
+    private Task ChangeAsync(string change, string id)
     {
-        string path = $"jobs/{change}?search={id}";
-        return (await _caller.CallAsync(change, HttpMethod.Post, path, node, limit, key: null)).Effect == Effect.Done;
-    });
+        (string path, string key) = ($"jobs/{change}?search={id}", $"{_name}.{_number++}");
+        return _caller.UntilKnownAsync($"{change} {id}", async (node, limit) =>
+            (await _caller.CallAsync(change, HttpMethod.Post, path, node, limit, key)).Effect == Effect.Done);
+    }
 
     private string? Remember(SentJob job)
     {

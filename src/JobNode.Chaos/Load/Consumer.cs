@@ -16,11 +16,18 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
 
     public Task StepAsync() => leases && random.Next(2) == 0 ? LeaseAsync() : PullForGoodAsync();
 
+    public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
+
+    /// <summary>Pulls until every accepted job is accounted for, or nothing has come for as long as three leases last: each
+    /// change of leader may renew those of dead consumers.</summary>
     public async Task PullAllAsync()
     {
-        for (int empty = 0; empty < 4;)
+        double last = ledger.Now;
+        for (int empty = 0; empty < 4 || (ledger.FindOpen().Count > 0 && ledger.Now - last < 3 * (LeaseSeconds + 1));)
         {
-            empty = (await PullAsync(NewPull() with { Top = 1_000, Batch = "", Wait = 0 })).Length == 0 ? empty + 1 : 0;
+            await Task.Delay(empty < 4 ? 0 : 250);
+            bool isEmpty = (await PullAsync(NewPull() with { Top = 1_000, Batch = "", Wait = 0 })).Length == 0;
+            (empty, last) = isEmpty ? (empty + 1, last) : (0, ledger.Now);
         }
     }
 
@@ -59,15 +66,16 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
 
     private ClientCall NewPull() => new(CallKind.Pull, 0, 0)
     {
-        Key = $"{name}.r{_number++}",
+        Key = $"{ClientCall.Once}{name}.r{_number++}",
         Top = random.Next(1, 100),
         Batch = random.Next(4) == 0 ? SentJob.AnyBatch(random) : "",
         Wait = random.Next(3) == 0 ? random.Next(1, WaitSecondsMax + 1) : 0,
     };
 
     /// <returns>The ids of the results that this key has now.</returns>
-    private async Task<string[]> PullAsync(ClientCall pull)
+    public async Task<string[]> PullAsync(ClientCall pull)
     {
+        ledger.Open(pull.Key);
         string path = $"pullCompleted?top={pull.Top}"
             + (pull.Batch.Length > 0 ? $"&batch={pull.Batch}" : "")
             + (pull.Wait > 0 ? $"&wait={pull.Wait}s" : "")
@@ -77,25 +85,34 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
         await caller.UntilKnownAsync(what, async (node, limit) =>
         {
             limit += TimeSpan.FromSeconds(pull.Wait);
-            (Effect effect, string text, Call call) = await caller.CallAsync(what, HttpMethod.Post, path, node, limit, pull.Key);
+            (Effect effect, string text, Call call) = await caller.CallAsync(
+                what, HttpMethod.Post, path, node, limit, pull.Key, onLate: NoteLate);
             if (effect != Effect.Done)
             {
                 ledger.Miss(pull, effect, call);
                 return false;
             }
 
-            using JsonDocument answer = JsonDocument.Parse(text);
-            JobRow[] jobs = [.. answer.RootElement.EnumerateArray().Select(JobRow.From)];
+            JobRow[] jobs = JobRow.ParseAll(text);
             ids = [.. jobs.Select(job => job.Id)];
             ledger.Pull(pull with { Begin = call.Begin, End = call.End, Jobs = ids }, jobs, call);
             return true;
         });
         return ids;
+
+        void NoteLate(Effect effect, string text, Call call) =>
+            ledger.PullLate(pull, effect == Effect.Done ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], call);
     }
 
-    private Task AcknowledgeAsync(string key, string[] ids) => caller.UntilKnownAsync($"ack {key}", async (node, limit) =>
+    private Task AcknowledgeAsync(string key, string[] ids)
     {
-        using var body = new StringContent(JsonSerializer.Serialize(ids), Encoding.UTF8, "application/json");
+        ledger.Open(key);
+        return caller.UntilKnownAsync($"ack {key}", (node, limit) => TryAcknowledgeAsync(key, ids, node, limit));
+    }
+
+    private async Task<bool> TryAcknowledgeAsync(string key, string[] ids, Uri node, TimeSpan limit)
+    {
+        var body = new StringContent(JsonSerializer.Serialize(ids), Encoding.UTF8, "application/json");
         (Effect effect, string text, Call call) = await caller.CallAsync(
             $"ack {key}", HttpMethod.Post, "ack", node, limit, key, body);
         if (effect == Effect.Done)
@@ -108,5 +125,5 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
         }
 
         return effect == Effect.Done;
-    });
+    }
 }

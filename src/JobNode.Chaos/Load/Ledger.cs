@@ -58,10 +58,21 @@ internal sealed record JobRow(string Id, string State, string? Result)
 {
     public bool IsFinished => State is "completed" or "pulled";
 
+    public bool IsPaused { get; private init; }
+
     public static JobRow From(JsonElement job) => new(
         job.GetProperty("id").GetString()!,
         job.TryGetProperty("state", out JsonElement state) ? state.GetString()! : "pulled",
-        job.GetProperty("result").GetString());
+        job.GetProperty("result").GetString())
+    {
+        IsPaused = job.TryGetProperty("paused", out JsonElement paused) && paused.GetBoolean(),
+    };
+
+    public static JobRow[] ParseAll(string json)
+    {
+        using JsonDocument answer = JsonDocument.Parse(json);
+        return [.. answer.RootElement.EnumerateArray().Select(From)];
+    }
 }
 
 /// <summary>A call that was answered.</summary>
@@ -85,6 +96,11 @@ internal sealed class Ledger(Report report)
     private readonly Dictionary<string, KnownJob> _known = [];
     private readonly Dictionary<string, IReadOnlyList<string>> _pulls = [];
     private readonly List<ClientCall> _calls = [];
+
+    /// <summary>The keys of the pulls and acknowledgements that have no answer yet, and when they were first sent.</summary>
+    private readonly Dictionary<string, double> _open = [];
+
+    private readonly HashSet<string> _reported = [];
 
     public double Now => Stopwatch.GetElapsedTime(_begin).TotalSeconds;
 
@@ -124,10 +140,20 @@ internal sealed class Ledger(Report report)
         }
     }
 
+    /// <summary>Announces a pull or an acknowledgement.</summary>
+    public void Open(string key)
+    {
+        lock (_gate)
+        {
+            _open[key] = Now;
+        }
+    }
+
     /// <summary>Records a pull or an acknowledgement without a definite answer.</summary>
     public void Miss(ClientCall wish, Effect effect, Call call)
     {
-        if (effect == Effect.Unknown)
+        // A pull that is refused while it waits has taken nothing, but its key may have an empty answer now.
+        if (effect == Effect.Unknown || (wish.Wait > 0 && double.IsInfinity(wish.Lease)))
         {
             lock (_gate)
             {
@@ -143,6 +169,7 @@ internal sealed class Ledger(Report report)
         lock (_gate)
         {
             _calls.Add(pull);
+            _open.Remove(pull.Key);
 
             // A pull that found nothing may look again.
             if (!isLease && _pulls.GetValueOrDefault(pull.Key) is { Count: > 0 } before && !before.SequenceEqual(pull.Jobs))
@@ -164,6 +191,22 @@ internal sealed class Ledger(Report report)
         }
     }
 
+    /// <summary>Records a copy of a pull that a proxy delivered late. It may only get what its client gets, or a lease.</summary>
+    public void PullLate(ClientCall pull, IReadOnlyList<string> ids, Call call)
+    {
+        lock (_gate)
+        {
+            _calls.Add(pull with { Begin = call.Begin, End = call.End, IsLateCopy = true });
+            if (double.IsInfinity(pull.Lease)
+                && !_open.ContainsKey(pull.Key)
+                && ids.Except(_pulls[pull.Key]).ToArray() is [var first, ..] unseen)
+            {
+                report.Find(Finding.Lost, $"a late copy took {unseen.Length} results after its client had got "
+                    + $"{_pulls[pull.Key].Count}:{Tell(Find(first, call, "pulled"))}");
+            }
+        }
+    }
+
     /// <summary>Afterwards, no result of the call may come back. This key acknowledged only those in the answer.</summary>
     public void Acknowledge(string key, IReadOnlyList<string> ids, IReadOnlyList<string> answer, Call call)
     {
@@ -171,6 +214,7 @@ internal sealed class Ledger(Report report)
         lock (_gate)
         {
             _calls.Add(new ClientCall(CallKind.Acknowledge, call.Begin, call.End) { Key = key, Jobs = answer });
+            _open.Remove(key);
             foreach (string id in ids)
             {
                 bool isFirst = answer.Contains(id);
@@ -246,16 +290,30 @@ internal sealed class Ledger(Report report)
         }
     }
 
-    /// <summary>Checks that every job was pulled or cancelled, that all results are correct, and the whole history.</summary>
+    /// <summary>Checks the history so far, and reports what is new. Clients may be calling, but no proxy may hold a
+    /// call.</summary>
     /// <param name="calm">The periods in which nothing disturbed the cluster.</param>
-    public void Judge(IReadOnlyCollection<(double From, double To)> calm)
+    /// <param name="elections">See <see cref="ElectionWatch.Periods"/>.</param>
+    public void JudgeHistory(
+        IReadOnlyCollection<(double From, double To)> calm, IReadOnlyCollection<(double From, double To)> elections)
     {
-        var history = new HistoryJudge(_calls);
+        ClientCall[] calls;
+        lock (_gate)
+        {
+            // The open calls may have taken any results.
+            calls = [.. _calls, new(CallKind.Pull, _open.Values.Append(Now).Min(), double.PositiveInfinity) { Key = "open" }];
+        }
+
+        var history = new HistoryJudge(calls, elections);
         FindAll(Finding.Doubled, history.FindShared());
         FindAll(Finding.Other, history.FindPassedOver());
         FindAll(Finding.Other, history.FindDisorder());
         FindAll(Finding.Other, history.FindLate(calm));
+    }
 
+    /// <summary>After the last call, checks that every job was pulled or cancelled, and that all results are correct.</summary>
+    public void JudgeJobs()
+    {
         Oracle.Compute(_sent.Where(job => job.Known is null or { Result: not null }));
         foreach (KnownJob job in _known.Values)
         {
@@ -303,7 +361,7 @@ internal sealed class Ledger(Report report)
 
     private void FindAll(Finding kind, IEnumerable<string> sentences)
     {
-        foreach (string sentence in sentences)
+        foreach (string sentence in sentences.Where(_reported.Add))
         {
             report.Find(kind, sentence);
         }

@@ -4,11 +4,12 @@ using JobNode.Chaos.Hosts;
 namespace JobNode.Chaos.Load;
 
 /// <summary>Runs many clients in parallel, from the start of a run until all results are pulled.</summary>
-internal sealed class LoadGenerator(Cluster cluster, Ledger ledger, Report report, int seed)
+internal sealed class LoadGenerator
 {
     private const int Clients = 10;
     private const int LongJobs = 2;
     private const int PauseMsMax = 200;
+    private const int EmptyPollsMax = 100;
 
     /// <summary>A node may continue to process an aborted call for ten seconds, and that may lease results.</summary>
     private static readonly TimeSpan CallsEnd = TimeSpan.FromSeconds(12 + Consumer.LeaseSeconds);
@@ -26,24 +27,57 @@ internal sealed class LoadGenerator(Cluster cluster, Ledger ledger, Report repor
         Timeout = Timeout.InfiniteTimeSpan,
     };
 
-    private readonly Client[] _clients = [.. Enumerable.Range(0, Clients + LongJobs + 1).Select(number => new Client(
-        $"{seed}.{number}",
-        Http,
-        [.. cluster.Hosts.Select(host => host.Api)],
-        ledger,
-        report,
-        HashCode.Combine(seed, number),
-        cluster.HasLeases,
-        cluster.HasPauses))];
-
+    private readonly Cluster _cluster;
+    private readonly Ledger _ledger;
+    private readonly Report _report;
+    private readonly int _seed;
+    private int _clients;
     private Task[] _running = [];
-    private volatile TaskCompletionSource _mayCall = new();
+    private volatile TaskCompletionSource _mayCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isOver;
+
+    public LoadGenerator(Cluster cluster, Ledger ledger, Report report, int seed)
+    {
+        (_cluster, _ledger, _report, _seed) = (cluster, ledger, report, seed);
+        Uri[] nodes = [.. cluster.Hosts.Select(host => host.Api)];
+        Elections = new ElectionWatch(Http, nodes, () => ledger.Now);
+        Poller = new Poller($"{seed}.poller", Http, nodes, ledger, report, seed);
+    }
+
+    public LateProxy Proxy { get; } = new();
+
+    public ElectionWatch Elections { get; }
+
+    public Poller Poller { get; }
 
     public void Start()
     {
-        _running = [.. _clients.Take(Clients + LongJobs).Select((client, i) => Task.Run(() => RunAsync(client, i >= Clients)))];
+        Elections.Start();
+        _running =
+        [
+            .. Enumerable.Range(0, Clients).Select(_ => RunAsync(NewClient().StepAsync, PauseMsMax)),
+            .. Enumerable.Range(0, LongJobs).Select(_ => RunAsync(NewClient().RunLongJobAsync, PauseMsMax)),
+            RunAsync(Poller.PollAsync, PauseMsMax / 4),
+        ];
         Resume();
+    }
+
+    /// <summary>Creates a client that calls all nodes through the proxy.</summary>
+    public Client NewClient() => NewClient(_cluster.Hosts, Proxy);
+
+    public Client NewClient(IEnumerable<Host> hosts, LateProxy? proxy = null)
+    {
+        int number = Interlocked.Increment(ref _clients);
+        return new Client(
+            $"{_seed}.{number}",
+            Http,
+            [.. hosts.Select(host => host.Api)],
+            _ledger,
+            _report,
+            HashCode.Combine(_seed, number),
+            _cluster.HasLeases,
+            _cluster.HasPauses,
+            proxy);
     }
 
     public void Pause() => _mayCall = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -55,7 +89,7 @@ internal sealed class LoadGenerator(Cluster cluster, Ledger ledger, Report repor
     {
         var accepted = new TaskCompletionSource<TimeSpan>(TaskCreationOptions.RunContinuationsAsynchronously);
         Uri[] nodes = [.. hosts.Select(host => host.Api)];
-        var client = new Client($"{seed}.t{begin}", Http, nodes, ledger, report, seed, leases: false, pauses: false);
+        Client client = NewClient(hosts);
         for (int i = 0; !accepted.Task.IsCompleted && Stopwatch.GetElapsedTime(begin) < TakeoverLimit; i++)
         {
             _ = SendAsync(nodes[i % nodes.Length]);
@@ -67,7 +101,7 @@ internal sealed class LoadGenerator(Cluster cluster, Ledger ledger, Report repor
             return await accepted.Task;
         }
 
-        report.Find(Finding.Other, $"no job was accepted in {TakeoverLimit.TotalSeconds} s, although most voters are alive");
+        _report.Find(Finding.Other, $"no job was accepted in {TakeoverLimit.TotalSeconds} s, although most voters are alive");
         return TakeoverLimit;
 
         async Task SendAsync(Uri node)
@@ -86,49 +120,56 @@ internal sealed class LoadGenerator(Cluster cluster, Ledger ledger, Report repor
         _isOver = true;
         Resume();
         await Task.WhenAll(_running);
-        report.Say("all calls are answered");
+        _report.Say("all calls are answered");
+        if (Poller.Successes.Sum() == 0 && Poller.EmptyAnswers > EmptyPollsMax)
+        {
+            _report.Find(Finding.Other, $"no polled key got results, after {Poller.EmptyAnswers} empty answers");
+        }
+
         await Task.Delay(CallsEnd);
         long begin = Stopwatch.GetTimestamp();
         while (await CountUnfinishedAsync() is var unfinished and not 0)
         {
             if (Stopwatch.GetElapsedTime(begin) > DrainLimit)
             {
-                report.Find(Finding.Other, $"{unfinished} jobs are not finished after {DrainLimit.TotalMinutes} minutes");
+                _report.Find(Finding.Other, $"{unfinished} jobs are not finished after {DrainLimit.TotalMinutes} minutes");
                 break;
             }
 
             await Task.Delay(500);
         }
 
-        report.Say("all jobs are finished");
-        await _clients[0].Consumer.PullAllAsync();
+        _report.Say("all jobs are finished");
+        Client last = NewClient();
+        await last.Consumer.PullAllAsync();
 
         // The remaining jobs were pulled without an answer, cancelled or lost. Find out which.
-        await _clients[0].ReadAllAsync(ledger.FindOpen().Take(1_000));
+        await last.ReadAllAsync(_ledger.FindOpen().Take(1_000));
+        await Elections.DisposeAsync();
     }
 
-    private async Task RunAsync(Client client, bool sendsLongJobs)
+    private async Task RunAsync(Func<Task> step, int pauseMsMax)
     {
         while (!_isOver)
         {
             await _mayCall.Task;
             try
             {
-                await (sendsLongJobs ? client.RunLongJobAsync() : client.StepAsync());
+                await step();
             }
             catch (Exception error)
             {
-                report.Find(Finding.Other, $"a client got an invalid answer: {error}");
+                _report.Find(Finding.Other, $"a client got an invalid answer: {error}");
             }
 
-            await Task.Delay(Random.Shared.Next(PauseMsMax));
+            await Task.Delay(Random.Shared.Next(pauseMsMax));
         }
     }
 
     /// <summary>Returns the highest number reported by any node, or -1 if a node does not answer.</summary>
     private async Task<long> CountUnfinishedAsync()
     {
-        NodeStatus?[] all = await Task.WhenAll(cluster.Hosts.Select(host => host.AskStatusAsync()));
+        NodeStatus?[] all = await Task.WhenAll(_cluster.Hosts.Select(host => host.AskStatusAsync()));
         return all.Any(status => status is null) ? -1 : all.Max(status => status!.Unfinished);
     }
 }

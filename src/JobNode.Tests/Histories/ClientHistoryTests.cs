@@ -51,12 +51,16 @@ public sealed class ClientHistoryTests
         Client[] clients = [.. Enumerable.Range(0, Clients).Select(
             number => new Client(
                 $"{seed}.{number}", http, nodes, ledger, report, HashCode.Combine(seed, number), leases: true, pauses: true))];
+        var poller = new Poller($"{seed}.poller", http, nodes, ledger, report, seed);
+        await using var elections = new ElectionWatch(http, nodes, () => ledger.Now);
+        elections.Start();
         bool isOver = false;
-        Task[] running = [.. clients.Select(client => Task.Run(async () =>
+        Func<Task>[] steps = [.. clients.Select(client => (Func<Task>)client.StepAsync), poller.PollAsync];
+        Task[] running = [.. steps.Select(step => Task.Run(async () =>
         {
             while (!Volatile.Read(ref isOver))
             {
-                await client.StepAsync();
+                await step();
             }
         }))];
 
@@ -76,7 +80,8 @@ public sealed class ClientHistoryTests
         await clients[0].ReadAllAsync(ledger.FindOpen());
 
         // Whether waiting pulls answer in time says little while many clusters share this machine.
-        ledger.Judge(calm: []);
+        ledger.JudgeHistory(calm: [], elections.Periods);
+        ledger.JudgeJobs();
         report.Dispose();
         string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(folder, "run.log"));
         Directory.Delete(folder, recursive: true);

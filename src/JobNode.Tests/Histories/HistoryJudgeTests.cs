@@ -73,6 +73,57 @@ public sealed class HistoryJudgeTests
     }
 
     [Fact]
+    public void A_lease_lasts_at_least_its_duration_whoever_leads()
+    {
+        ClientCall first = Lease("one", 2, 3, "a");
+        Assert.Single(new HistoryJudge([first, Lease("two", 11, 11.9, "a")], [(4, 5)]).FindShared());
+        Assert.Empty(new HistoryJudge([first, Lease("two", 11, 12, "a")], [(4, 5)]).FindShared());
+    }
+
+    [Fact]
+    public void A_new_leader_may_count_a_lease_in_full_again_but_no_longer()
+    {
+        ClientCall[] calls = [Send("a", 0, 1), Lease("dead", 2, 3, "a")];
+        Assert.Single(new HistoryJudge([.. calls, Pull("k", 29, 30)]).FindPassedOver());
+        Assert.Empty(new HistoryJudge([.. calls, Pull("k", 29, 30)], [(5, 20)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([.. calls, Pull("k", 32, 33)], [(5, 20)]).FindPassedOver());
+        Assert.Empty(new HistoryJudge([.. calls, Pull("k", 32, 33)], [(5, 20), (25, 26)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([.. calls, Pull("k", 15, 16)], [(0, 1)]).FindPassedOver());
+    }
+
+    [Fact]
+    public void No_leader_renews_a_lease_whose_end_is_in_the_log()
+    {
+        ClientCall[] calls = [Send("a", 0, 1), Lease("dead", 2, 3, "a"), Pull("k", 22, 23)];
+        ClientCall logged = Pull("other", 15, 16, "b") with { Batch = "other" };
+        Assert.Empty(new HistoryJudge(calls, [(20, 21)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([.. calls, logged], [(20, 21)]).FindPassedOver());
+        Assert.Empty(new HistoryJudge([.. calls, logged with { Begin = 12 }], [(20, 21)]).FindPassedOver());
+    }
+
+    [Fact]
+    public void An_election_excuses_no_pull_that_passes_over_a_result_without_a_lease() =>
+        Assert.Single(new HistoryJudge([Send("a", 0, 1), Pull("k", 4, 5)], [(2, 6)]).FindPassedOver());
+
+    [Fact]
+    public void A_plain_key_must_look_again_after_an_empty_answer_and_a_final_one_need_not()
+    {
+        Assert.Single(new HistoryJudge([Pull("k", 0, 1), Send("a", 2, 3), Pull("k", 4, 5)]).FindPassedOver());
+        Assert.Empty(new HistoryJudge([Pull("once:k", 0, 1), Send("a", 2, 3), Pull("once:k", 4, 5)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([Send("a", 2, 3), Pull("once:k", 4, 5)]).FindPassedOver());
+    }
+
+    [Fact]
+    public void A_late_copy_may_hold_results_only_under_a_lease()
+    {
+        ClientCall sent = Send("a", 0, 1);
+        ClientCall late = Lease("once:late", 2, 3) with { IsLateCopy = true };
+        Assert.Empty(new HistoryJudge([sent, late, Pull("k", 4, 5)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([sent, late, Pull("k", 20, 21)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([sent, late with { Lease = double.PositiveInfinity }, Pull("k", 4, 5)]).FindPassedOver());
+    }
+
+    [Fact]
     public void A_confirmed_acknowledgement_counts_for_ever()
     {
         ClientCall confirmed = new(CallKind.Acknowledge, 4, 5) { Key = "ack", Jobs = ["a"] };

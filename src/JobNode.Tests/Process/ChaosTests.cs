@@ -7,6 +7,10 @@ namespace JobNode.Tests.Processes;
 /// <summary>Runs <c>make chaos</c> for half a minute, and tests its simulated disk.</summary>
 public sealed class ChaosTests(ITestOutputHelper output)
 {
+    /// <summary>Faults of each group whose rounds take about ten seconds at most.</summary>
+    private const string ShortFaults =
+        "kill-leader,kill-all,power-all,pause,cut,wipe,sync-error,bit-flip,bandwidth,late-delivery,clock";
+
     /// <summary>Changes a file in every way, and compares it with its twin before and after each sync.</summary>
     private const string ChangeAndSync = """
         import ctypes, os
@@ -66,10 +70,26 @@ public sealed class ChaosTests(ITestOutputHelper output)
         assert read_twin() == b"a" * 4096 + b"c" + b"b" * 4095
         """;
 
+    /// <summary>Lets syncs hang, and then writes, too. Nothing of them reaches the disk until it is healed.</summary>
+    private const string HangAndHeal = """
+        import os, threading
+        file = os.open("disk/file", os.O_RDWR | os.O_CREAT)
+        control = os.open("control", os.O_RDWR)
+        for level, call in (1, lambda: os.fsync(file)), (2, lambda: os.pwrite(file, b"b", 0)):
+            os.pwrite(control, bytes([level]), 32)
+            thread = threading.Thread(target=call)
+            thread.start()
+            thread.join(0.1)
+            assert thread.is_alive() and os.pread(file, 1, 0) == b""
+            os.pwrite(control, bytes(1), 32)
+            thread.join()
+        assert os.pread(file, 1, 0) == b"b"
+        """;
+
     [ChaosFact]
     public async Task A_cluster_under_faults_and_load_loses_nothing_and_heals()
     {
-        (int exitCode, string text) = await RunAsync("SEED=7 scripts/chaos.sh 30s");
+        (int exitCode, string text) = await RunAsync($"SEED=7 FAULTS={ShortFaults} scripts/chaos.sh 30s");
         output.WriteLine(text);
         Assert.Equal(0, exitCode);
     }
@@ -79,6 +99,17 @@ public sealed class ChaosTests(ITestOutputHelper output)
 
     [Fact]
     public Task Data_of_a_failed_sync_is_lost_although_the_next_one_succeeds() => PlayOnDiskAsync(FailOneSync);
+
+    [Fact]
+    public Task A_hung_disk_blocks_calls_until_it_is_healed() => PlayOnDiskAsync(HangAndHeal);
+
+    [Fact]
+    public async Task An_upgrade_from_a_commit_that_is_not_in_the_clone_says_so()
+    {
+        (int exitCode, string text) = await RunAsync("FROM_BINARY= scripts/upgrade.sh no-such-commit 2>&1");
+        Assert.Equal(1, exitCode);
+        Assert.Contains("this clone has no commit 'no-such-commit'", text, StringComparison.Ordinal);
+    }
 
     /// <summary>Runs a Python script as the nodes run: on a simulated disk.</summary>
     private static async Task PlayOnDiskAsync(string script)

@@ -1,0 +1,20 @@
+using System.Diagnostics;
+
+namespace JobNode.Chaos;
+
+internal static class Poll
+{
+    /// <returns>False if the condition did not come true in time.</returns>
+    public static async Task<bool> UntilAsync(TimeSpan timeout, Func<Task<bool>> condition, int pauseMs = 100)
+    {
+        for (long begin = Stopwatch.GetTimestamp(); !await condition(); await Task.Delay(pauseMs))
+        {
+            if (Stopwatch.GetElapsedTime(begin) > timeout)
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+}
