@@ -17,7 +17,7 @@ export MSBUILDDISABLENODEREUSE := 1
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test promise chaos journeys siege bench publish kernels deb dist ec2 alerts lint clean
+.PHONY: help run test promise chaos upgrade journeys siege bench publish kernels deb dist ec2 alerts lint clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' Makefile
@@ -36,6 +36,10 @@ promise: ## add new verbs, flags, routes, fields, metrics and so on to the list 
 chaos: publish ## test a cluster under load while its nodes, disks and network fail (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FAULTS="$(FAULTS)" bash scripts/chaos.sh "$(or $(TIME),10m)"
+
+upgrade: ## upgrade a loaded cluster node by node from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
+	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
+	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" bash scripts/upgrade.sh "$(FROM)"
 
 siege: publish ## attack three nodes with hostile clients while an ordinary one works (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests "console;verbosity=detailed"
