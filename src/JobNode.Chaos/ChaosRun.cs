@@ -25,7 +25,9 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         string plan = options.Earlier is null ? $"{options.Time}" : $"upgrade from {options.Earlier}";
         report.Say($"seed {options.Seed}, {options.Nodes} nodes, {plan}; results in {report.Folder}");
         var cluster = new Cluster(options, report);
-        var ledger = new Ledger(report);
+
+        // A leader of version 0.9 or earlier moves the time of the log up to its calendar, which shortens all leases.
+        Ledger ledger = options.Earlier is null ? new(report) : new(report) { LeaseShortfallMax = 1 };
         await cluster.StartAsync();
         var load = new LoadGenerator(cluster, ledger, report, options.Seed);
         var calm = new List<(double From, double To)>();

@@ -15,6 +15,9 @@ internal static class SlowLinks
     /// <summary>Several times what the load needs, and less than half of the slowest link.</summary>
     private const int CalmBytesPerSecond = 400 << 10;
 
+    /// <summary>Each change of leader may start a transfer anew.</summary>
+    private const int CopiesMax = 4;
+
     private static readonly TimeSpan CalmLimit = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan CatchUpLimit = TimeSpan.FromSeconds(4 * TransferSecondsMax);
 
@@ -35,25 +38,26 @@ internal static class SlowLinks
         Host[] others = [.. scene.Hosts.Where(host => host != slow)];
         bool isWiped = scene.Random.Next(3) == 0;
         await slow.HoldAsync();
-        long bytes = others.Max(host => host.Disk.Measure("snapshots"));
+        long bytes;
         if (isWiped)
         {
             slow.Disk.Wipe();
-            bytes += others.Max(host => host.Disk.Measure("journal"));
+            bytes = others.Max(host => host.Disk.Measure("journal"));
         }
         else
         {
-            int missed = scene.Random.Next(4 << 20, 10 << 20);
-            await scene.Load.NewClient(others).PadLogAsync(missed);
-            bytes += missed;
+            bytes = scene.Random.Next(4 << 20, 10 << 20);
+            await scene.Load.NewClient(others).PadLogAsync((int)bytes);
         }
 
+        bytes += others.Max(host => host.Disk.Measure("snapshots"));
         long rate = Math.Max(scene.Random.Next(8, 40) * BytesPerMbit, bytes / TransferSecondsMax);
         long index = (await Task.WhenAll(others.Select(host => host.AskStatusAsync()))).Max(status => status?.AppliedIndex) ?? 0;
         string what = $"{slow.Name}, which {(isWiped ? "has an empty disk" : "has missed entries")} and needs up to "
             + $"{bytes >> 20} MiB over {rate / BytesPerMbit} Mbit/s";
         scene.Report.Say($"  restart of {what}");
         scene.Cluster.Network.Break([slow], others, new Trouble { BytesPerSecond = rate });
+        long first = scene.Cluster.Network.CountLimitedBytes(slow);
         slow.Release();
 
         // If there are more nodes than voters, another one may get its vote. Then it needs no log.
@@ -67,13 +71,16 @@ internal static class SlowLinks
 
         scene.Report.Say($"  it has caught up after {Stopwatch.GetElapsedTime(begin).TotalSeconds:F1} s");
         long carried = 0;
-        if (await Poll.UntilAsync(CalmLimit, pauseMs: 0, condition: IsCalmAsync))
+        bool isCalm = await Poll.UntilAsync(CalmLimit, pauseMs: 0, condition: IsCalmAsync);
+        long total = scene.Cluster.Network.CountLimitedBytes(slow) - first;
+        string traffic = $"has got {total >> 20} MiB, and now gets {carried >> 10} KiB/s";
+        if (isCalm && total < (CopiesMax * bytes) + (CalmBytesPerSecond * Stopwatch.GetElapsedTime(begin).TotalSeconds))
         {
-            scene.Report.Say($"  now it gets {carried >> 10} KiB/s");
+            scene.Report.Say($"  it {traffic}");
         }
         else
         {
-            scene.Report.Find(Finding.Other, $"{what}, still gets {carried >> 10} KiB/s {CalmLimit.TotalSeconds} s later");
+            scene.Report.Find(Finding.Other, $"{what}, {traffic}");
         }
 
         async Task<bool> IsCalmAsync()

@@ -12,7 +12,7 @@ internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
     private const int ClusterPort = 7000;
     private const string Folder = "/run/foreign";
 
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(60);
 
     private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false })
     {
@@ -42,7 +42,7 @@ internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
         _jobs = await ListAsync() is { Length: Jobs } jobs ? jobs : throw new IOException("the foreign node accepts no jobs");
         if (isRestored)
         {
-            Posix.Run(host.Binary, "backup", $"{Folder}/backup", "--node", _api.Authority);
+            Posix.Run("sh", "-c", $"{host.Enter} '{host.Binary}' backup {Folder}/backup --node 127.0.0.1:{ApiPort}");
         }
 
         await KillAsync();

@@ -8,11 +8,15 @@ namespace JobNode.Chaos.Judging;
 internal sealed class HistoryJudge
 {
     /// <summary>A lease lasts at least its duration. This many seconds allow for rounding.</summary>
-    private const double Rounding = 0.02;
+    public const double Rounding = 0.02;
 
     /// <summary>A connection between nodes that was interrupted may deliver a copy of a call this many seconds later, which then
     /// renews its lease.</summary>
     private const double LateMax = 4;
+
+    /// <summary>A node may take this many seconds to notice that a client has given up a call. Until then, that call may make the
+    /// next poll with its key end empty.</summary>
+    private const double DisconnectMax = 0.5;
 
     private readonly Dictionary<string, JobLife> _jobs = [];
     private readonly List<Pull> _pulls = [];
@@ -41,7 +45,8 @@ internal sealed class HistoryJudge
     }
 
     /// <summary>Finds results that two consumers had at the same time, or that came back after an acknowledgement.</summary>
-    public IEnumerable<string> FindShared()
+    /// <param name="early">How many seconds before its time a lease may end.</param>
+    public IEnumerable<string> FindShared(double early = Rounding)
     {
         foreach (JobLife job in _jobs.Values)
         {
@@ -51,7 +56,9 @@ internal sealed class HistoryJudge
                 Taking first = takings[i];
                 foreach (Taking second in takings.Skip(i + 1).TakeWhile(next => next.From <= first.Call.End + first.Call.Lease))
                 {
-                    if (first.Call.Key != second.Call.Key && !CouldFollow(first, second) && !CouldFollow(second, first))
+                    if (first.Call.Key != second.Call.Key
+                        && !CouldFollow(first, second, early)
+                        && !CouldFollow(second, first, early))
                     {
                         yield return $"two consumers had the result of {job.Id}: {first.Call} and {second.Call}";
                         i = takings.Length;
@@ -105,6 +112,7 @@ internal sealed class HistoryJudge
     private void NoteCalls(ClientCall[] calls, List<(double From, double To, double Lease)> unseen)
     {
         double? lostSince = null;
+        double fencedUntil = double.NegativeInfinity;
         bool isSettled = false;
         foreach (ClientCall call in calls)
         {
@@ -136,10 +144,12 @@ internal sealed class HistoryJudge
             {
                 unseen.Add((from, call.End, 0));
             }
-            else if (!isSettled)
+            else if (!isSettled && (call.Jobs.Count > 0 || from > fencedUntil))
             {
                 _pulls.Add(new Pull(call, from));
             }
+
+            fencedUntil = from < call.Begin ? call.End + DisconnectMax : fencedUntil;
 
             // From now on, this key gets the same results again, or those that are left of them.
             isSettled = call.Jobs.Count > 0 || call.Key.StartsWith(ClientCall.Once, StringComparison.Ordinal);
@@ -205,10 +215,10 @@ internal sealed class HistoryJudge
         .SelectMany(job => job.FindFreeTimes(_leases));
 
     /// <summary>Whether the second call may have got the result after the first one had it.</summary>
-    private static bool CouldFollow(Taking first, Taking second) => double.IsFinite(first.Call.Lease)
+    private static bool CouldFollow(Taking first, Taking second, double early) => double.IsFinite(first.Call.Lease)
         && first.From < second.Call.End
         && (second.Call.Kind == CallKind.Acknowledge
-            || second.Call.End >= first.Call.Begin + first.Call.Lease - Rounding);
+            || second.Call.End >= first.Call.Begin + first.Call.Lease - early);
 
     private JobLife Find(string id)
     {

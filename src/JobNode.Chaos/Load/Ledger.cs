@@ -104,6 +104,9 @@ internal sealed class Ledger(Report report)
 
     public double Now => Stopwatch.GetElapsedTime(_begin).TotalSeconds;
 
+    /// <summary>How many seconds before its time a lease may end.</summary>
+    public double LeaseShortfallMax { get; init; } = HistoryJudge.Rounding;
+
     public int Accepted { get; private set; }
 
     public void Send(SentJob job)
@@ -305,7 +308,7 @@ internal sealed class Ledger(Report report)
         }
 
         var history = new HistoryJudge(calls, elections);
-        FindAll(Finding.Doubled, history.FindShared());
+        FindAll(Finding.Doubled, history.FindShared(LeaseShortfallMax));
         FindAll(Finding.Other, history.FindPassedOver());
         FindAll(Finding.Other, history.FindDisorder());
         FindAll(Finding.Other, history.FindLate(calm));

@@ -114,6 +114,14 @@ public sealed class HistoryJudgeTests
     }
 
     [Fact]
+    public void A_call_that_was_given_up_may_end_a_poll_only_for_a_moment()
+    {
+        ClientCall[] calls = [Pull("k", 0, double.PositiveInfinity), Send("a", 1, 2), Pull("k", 3, 4)];
+        Assert.Empty(new HistoryJudge([.. calls, Pull("k", 4.1, 5)]).FindPassedOver());
+        Assert.Single(new HistoryJudge([.. calls, Pull("k", 4.6, 5)]).FindPassedOver());
+    }
+
+    [Fact]
     public void A_late_copy_may_hold_results_only_under_a_lease()
     {
         ClientCall sent = Send("a", 0, 1);
