@@ -72,16 +72,16 @@ public sealed class ChaosTests(ITestOutputHelper output)
 
     /// <summary>Lets syncs hang, and then writes, too. Nothing of them reaches the disk until it is healed.</summary>
     private const string HangAndHeal = """
-        import os, threading
+        import mmap, os, threading
         file = os.open("disk/file", os.O_RDWR | os.O_CREAT)
-        control = os.open("control", os.O_RDWR)
+        control = mmap.mmap(os.open("control", os.O_RDWR), 0)  # a write to it would hang, too
         for level, call in (1, lambda: os.fsync(file)), (2, lambda: os.pwrite(file, b"b", 0)):
-            os.pwrite(control, bytes([level]), 32)
-            thread = threading.Thread(target=call)
+            control[32] = level
+            thread = threading.Thread(target=call, daemon=True)
             thread.start()
             thread.join(0.1)
             assert thread.is_alive() and os.pread(file, 1, 0) == b""
-            os.pwrite(control, bytes(1), 32)
+            control[32] = 0
             thread.join()
         assert os.pread(file, 1, 0) == b"b"
         """;
