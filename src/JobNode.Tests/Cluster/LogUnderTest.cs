@@ -18,7 +18,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
         (Folder, EntriesPerSnapshot) = (new DataFolder(folder), entriesPerSnapshot);
         Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
         Log = new VoterLog(Folder, bytesPerFile);
-        _applier = new LogApplier(Log, Jobs, new EntryClock(new SteadyClock(TimeProvider.System)));
+        _applier = new LogApplier(Log, Jobs, new EntryClock(new SteadyClock(TimeProvider.System)), TimeProvider.System);
         _raft = new RaftLog(Folder, Jobs, Log, _applier);
     }
 

@@ -63,14 +63,13 @@ public sealed class ExpiryTests
     }
 
     [Fact]
-    public async Task An_idle_leader_catches_up_with_the_calendar_and_forgets_more_jobs_than_fit_into_a_command()
+    public async Task An_idle_leader_forgets_more_jobs_than_fit_into_a_command()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         (ReplicatedJobs jobs, Proposer proposer) = (cluster.JobsOf(0), cluster.Get<Proposer>(0));
         await proposer.ProposeAsync([.. Enumerable.Range(1, (2 * Limits.PullTopMax) + 1).Select(id => Enqueue(id))], default);
-        jobs.Read(tables => tables.TurnBack(tables.LastTimeMs - (2 * (long)Day.TotalMilliseconds)));
 
         using var end = new CancellationTokenSource();
         NodeOptions options = cluster.OptionsOf(0) with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) };

@@ -41,12 +41,15 @@ internal static class ClusterEndpoints
             .WithSummary("Stop this node gracefully")
             .WithDescription("It hands over its work and stops. With leave=true, it also gives up its vote.")
             .Produces<Done>();
-        routes.MapPost("/members/{id}/release", ReleaseAsync).RequireScope("admin")
+
+        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
+        routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer changes, EventLog log) =>
+                changes.RunAsync(http, propose => ReleaseAsync(http, id, propose, log)))
+            .RequireScope("admin")
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
             .WithName("ReleaseMember")
             .WithSummary("End a node's quarantine")
             .Produces<Done>();
-
-        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
         routes.MapDelete("/members/{id}", RemoveAsync).RequireScope("admin")
             .AddEndpointFilter(leader.AnswerAtLeaderAsync)
             .WithName("RemoveMember")
@@ -79,9 +82,10 @@ internal static class ClusterEndpoints
         return Answer($"{self.Api} is handing over its work and will then stop.");
     }
 
-    private static async Task<IResult> ReleaseAsync(HttpContext http, string id, CommandRouter cluster, EventLog log)
+    private static async Task<IResult> ReleaseAsync(
+        HttpContext http, string id, Func<Command, Task<Outcome>> propose, EventLog log)
     {
-        Outcome outcome = await cluster.SendAsync(new Command { Release = id }, http.RequestAborted);
+        Outcome outcome = await propose(new Command { Release = id });
         if (outcome.Code != Code.Ok)
         {
             return Answer($"{id} is not in quarantine.");
@@ -185,7 +189,6 @@ internal static class ClusterEndpoints
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 
-        Task WriteAsync(Stream stream) => Task.Factory.StartNew(
-            () => state.Write(stream), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Task WriteAsync(Stream stream) => OwnThread.RunAsync(() => state.Write(stream));
     }
 }

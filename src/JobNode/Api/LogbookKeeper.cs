@@ -28,11 +28,10 @@ internal sealed class LogbookKeeper(
 
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long sinceMs = isWhole ? 0 : Math.Max(0, Interlocked.Read(ref _sharedMs) - RecentMs);
-        using var timeout = new CancellationTokenSource(Patience, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
+        using var limit = new TimeLimit(Patience, time, token);
         try
         {
-            logbook.Add(await network.ClientOf(leader).ShareLogbookAsync(logbook.Read(sinceMs), cancellationToken: either.Token));
+            logbook.Add(await network.ClientOf(leader).ShareLogbookAsync(logbook.Read(sinceMs), cancellationToken: limit.Token));
             Interlocked.Exchange(ref _sharedMs, nowMs);
         }
         catch (Exception error) when (ClusterNetwork.EndsCall(error) && !token.IsCancellationRequested)

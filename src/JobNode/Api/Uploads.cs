@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Compression;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
+using JobNode.Cluster;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Settings;

@@ -6,6 +6,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.Earlier;
+using JobNode.Cluster;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
+using JobNode.Cluster;
 using Spectre.Console;
 
 namespace JobNode.Cli;

@@ -20,8 +20,7 @@ internal sealed class BackgroundWriter : IAsyncDisposable
             if (!_isDisposed)
             {
                 _waiting[owner] = write;
-                _writing ??= Task.Factory.StartNew(
-                    WriteWaiting, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                _writing ??= OwnThread.RunAsync(WriteWaiting);
             }
         }
     }

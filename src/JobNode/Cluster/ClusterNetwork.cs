@@ -48,10 +48,6 @@ internal sealed class ClusterNetwork(
     /// <summary>The longest time without a message after which a follower stands for election (<see cref="RaftPace"/>).</summary>
     public int ElectionMsMax { get; set; } = RaftSettings.ElectionMsMax;
 
-    /// <summary>Whether a majority of the voters, with this node, has answered a raft message since then.</summary>
-    /// <param name="since">As in <see cref="Environment.TickCount64"/>.</param>
-    public bool HearsMajority(long since) => HearsMajority(TimeSpan.FromMilliseconds(Environment.TickCount64 - since));
-
     /// <summary>Whether a majority of the voters, with this node, has answered a raft message within this time.</summary>
     public bool HearsMajority(TimeSpan within)
     {
@@ -108,12 +104,7 @@ internal sealed class ClusterNetwork(
             or AuthenticationException;
 
     /// <summary>Limits a short call to one second. A deadline of gRPC would follow the calendar, which may be put back.</summary>
-    public static CancellationTokenSource LimitCall(CancellationToken token)
-    {
-        var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(TimeSpan.FromSeconds(1));
-        return limit;
-    }
+    public TimeLimit LimitCall(CancellationToken token) => new(TimeSpan.FromSeconds(1), _time, token);
 
     public Uri UriOf(string address) => new($"{scheme}://{(address == self.Cluster ? self.Listening : address)}/");
 
@@ -134,7 +125,7 @@ internal sealed class ClusterNetwork(
     /// <summary>Whether this is an API port, which people sometimes list in <c>--peers</c> by mistake.</summary>
     public async Task<bool> IsApiPortAsync(string address, CancellationToken token)
     {
-        using CancellationTokenSource limit = LimitCall(token);
+        using TimeLimit limit = LimitCall(token);
 
         // With TLS, every port speaks HTTP/2. Without it, the API port speaks only HTTP/1.1.
         using var question = new HttpRequestMessage(HttpMethod.Get, new Uri(UriOf(address), "/livez"))
@@ -190,8 +181,7 @@ internal sealed class ClusterNetwork(
     /// <returns>Null without a reply, and empty if the voter is of a version that does not count.</returns>
     private async Task<string?> AskProgressAsync(string voter, Task answer, CancellationToken token)
     {
-        using var timeout = new CancellationTokenSource(StallTimeout / 2, _time);
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
+        using var end = new TimeLimit(StallTimeout / 2, _time, token);
         using var question = new HttpRequestMessage
         {
             Version = HttpVersion.Version20,
@@ -266,8 +256,7 @@ internal sealed class ClusterNetwork(
             else
             {
                 long timeoutMs = type is "RequestVote" or "PreVote" ? ChooseVoteMs() : 2 * network.ElectionMsMax;
-                using var timeout = new CancellationTokenSource(TimeSpan.FromMilliseconds(timeoutMs), network._time);
-                using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timeout.Token);
+                using var end = new TimeLimit(TimeSpan.FromMilliseconds(timeoutMs), network._time, cancellationToken);
                 answer = await base.SendAsync(request, end.Token);
             }
 

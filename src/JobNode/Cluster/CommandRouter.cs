@@ -22,6 +22,7 @@ internal sealed class CommandRouter : IDisposable
     private readonly ClusterNetwork _network;
     private readonly CommandConnector _connect;
     private readonly NodeAddress _self;
+    private readonly NodeProgress _progress;
     private readonly Deadlines _deadlines;
     private readonly TimeProvider _time;
     private readonly ConcurrentDictionary<string, LeaderStream> _streams = new();
@@ -36,10 +37,12 @@ internal sealed class CommandRouter : IDisposable
         ClusterNetwork network,
         CommandConnector connect,
         NodeAddress self,
+        NodeProgress progress,
         IHostApplicationLifetime node,
         TimeProvider time)
     {
         (_raft, _leaders, _proposer, _network, _connect, _self, _time) = (raft, leaders, proposer, network, connect, self, time);
+        _progress = progress;
         _deadlines = new Deadlines(Patience, time, node.ApplicationStopping);
 
         // A machine that vanishes does not close its connections. So when there is a new leader, close them here, to send pending
@@ -68,6 +71,7 @@ internal sealed class CommandRouter : IDisposable
         CancellationToken end = either?.Token ?? deadline;
         bool mayBeLogged = false;
         bool isUnderWay = false;
+        _progress.BeginCommand();
         try
         {
             for (bool isRetry = false; ; (leader, isRetry) = (null, true))
@@ -78,9 +82,11 @@ internal sealed class CommandRouter : IDisposable
                 try
                 {
                     isUnderWay = true;
-                    return leader == _self.Cluster
+                    Outcome outcome = leader == _self.Cluster
                         ? (await _proposer.ProposeAsync([sent], end))[0]
                         : await StreamTo(leader).SendAsync(sent, end);
+                    _progress.NoteAnswer();
+                    return outcome;
                 }
                 catch (LeaderLostException lost)
                 {
@@ -94,6 +100,10 @@ internal sealed class CommandRouter : IDisposable
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
             throw new UndecidedException(mayBeLogged || isUnderWay);
+        }
+        finally
+        {
+            _progress.EndCommand();
         }
     }
 

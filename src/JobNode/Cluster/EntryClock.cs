@@ -30,8 +30,6 @@ internal sealed class EntryClock(SteadyClock clock)
     /// <summary>The last entry that this node stamped. Its offset counts once the entry is applied.</summary>
     private (long TimeMs, long OffsetMs) _stamp;
 
-    public long CalendarMs => clock.GetUtcNow().ToUnixTimeMilliseconds();
-
     private long UptimeMs => (long)clock.GetElapsedTime(_start).TotalMilliseconds;
 
     public long NowMs(JobTables tables) => NowMs(tables.LastTimeMs);
@@ -65,7 +63,7 @@ internal sealed class EntryClock(SteadyClock clock)
         lock (_gate)
         {
             long nowMs = NowMs(tables);
-            long jumpMs = CalendarMs - nowMs;
+            long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
             bool hasLeases = tables.Pulls.LastEndMs > nowMs;
             if (jumpMs < 0 ? !TurnsBack(entry) : hasLeases && (jumpMs < JumpMsMin || !mayMoveLeases))
             {

@@ -323,8 +323,7 @@ internal sealed partial class Formation(
     private async Task FormAsync(IReadOnlyList<string> founders, CancellationToken token)
     {
         // The sync must not block a pool thread.
-        await Task.Factory.StartNew(
-            () => folder.Founders = founders, token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        await OwnThread.RunAsync(() => folder.Founders = founders);
         log.Found(founders[0]);
         await SaveVotersAsync(founders.Select(VoterName.Of), token);
         Obstacle = null;

@@ -2,7 +2,7 @@ namespace JobNode.Cluster;
 
 /// <summary>Returns free memory to the system when it is worth a pause. .NET does so only while a program needs new memory, and
 /// an idle node needs none.</summary>
-internal sealed class Garbage(VoterLog log, TimeProvider? time = null)
+internal sealed class Garbage(VoterLog log, TimeProvider time)
 {
     /// <summary>Once so many jobs were forgotten, and more than are left, their memory is returned.</summary>
     private const int JobsFreedMin = 100_000;
@@ -18,7 +18,6 @@ internal sealed class Garbage(VoterLog log, TimeProvider? time = null)
 
     private static readonly TimeSpan PauseBetweenCollections = TimeSpan.FromSeconds(30);
 
-    private readonly TimeProvider _time = time ?? TimeProvider.System;
     private long? _collected;
     private long _allocatedThen;
     private long _allocatedBefore;
@@ -41,10 +40,10 @@ internal sealed class Garbage(VoterLog log, TimeProvider? time = null)
                 || _mostJobs - jobs > Math.Max(JobsFreedMin, jobs)
                 || (isIdle && allocated - _allocatedThen > GarbageMin
                     && GC.GetTotalMemory(forceFullCollection: false) < MovedMax))
-            && (_collected is null || _time.GetElapsedTime(_collected.Value) > PauseBetweenCollections))
+            && (_collected is null || time.GetElapsedTime(_collected.Value) > PauseBetweenCollections))
         {
             Collect(log);
-            (_collected, _mostJobs, _allocatedThen) = (_time.GetTimestamp(), jobs, allocated);
+            (_collected, _mostJobs, _allocatedThen) = (time.GetTimestamp(), jobs, allocated);
         }
     }
 }

@@ -69,8 +69,7 @@ internal sealed class Handover(
     private async Task StandByAsync(TimeSpan duration)
     {
         IClusterMember? last = raft.Leader;
-        using var timeout = new CancellationTokenSource(duration, time);
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(node.ApplicationStopping, timeout.Token);
+        using var limit = new TimeLimit(duration, time, node.ApplicationStopping);
         try
         {
             if (last is { IsRemote: false })
@@ -104,7 +103,7 @@ internal sealed class Handover(
 
     private async Task AskToStandByAsync(string rival)
     {
-        using CancellationTokenSource limit = ClusterNetwork.LimitCall(node.ApplicationStopping);
+        using TimeLimit limit = network.LimitCall(node.ApplicationStopping);
         try
         {
             await network.ClientOf(rival).StandByAsync(new StandByRequest(), cancellationToken: limit.Token);

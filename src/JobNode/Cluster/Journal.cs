@@ -406,7 +406,11 @@ internal sealed class Journal : IDisposable
         _files.Last.Write(block);
         TimeSpan time = _time.GetElapsedTime(_writeBegan);
         _writes = Math.Min(_writes + 1, WritesAveraged);
-        Volatile.Write(ref _writeTicks, _writeTicks + ((time.Ticks - _writeTicks) / _writes));
+
+        // A single write that hung must not lengthen the election timeouts for minutes. A disk that stays slow doubles the mean.
+        long ticks = _writes == 1 ? time.Ticks
+            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, NodeCondition.SlowWrite.Ticks / 2));
+        Volatile.Write(ref _writeTicks, _writeTicks + ((ticks - _writeTicks) / _writes));
         LogMeters.WriteMs.Record(time.TotalMilliseconds);
         LogMeters.Sync.Record(time.TotalSeconds);
         LogMeters.Written.Add(block.Entries.Count);

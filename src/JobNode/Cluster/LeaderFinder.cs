@@ -57,7 +57,7 @@ internal sealed class LeaderFinder(
     /// <summary>Whether this node can still lead if raft names it as the leader. Raft does so until the next election, and does
     /// not look for a majority while it sends a snapshot.</summary>
     private bool HasMajority => !leadership.Token.IsCancellationRequested
-        && network.HearsMajority(Environment.TickCount64 - (SilentElections * network.ElectionMsMax));
+        && network.HearsMajority(TimeSpan.FromMilliseconds(SilentElections * network.ElectionMsMax));
 
     /// <summary>Whether the node did not answer when it was last called.</summary>
     public bool IsSilent(string address) => _silent.ContainsKey(address);
@@ -181,7 +181,7 @@ internal sealed class LeaderFinder(
     /// <returns>Null if the node does not answer within a second.</returns>
     public async Task<GreetingReply?> GreetAsync(string address, CancellationToken token)
     {
-        using CancellationTokenSource limit = ClusterNetwork.LimitCall(token);
+        using TimeLimit limit = network.LimitCall(token);
         try
         {
             GreetingReply reply = await network.ClientOf(address).GreetAsync(_greeting, cancellationToken: limit.Token);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using Microsoft.AspNetCore.Connections;
@@ -9,7 +8,11 @@ namespace JobNode.Cluster;
 /// <summary>Applies committed log entries, one after the other: jobs to <see cref="ReplicatedJobs"/>, and changes of the voters
 /// to DotNext's list.</summary>
 internal sealed class LogApplier(
-    VoterLog log, ReplicatedJobs jobs, EntryClock clock, IClusterConfigurationStorage<UriEndPoint>? voters = null)
+    VoterLog log,
+    ReplicatedJobs jobs,
+    EntryClock clock,
+    TimeProvider time,
+    IClusterConfigurationStorage<UriEndPoint>? voters = null)
     : IAsyncDisposable
 {
     private const int EntriesAtOnce = 1_000;
@@ -28,7 +31,7 @@ internal sealed class LogApplier(
         {
             while (log.Failure is null && log.TakeCommitted(EntriesAtOnce) is { Length: > 0 } entries)
             {
-                long began = Stopwatch.GetTimestamp();
+                long began = time.GetTimestamp();
                 foreach (JournalEntry entry in entries)
                 {
                     if (entry.IsConfiguration && voters is not null)
@@ -39,7 +42,7 @@ internal sealed class LogApplier(
                     jobs.Apply(entry);
                 }
 
-                LogMeters.ApplyMs.Record(Stopwatch.GetElapsedTime(began).TotalMilliseconds);
+                LogMeters.ApplyMs.Record(time.GetElapsedTime(began).TotalMilliseconds);
                 LogMeters.Applied.Add(entries.Length);
                 NoteApplied(entries[^1].Index);
             }

@@ -212,8 +212,7 @@ internal sealed partial class MemberKeeper(
             History = log.History,
             Voters = { voters.Select(voter => VoterName.UriOf(voter).ToString()) },
         };
-        using var timeout = new CancellationTokenSource(AdmissionTimeout, time);
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
+        using var end = new TimeLimit(AdmissionTimeout, time, token);
         try
         {
             await network.ClientOf(node.Address).AdmitAsync(admission, cancellationToken: end.Token);

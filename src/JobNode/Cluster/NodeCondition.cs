@@ -141,7 +141,7 @@ internal sealed partial class NodeCondition(
         int slowLooks = 0;
         var contention = new CpuContention(Math.Min(Threads, Environment.ProcessorCount));
         TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
-        var garbage = new Garbage(log);
+        var garbage = new Garbage(log, time);
         var seen = new Dictionary<string, int>();
         Task measuring = Task.CompletedTask;
         for (; ; await Task.Delay(Pause, time, stoppingToken))
@@ -158,8 +158,7 @@ internal sealed partial class NodeCondition(
             {
                 // A network file system that hangs would block a pool thread even for this.
                 await measuring;
-                measuring = Task.Factory.StartNew(
-                    MeasureFreeSpace, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                measuring = OwnThread.RunAsync(MeasureFreeSpace);
             }
 
             slowLooks = formation.IsVoter && progress.WriteTime > SlowWrite ? slowLooks + 1 : 0;

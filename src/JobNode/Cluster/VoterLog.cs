@@ -10,6 +10,7 @@ internal sealed class VoterLog : IDisposable
 {
     private readonly DataFolder _folder;
     private readonly long _bytesPerFile;
+    private readonly TimeProvider? _time;
 
     /// <summary>Guards everything below.</summary>
     private readonly Lock _gate = new();
@@ -22,9 +23,9 @@ internal sealed class VoterLog : IDisposable
     private bool _isInstalling;
     private Exception? _failure;
 
-    public VoterLog(DataFolder folder, long bytesPerFile)
+    public VoterLog(DataFolder folder, long bytesPerFile, TimeProvider? time = null)
     {
-        (_folder, _bytesPerFile) = (folder, bytesPerFile);
+        (_folder, _bytesPerFile, _time) = (folder, bytesPerFile, time);
         _commitment = new Commitment(_entries);
     }
 
@@ -85,7 +86,7 @@ internal sealed class VoterLog : IDisposable
     /// <exception cref="IntegrityException">It is damaged.</exception>
     public async Task OpenAsync(SnapshotFile? snapshot)
     {
-        Journal journal = _journal = new Journal(_folder.Journal, _entries.Add, _bytesPerFile, mayBeNew: !_folder.HasLog);
+        Journal journal = _journal = new Journal(_folder.Journal, _entries.Add, _bytesPerFile, mayBeNew: !_folder.HasLog, _time);
         await journal.ClaimAsync(_folder);
         (_term, _vote) = (journal.Vote.Term, journal.Vote.Vote.ToArray());
         long start = snapshot?.Index ?? 0;

@@ -253,9 +253,9 @@ internal static class NodeApp
             raft.LowerElectionTimeout = RaftSettings.ElectionMsMin;
             raft.UpperElectionTimeout = RaftSettings.ElectionMsMax;
 
-            // For snapshots. Other messages have shorter time-outs (ClusterNetwork).
-            raft.RequestTimeout = TimeSpan.FromMinutes(30);
-            raft.RpcTimeout = TimeSpan.FromMinutes(30);
+            // About the longest that HttpClient allows. ClusterNetwork enforces the real timeouts.
+            raft.RequestTimeout = TimeSpan.FromDays(24);
+            raft.RpcTimeout = TimeSpan.FromDays(24);
 
             // A node without other peers becomes leader at once.
             raft.ColdStart = self.Peers.All(peer => peer == self.Cluster);
@@ -267,7 +267,7 @@ internal static class NodeApp
                 error => services.GetRequiredService<NodeLife>().StartOver(
                     $"{NodeLife.SnapshotFailed}: {error.Message}", setLogAside: false),
                 options.EntriesPerSnapshot))
-            .AddSingleton(_ => new VoterLog(folder, options.BytesPerLogFile))
+            .AddSingleton(services => new VoterLog(folder, options.BytesPerLogFile, services.GetRequiredService<TimeProvider>()))
             .AddSingleton<EntryClock>()
             .AddSingleton<LogApplier>()
             .AddSingleton<IPersistentState, RaftLog>()
@@ -358,7 +358,8 @@ internal static class NodeApp
             () => refusals.Watch(identity.ShowOver(peers.CreateHandler(wires.Calls))),
             services.GetRequiredService<NodeAddress>(),
             services.GetRequiredService<VoterLog>(),
-            services.GetRequiredService<AddressBook>());
+            services.GetRequiredService<AddressBook>(),
+            services.GetRequiredService<TimeProvider>());
         token.Replaced += nodes.Reconnect;
         return nodes;
     }

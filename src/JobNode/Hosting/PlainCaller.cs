@@ -20,8 +20,7 @@ internal sealed class PlainCaller(
         try
         {
             // It may block for a second, which no thread of the pool should do.
-            return await Task.Factory.StartNew(
-                () => Connect(leader, PlainPort.Leader, token), token, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            return await OwnThread.RunAsync(() => Connect(leader, PlainPort.Leader, token));
         }
         catch (IOException)
         {
@@ -35,7 +34,7 @@ internal sealed class PlainCaller(
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            using CancellationTokenSource limit = ClusterNetwork.LimitCall(token);
+            using TimeLimit limit = network.LimitCall(token);
             using CancellationTokenRegistration end = limit.Token.Register(socket.Dispose);
             string joinToken = peers.AuthenticateAsync(place, limit.Token).AsTask().GetAwaiter().GetResult();
             socket.Connect(place.DnsSafeHost, place.Port);

@@ -273,8 +273,7 @@ internal sealed partial class DispatchLoop(
     /// <summary>Computes the piece on a thread of its own, because that may take a second.</summary>
     private async Task JudgeAsync(Dispute dispute)
     {
-        Digest512 truth = await Task.Factory.StartNew(
-            dispute.Piece.Recompute, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Digest512 truth = await OwnThread.RunAsync(dispute.Piece.Recompute);
         Tell(dispatcher => dispatcher.Judge(dispute, truth));
     }
 

@@ -57,7 +57,7 @@ internal sealed partial class Worker(
     {
         if (leaders.Current is { } leader)
         {
-            using CancellationTokenSource limit = ClusterNetwork.LimitCall(token);
+            using TimeLimit limit = network.LimitCall(token);
             try
             {
                 Report report = await network.ClientOf(leader).ReadReportAsync(

@@ -1,4 +1,4 @@
-namespace JobNode.Api;
+namespace JobNode.Cluster;
 
 /// <summary>A linked token source with a timeout. Unlike that of
 /// <see cref="CancellationTokenSource.CreateLinkedTokenSource(CancellationToken)"/>, its timer runs on a

@@ -1,7 +1,7 @@
-using JobNode.Api;
+using JobNode.Cluster;
 using Microsoft.Extensions.Time.Testing;
 
-namespace JobNode.Tests.Api;
+namespace JobNode.Tests.Cluster;
 
 public sealed class TimeLimitTests
 {
