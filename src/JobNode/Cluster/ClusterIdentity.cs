@@ -66,7 +66,7 @@ internal sealed class ClusterIdentity(VoterLog log, ReplicatedJobs jobs, Address
     /// <summary>Names this cluster in every request sent through <paramref name="inner"/>.</summary>
     public HttpMessageHandler ShowOver(HttpMessageHandler inner) => new Handler(this, inner);
 
-    /// <summary>Up to version 0.8.2, only the founders of a cluster say which it is.</summary>
+    /// <summary>Up to version 0.9, only the founders of a cluster say which it is.</summary>
     private static string IdOf(GreetingReply node) => node.History.Length > 0 ? node.History : node.Founders.FirstOrDefault("");
 
     private sealed class Handler(ClusterIdentity identity, HttpMessageHandler inner) : DelegatingHandler(inner)

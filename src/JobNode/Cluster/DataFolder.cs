@@ -55,7 +55,7 @@ internal sealed class DataFolder : IDisposable
         {
             UnixFile.RequireUsable(path);
 
-            // Up to version 0.8, the first list was written in place. If the power failed meanwhile, this node was no voter yet.
+            // Up to version 0.9, the first list was written in place. If the power failed meanwhile, this node was no voter yet.
             if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
             {
                 File.Delete(SavedVoters);

@@ -11,7 +11,7 @@ internal sealed class Progress
 
     public const string Path = "/cluster-consensus/progress";
 
-    /// <summary>The response header with the count. Version 0.8.2 and older answer without it.</summary>
+    /// <summary>The response header with the count. Version 0.9 and older answer without it.</summary>
     public const string Header = "X-Jobnode-Progress";
 
     private long _steps;

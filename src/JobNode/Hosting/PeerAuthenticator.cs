@@ -16,7 +16,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
 {
     private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";
 
-    private const string CannotProve = "it runs version 0.8.2 or older, which cannot prove that it has the new join token. "
+    private const string CannotProve = "it runs version 0.9 or older, which cannot prove that it has the new join token. "
         + "Upgrade it. If it is known to have the token, restarting the nodes that refuse it also helps.";
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);

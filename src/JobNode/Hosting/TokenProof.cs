@@ -11,7 +11,7 @@ namespace JobNode.Hosting;
 /// </summary>
 internal static class TokenProof
 {
-    /// <summary>Up to version 0.8.2, a cluster port answers 400 here, before it looks for a token.</summary>
+    /// <summary>Up to version 0.9, a cluster port answers 400 here, before it looks for a token.</summary>
     public const string Path = "/cluster-handshake";
 
     public const string NonceHeader = "Jobnode-Nonce";

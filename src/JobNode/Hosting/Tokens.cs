@@ -243,7 +243,7 @@ internal sealed class JoinToken
         }
     }
 
-    /// <summary>The token for nodes up to version 0.8.2, which cannot prove that they know one; null if there is none. A node
+    /// <summary>The token for nodes up to version 0.9, which cannot prove that they know one; null if there is none. A node
     /// that was shut out may pose as one. So it is the token that this node started with, or one that such a node has
     /// shown.</summary>
     public string? ForEarlierNodes => _file?.Current.All.FirstOrDefault(_ofEarlierNodes.ContainsKey);

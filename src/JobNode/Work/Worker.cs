@@ -210,7 +210,7 @@ internal sealed partial class Worker(
         }
     }
 
-    /// <summary>Sets the log aside, unless the leader is of another cluster. Up to version 0.8.2, a leader tells every voter that
+    /// <summary>Sets the log aside, unless the leader is of another cluster. Up to version 0.9, a leader tells every voter that
     /// it does not know that it was removed.</summary>
     private async Task RejoinAsync(string leader, CancellationToken token)
     {
