@@ -84,8 +84,45 @@ internal static class JobVerbs
     public static async Task<JobView> WaitAsync(
         ParseResult parsed, ApiClient client, string id, TimeSpan? timeout, CancellationToken cancellation)
     {
-        using CancellationTokenRegistration stop = cancellation.Register(() => parsed.Error.WriteLine(
-            $"jobnode: stopped waiting, but the job goes on. For its result, run: jobnode wait {id}"));
+        try
+        {
+            return await PollAsync(parsed, client, id, timeout, cancellation);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            await parsed.Error.WriteLineAsync(
+                $"jobnode: stopped waiting, but the job goes on. For its result, run: jobnode wait {id}");
+            throw;
+        }
+    }
+
+    public static Argument<string[]> Ids(ArgumentArity arity) =>
+        new("ID") { Description = "The ids of the jobs, as enqueue printed them.", Arity = arity };
+
+    /// <summary>If this fails for one job, the others still get their turn.</summary>
+    public static async Task<int> ForEachAsync(ParseResult parsed, string[] names, Func<string, Task> action)
+    {
+        int code = 0;
+        foreach (string name in names)
+        {
+            try
+            {
+                await action(name);
+            }
+            catch (CliFailure failure) when (failure.Code == ExitCode.Failed && names.Length > 1)
+            {
+                string about = failure.Message.Contains(name, StringComparison.Ordinal) ? "" : $"{name}: ";
+                await parsed.Error.WriteLineAsync($"jobnode: {about}{failure.Message}");
+                code = ExitCode.Failed;
+            }
+        }
+
+        return code;
+    }
+
+    private static async Task<JobView> PollAsync(
+        ParseResult parsed, ApiClient client, string id, TimeSpan? timeout, CancellationToken cancellation)
+    {
         long started = client.Time.GetTimestamp();
         bool IsOver() => client.Time.GetElapsedTime(started) > timeout;
         return await parsed.WithProgressAsync(id, 1, async progress =>
@@ -133,30 +170,6 @@ internal static class JobVerbs
             }
         },
         estimates: false);
-    }
-
-    public static Argument<string[]> Ids(ArgumentArity arity) =>
-        new("ID") { Description = "The ids of the jobs, as enqueue printed them.", Arity = arity };
-
-    /// <summary>If this fails for one job, the others still get their turn.</summary>
-    public static async Task<int> ForEachAsync(ParseResult parsed, string[] names, Func<string, Task> action)
-    {
-        int code = 0;
-        foreach (string name in names)
-        {
-            try
-            {
-                await action(name);
-            }
-            catch (CliFailure failure) when (failure.Code == ExitCode.Failed && names.Length > 1)
-            {
-                string about = failure.Message.Contains(name, StringComparison.Ordinal) ? "" : $"{name}: ";
-                await parsed.Error.WriteLineAsync($"jobnode: {about}{failure.Message}");
-                code = ExitCode.Failed;
-            }
-        }
-
-        return code;
     }
 
     private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
