@@ -41,7 +41,6 @@ public sealed class LateChangeTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await CallAsync(cluster, 0, "PUT /enqueue?iterations=9&batch=b");
-        await cluster.UntilWellAsync();
         string fence = FenceOf(await ForwardPauseAsync("none"));
 
         await CallAsync(cluster, 0, "POST /jobs/pause?batch=b");

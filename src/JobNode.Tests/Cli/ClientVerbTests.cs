@@ -99,6 +99,17 @@ public sealed class ClientVerbTests
         Assert.Equal(2, (await node.RunAsync("cancel")).Code);
     }
 
+    [Theory]
+    [InlineData("pause --batch b")]
+    [InlineData("cancel --batch b")]
+    public async Task A_change_whose_answer_is_lost_is_retried_with_the_same_key(string line)
+    {
+        int calls = 0;
+        await using FakeNode node = await FakeNode.StartAsync(_ => ++calls == 1 ? FakeNode.BreaksOff : "{\"detail\":\"Done.\"}");
+        Assert.Equal("Done.\n", (await node.RunAsync(line)).Output);
+        Assert.Contains(" cli-", Assert.Single(node.Calls.Distinct()), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Json_is_the_nodes_own_answer_on_one_line()
     {

@@ -149,9 +149,20 @@ internal sealed class ApiClient : IDisposable
     }
 
     /// <summary>Makes a change, and prints the sentence that the node answers.</summary>
-    public async Task ChangeAsync(ParseResult parsed, HttpMethod method, string path, CancellationToken cancellation)
+    /// <remarks>With a key, a call that gets no answer is retried once, which also stops a late copy of it.</remarks>
+    public async Task ChangeAsync(
+        ParseResult parsed, HttpMethod method, string path, CancellationToken cancellation, string? key = null)
     {
-        string json = await TextAsync(method, path, cancellation, NewKey());
+        string json;
+        try
+        {
+            json = await TextAsync(method, path, cancellation, key);
+        }
+        catch (CliFailure failure) when (key is not null && failure.Code == ExitCode.Unreachable)
+        {
+            json = await TextAsync(method, path, cancellation, key);
+        }
+
         await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Read(json, ApiJson.Default.Done).Detail);
     }
 

@@ -79,7 +79,10 @@ internal static class ManyJobsVerbs
                 : selection is [var only] && only.StartsWith("batch=", StringComparison.Ordinal)
                     ? (HttpMethod.Delete, $"/batches/{only["batch=".Length..]}")
                 : (HttpMethod.Post, path);
-            await client.ChangeAsync(parsed, method, call, cancellation);
+
+            // A late copy of the cancellation of one job can do no harm.
+            string? key = verb == "cancel" && id.Length > 0 ? null : ApiClient.NewKey();
+            await client.ChangeAsync(parsed, method, call, cancellation, key);
         });
     }
 

@@ -96,7 +96,8 @@ internal static class MemberVerbs
     {
         ClusterStatus status = (await client.StatusAsync(cancellation)).Status;
         MemberStatus node = Find(status.Nodes, parsed.GetRequiredValue<string>("ID"));
-        await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation);
+        string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
+        await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
     });
 
     private static async Task WaitUntilGoneAsync(ApiClient client, CancellationToken cancellation)

@@ -165,7 +165,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
             if (now < top && left > 0)
             {
-                await Task.Delay(Pause, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(Pause, client.Time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 

@@ -125,7 +125,8 @@ internal sealed class LeaderStream : IDisposable
         }
     }
 
-    private sealed class Waiter(Command command) : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Waiter(Command command)
+        : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public Command Command => command;
     }

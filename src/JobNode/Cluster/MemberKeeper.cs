@@ -220,7 +220,7 @@ internal sealed partial class MemberKeeper(
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
         {
-            await new OldAdmission(VoterName.Of(node), log.History).WaitAsync(roster, end.Token);
+            await new OldAdmission(VoterName.Of(node), log.History).WaitAsync(roster, time, end.Token);
         }
     }
 

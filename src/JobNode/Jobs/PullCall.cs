@@ -47,7 +47,7 @@ internal sealed class PullCall(Pull pull, uint leaseMs, PullKey key)
 {
     public const string OncePrefix = "once:";
 
-    /// <summary>A late copy of a lease only delays results, so it is not worth a log entry unless the client asks for it.</summary>
+    /// <summary>A late copy of a lease only delays results, so only a once: key is worth a log entry for it.</summary>
     private readonly bool _isFenced = key == PullKey.Once || (key == PullKey.Reusable && leaseMs == 0);
 
     private ulong _emptyAnswer;

@@ -12,14 +12,14 @@ internal sealed record OldAdmission(string Name, string History)
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     /// <summary>On the leader: waits until the node takes part.</summary>
-    public async Task WaitAsync(Roster roster, CancellationToken token)
+    public async Task WaitAsync(Roster roster, TimeProvider time, CancellationToken token)
     {
         roster.OldAdmission = this;
         try
         {
             while (roster.Nodes.Any(node => VoterName.Of(node.Member) == Name && node.Member.AwaitsAdmission))
             {
-                await Task.Delay(Pause, token);
+                await Task.Delay(Pause, time, token);
             }
         }
         finally

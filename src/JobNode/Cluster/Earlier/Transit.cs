@@ -1,4 +1,4 @@
-// Needed while the cluster has nodes of versions 0.8.1 to 0.9, for the age of their pulls (PullAge).
+// Needed for the age of pulls at nodes of versions up to 0.9, during an upgrade (PullAge).
 namespace JobNode.Cluster.Earlier;
 
 /// <summary>

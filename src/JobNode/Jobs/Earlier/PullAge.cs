@@ -1,4 +1,4 @@
-// Needed while the cluster has nodes of versions 0.8 to 0.9.
+// Needed for pulls at nodes of versions up to 0.9, during an upgrade.
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Earlier;
