@@ -78,7 +78,8 @@ public sealed class MemberTests
         if (leaderVersion == "0.5")
         {
             string name = cluster.Get<DataFolder>(worker).VoterName!.Authority;
-            await new OldAdmission(name, log.History).WaitAsync(cluster.Get<Roster>(leader), default);
+            await new OldAdmission(name, log.History)
+                .WaitAsync(cluster.Get<Roster>(leader), TimeProvider.System, default);
         }
         else
         {

@@ -38,7 +38,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         Flags.Number("--top", $"At most this many results (default {TopDefault}).", 1, int.MaxValue),
         Flags.Choice("--order", "Which results first (default oldest).", "oldest", "newest"),
         JobVerbs.Batch("Only results of this batch."),
-        Flags.Key("If an answer gets lost, pull again with the same key to get the same results."),
+        Flags.Key("If an answer gets lost, pull again with the same key to get the same results. Begin it with once: to make an "
+            + "empty answer final, too."),
         Flags.Switch("--follow", "Keep taking results until Ctrl-C. No result is lost if a node fails.").Or("-f"),
         Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue),
         Flags.Text(
