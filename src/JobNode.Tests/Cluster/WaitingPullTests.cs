@@ -27,6 +27,7 @@ public sealed class WaitingPullTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
+        await cluster.UntilWellAsync();
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
         string held = await cluster.EnqueueAsync(other, body: "held");
