@@ -29,6 +29,10 @@ public sealed class ProblemTests
     }
 
     [Fact]
+    public void A_failed_disk_tells_the_client_to_retry_and_does_not_blame_its_body() => Assert.Equal(
+        503, ProblemException.Explain(new LogFailedException(new IOException("full")), new DefaultHttpContext())?.Status);
+
+    [Fact]
     public void Every_problem_has_a_type_of_its_own()
     {
         Problem[] all = [.. typeof(Problems).GetMethods(BindingFlags.Public | BindingFlags.Static)

@@ -56,6 +56,19 @@ public sealed class LeadershipTests : IDisposable
     }
 
     [Fact]
+    public async Task A_leader_whose_log_has_failed_does_not_confirm_its_leadership()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        Leadership leadership = cluster.Get<Leadership>(0);
+
+        cluster.Get<VoterLog>(0).Fail(new IOException("The disk has failed."));
+
+        Assert.False(await leadership.ConfirmAsync(default));
+    }
+
+    [Fact]
     public async Task Reads_wait_for_the_next_leader()
     {
         await using var cluster = new ClusterUnderTest(3);

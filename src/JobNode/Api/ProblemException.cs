@@ -48,6 +48,9 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
     {
         ProblemException refused => refused.Problem,
         UndecidedException undecided => undecided.MayHaveHappened ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
+
+        // An IOException, too, but not the client's fault.
+        LogFailedException => Problems.OutcomeUnknown(),
         _ when http.RequestAborted.IsCancellationRequested => null,
         InvalidDataException or InvalidOperationException when http.Request.Headers.ContentEncoding is { Count: > 0 } encoding =>
             Problems.RequestMalformed(

@@ -46,7 +46,7 @@ internal sealed class Leadership(IRaftCluster raft)
     /// <summary>Asks the other voters whether this node still leads, and waits until it has applied everything acknowledged so
     /// far.</summary>
     /// <remarks>DotNext's own read barrier uses up a processor between the end of leadership and the next election.</remarks>
-    /// <returns>False if it has lost leadership.</returns>
+    /// <returns>False if it has lost leadership, or its log has failed.</returns>
     public async Task<bool> ConfirmAsync(CancellationToken token)
     {
         CancellationToken leading = Token;
@@ -59,7 +59,7 @@ internal sealed class Leadership(IRaftCluster raft)
             return !leading.IsCancellationRequested;
         }
         catch (Exception error) when (
-            error is NotLeaderException
+            error is NotLeaderException or LogFailedException
                 || (error is OperationCanceledException && leading.IsCancellationRequested && !token.IsCancellationRequested))
         {
             return false;
