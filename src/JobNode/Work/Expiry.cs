@@ -8,7 +8,7 @@ namespace JobNode.Work;
 /// <summary>Lets the cluster forget jobs whose retention is over.</summary>
 internal sealed class Expiry(ReplicatedJobs jobs, Proposer proposer, NodeOptions options, EntryClock clock, TimeProvider time)
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     public async Task ForgetAsync(CancellationToken leading)
     {
