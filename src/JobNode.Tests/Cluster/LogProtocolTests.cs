@@ -72,6 +72,7 @@ public sealed class LogProtocolTests
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
         await cluster.UntilWellAsync();
+        await Task.WhenAll(cluster.Running.Select(UntilProtocolsAreSavedAsync));
         await cluster.CrashAsync(0, 1, 2);
         cluster.Network.Heal();
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
@@ -84,6 +85,18 @@ public sealed class LogProtocolTests
             async () => (found = await PullAsync("top=1")) != "[]", () => "the key that found nothing finds the result");
         Assert.Contains(id, found, StringComparison.Ordinal);
         Assert.Equal("[]", await PullAsync("top=1&lease=9s", key: "leases"));
+
+        async Task UntilProtocolsAreSavedAsync(int node)
+        {
+            await ClusterUnderTest.UntilAsync(
+                () => cluster.Get<VoterLog>(node).Voters.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
+                "the protocols are known");
+
+            // It runs after all earlier writes.
+            var written = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            cluster.Get<BackgroundWriter>(node).Post(written, written.SetResult);
+            await written.Task;
+        }
 
         async Task<string> PullAsync(string query, string key = "polls")
         {
