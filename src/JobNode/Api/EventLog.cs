@@ -87,6 +87,6 @@ internal sealed partial class EventLog(
     }
 
 #pragma warning disable SYSLIB1015 // Kind and node are only in the JSON log, for programs.
-    [LoggerMessage(EventId = 1, Message = "{sentence}")]
+    [LoggerMessage(EventId = 1, Message = "{sentence}", EventName = "LogEvent")]
     private static partial void LogEvent(ILogger logger, LogLevel level, string sentence, EventKind kind, string node);
 }

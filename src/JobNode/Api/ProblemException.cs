@@ -65,6 +65,6 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         _ => null,
     };
 
-    [LoggerMessage(1, LogLevel.Error, "The call to {Path} failed")]
+    [LoggerMessage(1, LogLevel.Error, "The call to {Path} failed", EventName = "LogBug")]
     private static partial void LogBug(ILogger logger, Exception error, string path);
 }

@@ -57,6 +57,7 @@ internal sealed partial class ClusterTime(
     private bool AllKnowTheCommand() => raft.Members.All(voter => roster.Nodes.Any(
         node => VoterName.Of(node.Member) == VoterName.Of(voter) && node.Member.VoterName.Length > 0));
 
-    [LoggerMessage(1, LogLevel.Warning, "A clock was wrong, and jobs had times up to {Latest:u}. They were corrected.")]
+    [LoggerMessage(1, LogLevel.Warning, "A clock was wrong, and jobs had times up to {Latest:u}. They were corrected.",
+        EventName = "LogTurnedBack")]
     private static partial void LogTurnedBack(ILogger logger, DateTimeOffset latest);
 }

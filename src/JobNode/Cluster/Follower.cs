@@ -292,7 +292,7 @@ internal sealed partial class Follower(
 
     private void Sleep(TimeSpan duration) => Task.WaitAny(Task.Delay(duration, time, _ended.Token));
 
-    [LoggerMessage(1, LogLevel.Warning, "Connecting to voter {Name} failed; trying again")]
+    [LoggerMessage(1, LogLevel.Warning, "Connecting to voter {Name} failed; trying again", EventName = "LogNotConnected")]
     private static partial void LogNotConnected(ILogger logger, Exception error, string name);
 
     private sealed class Message(MessageLine line, long first, JournalEntry[] entries)

@@ -346,6 +346,6 @@ internal sealed partial class Formation(
         book.LearnVoters(_voters);
     }
 
-    [LoggerMessage(1, LogLevel.Information, "Formed a cluster of {Voters}")]
+    [LoggerMessage(1, LogLevel.Information, "Formed a cluster of {Voters}", EventName = "LogFormed")]
     private static partial void LogFormed(ILogger logger, string voters);
 }

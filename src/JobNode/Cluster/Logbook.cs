@@ -135,9 +135,10 @@ internal sealed partial class Logbook
         return news[Math.Max(0, news.Count - EventsMax)..];
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "The logbook {File} cannot be read, so a new one begins: {Why}")]
+    [LoggerMessage(1, LogLevel.Warning, "The logbook {File} cannot be read, so a new one begins: {Why}", EventName = "LogDamage")]
     private static partial void LogDamage(ILogger logger, string file, string why);
 
-    [LoggerMessage(2, LogLevel.Warning, "The logbook {File} cannot be written: {Why} Jobs are not affected.")]
+    [LoggerMessage(2, LogLevel.Warning, "The logbook {File} cannot be written: {Why} Jobs are not affected.",
+        EventName = "LogFailure")]
     private static partial void LogFailure(ILogger logger, string file, string why);
 }

@@ -224,13 +224,15 @@ internal sealed partial class MemberKeeper(
         }
     }
 
-    [LoggerMessage(1, LogLevel.Information, "{Address} loses its vote, because {Reason}")]
+    [LoggerMessage(1, LogLevel.Information, "{Address} loses its vote, because {Reason}", EventName = "LogRemoval")]
     private static partial void LogRemoval(ILogger logger, string address, string reason);
 
-    [LoggerMessage(2, LogLevel.Warning, "{Address} has not caught up with the log, so it is not a voter yet; trying again")]
+    [LoggerMessage(2, LogLevel.Warning, "{Address} has not caught up with the log, so it is not a voter yet; trying again",
+        EventName = "LogNotAdded")]
     private static partial void LogNotAdded(ILogger logger, string address);
 
-    [LoggerMessage(3, LogLevel.Warning, "Changing the membership of {Address} failed: {Why}; trying again")]
+    [LoggerMessage(3, LogLevel.Warning, "Changing the membership of {Address} failed: {Why}; trying again",
+        EventName = "LogNotChanged")]
     private static partial void LogNotChanged(ILogger logger, string address, string why);
 
     /// <summary>Takes the vote of a node for this reason, or gives it one if there is none.</summary>

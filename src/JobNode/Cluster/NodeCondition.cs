@@ -187,7 +187,7 @@ internal sealed partial class NodeCondition(
         IsDiskLow = !options.ComputeOnly && FreeBytes < options.FreeDiskBytesMin;
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "{Warning}")]
+    [LoggerMessage(1, LogLevel.Warning, "{Warning}", EventName = "LogWarning")]
     private static partial void LogWarning(ILogger logger, string warning);
 }
 

@@ -68,12 +68,12 @@ internal sealed partial class NodeLife(ILogger<NodeLife> logger) : IDisposable
 
     public void Dispose() => _ending.Dispose();
 
-    [LoggerMessage(2, LogLevel.Information, "Stopping: {Reason}")]
+    [LoggerMessage(2, LogLevel.Information, "Stopping: {Reason}", EventName = "LogEnd")]
     private static partial void LogEnd(ILogger logger, string reason);
 
-    [LoggerMessage(3, LogLevel.Warning, "{Obstacle}")]
+    [LoggerMessage(3, LogLevel.Warning, "{Obstacle}", EventName = "LogObstacle")]
     private static partial void LogObstacle(ILogger logger, string obstacle);
 
-    [LoggerMessage(1, LogLevel.Warning, "Starting over: {Reason}")]
+    [LoggerMessage(1, LogLevel.Warning, "Starting over: {Reason}", EventName = "LogStartOver")]
     private static partial void LogStartOver(ILogger logger, Exception? error, string reason);
 }

@@ -124,6 +124,6 @@ internal sealed partial class Watchdog(
         }
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "This node gives up its leadership, because {Reason}")]
+    [LoggerMessage(1, LogLevel.Warning, "This node gives up its leadership, because {Reason}", EventName = "LogSteppingDown")]
     private static partial void LogSteppingDown(ILogger logger, string reason);
 }

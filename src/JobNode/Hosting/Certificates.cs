@@ -283,6 +283,6 @@ internal sealed partial class RefusalLog(ILogger logger, TimeProvider? time = nu
         LogRefused(remote, untold == 0 ? reason : $"{reason} ({untold} more were refused since the last message)");
     }
 
-    [LoggerMessage(5000, LogLevel.Warning, "refused {Remote}: {Reason}")]
+    [LoggerMessage(5000, LogLevel.Warning, "refused {Remote}: {Reason}", EventName = "LogRefused")]
     private partial void LogRefused(object? remote, string reason);
 }

@@ -131,6 +131,6 @@ internal sealed partial class Collector(ILogger<Collector> logger, bool mayUseGr
     }
 
     [LoggerMessage(1, LogLevel.Warning, "The telemetry collector at {Address} does not accept metrics or traces: {Failure}. Is "
-        + $"{Protocol} right? It can be grpc or http/protobuf.")]
+        + $"{Protocol} right? It can be grpc or http/protobuf.", EventName = "LogFailure")]
     private static partial void LogFailure(ILogger logger, Uri? address, string failure);
 }

@@ -6,9 +6,10 @@ namespace JobNode.Hosting;
 /// <summary>What a node logs, and how its lines look.</summary>
 internal static class LogFormat
 {
-    public static void AddLog(this ILoggingBuilder logging, NodeOptions options)
+    public static ILoggingBuilder AddLog(this ILoggingBuilder logging, NodeOptions options)
     {
         logging.ClearProviders();
+        logging.Services.AddSingleton(typeof(ILogger<>), typeof(PinnedLogger<>));
         if (options.LogJson)
         {
             logging.AddConsole(console => console.FormatterName = JsonLog.FormatterName);
@@ -29,7 +30,7 @@ internal static class LogFormat
 
         // DotNext logs unreachable members at every heartbeat, and a full disk at every message, with a stack trace. We report
         // such problems once, in a sentence (Worker, NodeLife).
-        logging.SetMinimumLevel(LogLevel.Information)
+        return logging.SetMinimumLevel(LogLevel.Information)
             .AddFilter("DotNext", LogLevel.None)
             .AddFilter("Grpc", LogLevel.Critical)
             .AddFilter("Microsoft", LogLevel.Warning)

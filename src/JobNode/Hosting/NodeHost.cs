@@ -200,6 +200,7 @@ internal static partial class NodeHost
         }
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its processor.")]
+    [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its processor.",
+        EventName = "LogKernelDisabled")]
     private static partial void LogKernelDisabled(ILogger logger, string problem, string kernel);
 }

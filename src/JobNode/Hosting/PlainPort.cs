@@ -148,7 +148,7 @@ internal sealed partial class PlainPort(
         return secure;
     }
 
-    [LoggerMessage(1, LogLevel.Error, "A plain connection from another voter has failed.")]
+    [LoggerMessage(1, LogLevel.Error, "A plain connection from another voter has failed.", EventName = "LogFailed")]
     private partial void LogFailed(Exception error);
 
     /// <summary>Accepts connections, as Kestrel's own listener does.</summary>

@@ -67,9 +67,10 @@ internal sealed partial class WatchedFiles<T>(
 
     private static string StampOf(string[] paths) => string.Join('|', paths.Select(UnixFile.StampOf));
 
-    [LoggerMessage(5002, LogLevel.Information, "now using the changed {Subject}")]
+    [LoggerMessage(5002, LogLevel.Information, "now using the changed {Subject}", EventName = "LogRead")]
     private partial void LogRead(string subject);
 
-    [LoggerMessage(5003, LogLevel.Warning, "the changed {Subject} cannot be used, so the old one stays in use: {Reason}")]
+    [LoggerMessage(5003, LogLevel.Warning, "the changed {Subject} cannot be used, so the old one stays in use: {Reason}",
+        EventName = "LogUnusable")]
     private partial void LogUnusable(string subject, string reason);
 }

@@ -337,14 +337,17 @@ internal sealed partial class DispatchLoop(
         return report;
     }
 
-    [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and gets no more work. {Reason}")]
+    [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and gets no more work. {Reason}",
+        EventName = "LogFaulty")]
     private static partial void LogFaulty(ILogger logger, string address, string reason);
 
     [LoggerMessage(2, LogLevel.Error,
-        "{Address} has another result for job {Job} than an earlier worker. One is wrong: check it with 'jobnode verify'.")]
+        "{Address} has another result for job {Job} than an earlier worker. One is wrong: check it with 'jobnode verify'.",
+        EventName = "LogDifferent")]
     private static partial void LogDifferent(ILogger logger, string address, JobId job);
 
     [LoggerMessage(3, LogLevel.Error,
-        "The data of {Addresses} differs from that of other voters. 'jobnode status' says what to do.")]
+        "The data of {Addresses} differs from that of other voters. 'jobnode status' says what to do.",
+        EventName = "LogDifference")]
     private static partial void LogDifference(ILogger logger, string addresses);
 }

@@ -113,6 +113,6 @@ internal sealed partial class Forecaster(
             dispatcher => dispatcher.Hands.Count(hand => hand.TakesJobs), leading);
     }
 
-    [LoggerMessage(1, LogLevel.Error, "Jobs have no estimates now")]
+    [LoggerMessage(1, LogLevel.Error, "Jobs have no estimates now", EventName = "LogFailed")]
     private static partial void LogFailed(ILogger logger, Exception error);
 }

@@ -145,9 +145,10 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
     }
 
     [LoggerMessage(1, LogLevel.Warning,
-        "Hash threads run at normal priority (error {Error}): the API may be slow while all cores hash")]
+        "Hash threads run at normal priority (error {Error}): the API may be slow while all cores hash",
+        EventName = "LogNotIdle")]
     private static partial void LogNotIdle(ILogger logger, int error);
 
-    [LoggerMessage(2, LogLevel.Critical, "A hash thread failed")]
+    [LoggerMessage(2, LogLevel.Critical, "A hash thread failed", EventName = "LogFailed")]
     private static partial void LogFailed(ILogger logger, Exception error);
 }

@@ -309,6 +309,6 @@ internal sealed partial class Worker(
         return me;
     }
 
-    [LoggerMessage(1, LogLevel.Information, "Lost contact with the leader {Leader}: {Why}")]
+    [LoggerMessage(1, LogLevel.Information, "Lost contact with the leader {Leader}: {Why}", EventName = "LogLeaderLost")]
     private static partial void LogLeaderLost(ILogger logger, string leader, string why);
 }

@@ -71,6 +71,6 @@ internal static partial class OldCalls
     }
 
     [LoggerMessage(1, LogLevel.Warning, "A program still calls POST /members/ID/promote, which does nothing any more: remove the "
-        + "call. GET /status lists the voters.")]
+        + "call. GET /status lists the voters.", EventName = "LogPromotion")]
     private static partial void LogPromotion(ILogger logger);
 }
