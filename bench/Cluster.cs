@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Net.Http.Json;
 using JobNode.Api;
+using JobNode.Membership;
 
 namespace JobNode.Bench;
 

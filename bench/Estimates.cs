@@ -1,5 +1,5 @@
 using System.Globalization;
-using JobNode.Tests.Work;
+using JobNode.Tests.Scheduler;
 
 namespace JobNode.Bench;
 

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using JobNode.Api;
+using JobNode.Membership;
+using JobNode.Settings;
 
 namespace JobNode.Bench;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using JobNode.Cluster;
+using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;

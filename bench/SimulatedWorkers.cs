@@ -5,9 +5,10 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using JobNode.Cluster;
+using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Work;
+using JobNode.Scheduler;
+using JobNode.Transport;
 
 namespace JobNode.Bench;
 

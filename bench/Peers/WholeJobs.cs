@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
+using JobNode.Membership;
 
 namespace JobNode.Bench.Peers;
 

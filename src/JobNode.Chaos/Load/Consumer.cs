@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.Json;
-using JobNode.Chaos.Judging;
+using JobNode.Chaos.Checking;
 
 namespace JobNode.Chaos.Load;
 

@@ -1,4 +1,4 @@
-using JobNode.Chaos.Judging;
+using JobNode.Chaos.Checking;
 
 namespace JobNode.Chaos.Load;
 

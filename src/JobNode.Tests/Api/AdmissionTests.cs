@@ -1,4 +1,5 @@
 using System.Net;
+using JobNode.Membership;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;

@@ -1,4 +1,4 @@
-using JobNode.Api;
+using JobNode.Api.Endpoints;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 

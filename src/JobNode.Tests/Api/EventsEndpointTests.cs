@@ -1,7 +1,8 @@
 using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 

@@ -3,7 +3,9 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;

@@ -1,12 +1,13 @@
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
-using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Jobs;
+using JobNode.Tests.Raft;
 using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;

@@ -1,7 +1,8 @@
 using System.Net;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
 using JobNode.Tests.Cluster;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Api;
 

@@ -3,7 +3,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using Google.Protobuf;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;

@@ -1,8 +1,10 @@
 using System.Reflection;
 using System.Text;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Membership;
+using JobNode.Storage;
 using JobNode.Tests.Hosting;
+using JobNode.Transport;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 

@@ -1,6 +1,7 @@
 using System.Text;
 using JobNode.Api;
-using JobNode.Api.Earlier;
+using JobNode.Api.Legacy;
+using JobNode.Api.Parsing;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;

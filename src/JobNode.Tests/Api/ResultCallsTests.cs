@@ -2,8 +2,8 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
-using JobNode.Cluster;
 using JobNode.Jobs;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Api;
 

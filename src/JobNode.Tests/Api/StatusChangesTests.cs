@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Api.Status;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;

@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 

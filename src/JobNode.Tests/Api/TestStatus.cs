@@ -1,4 +1,5 @@
 using JobNode.Api;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Api;
 

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using JobNode.Cli;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;

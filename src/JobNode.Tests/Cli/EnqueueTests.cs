@@ -1,4 +1,5 @@
 using System.Text.Json;
+using JobNode.Membership;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using JobNode.Jobs;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;

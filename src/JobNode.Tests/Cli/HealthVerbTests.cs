@@ -1,6 +1,6 @@
 using JobNode.Cli;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Hosting;
+using JobNode.Tests.Security;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;

@@ -1,4 +1,5 @@
 using JobNode.Cli;
+using JobNode.Membership;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;

@@ -1,6 +1,6 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Api;
+using JobNode.Api.Endpoints;
 
 namespace JobNode.Tests.Cluster;
 

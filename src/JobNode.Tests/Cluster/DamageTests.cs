@@ -1,6 +1,9 @@
 using System.Text;
 using DotNext.IO.Log;
-using JobNode.Cluster;
+using JobNode.Storage;
+using JobNode.Tests.Raft;
+using JobNode.Tests.Storage;
+using JobNode.Transport;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cluster;

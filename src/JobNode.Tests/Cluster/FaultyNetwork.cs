@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using JobNode.Hosting;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Cluster;
 

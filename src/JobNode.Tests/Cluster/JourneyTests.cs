@@ -1,6 +1,8 @@
-using JobNode.Cluster;
+using JobNode.Membership;
+using JobNode.Runtime;
 using JobNode.Settings;
-using JobNode.Tests.Hosting;
+using JobNode.Storage;
+using JobNode.Tests.Security;
 using Xunit.Abstractions;
 
 namespace JobNode.Tests.Cluster;

@@ -1,6 +1,6 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Cluster;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Cluster;
 

@@ -1,5 +1,7 @@
-using JobNode.Cluster;
 using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Storage;
 
 namespace JobNode.Tests.Cluster;
 

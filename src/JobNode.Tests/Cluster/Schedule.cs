@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Runtime;
 
 namespace JobNode.Tests.Cluster;
 

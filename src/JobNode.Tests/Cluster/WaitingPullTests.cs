@@ -1,4 +1,6 @@
 using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Membership;
 using JobNode.Tests.Api;
 
 namespace JobNode.Tests.Cluster;

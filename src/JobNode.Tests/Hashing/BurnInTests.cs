@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using JobNode.Hashing;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Hashing;
 

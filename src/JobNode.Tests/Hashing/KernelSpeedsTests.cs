@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Membership;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -1,4 +1,5 @@
-using JobNode.Chaos.Judging;
+using JobNode.Chaos.Checking;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Histories;
 

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
-using JobNode.Chaos.Judging;
+using JobNode.Chaos.Checking;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Histories;

@@ -1,5 +1,5 @@
 using System.Net;
-using JobNode.Hosting;
+using JobNode.Hosting.Telemetry;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

@@ -1,7 +1,8 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
-using JobNode.Cluster;
 using JobNode.Hosting;
+using JobNode.Hosting.Telemetry;
+using JobNode.Membership;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;

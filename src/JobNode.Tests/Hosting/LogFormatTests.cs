@@ -1,5 +1,5 @@
 using System.Text.Json;
-using JobNode.Hosting;
+using JobNode.Hosting.Telemetry;
 using JobNode.Settings;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;

@@ -1,5 +1,6 @@
 using System.Buffers;
 using JobNode.Hosting;
+using JobNode.Membership;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Hosting;

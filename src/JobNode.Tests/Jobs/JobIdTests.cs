@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Membership;
 
 namespace JobNode.Tests.Jobs;
 

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;

@@ -5,9 +5,9 @@ using System.Text;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
-using JobNode.Cluster;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Jobs;

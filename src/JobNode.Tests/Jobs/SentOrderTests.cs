@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Collections;
 
 namespace JobNode.Tests.Jobs;
 

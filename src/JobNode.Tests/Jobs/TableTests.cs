@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using JobNode.Jobs;
+using JobNode.Jobs.Collections;
 
 namespace JobNode.Tests.Jobs;
 

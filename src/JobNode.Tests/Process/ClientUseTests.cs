@@ -4,7 +4,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
-using JobNode.Tests.Hosting;
+using JobNode.Tests.Security;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Net;
-using JobNode.Cluster;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 

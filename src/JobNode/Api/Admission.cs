@@ -1,4 +1,5 @@
-using JobNode.Cluster;
+using JobNode.Health;
+using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Settings;
 

@@ -1,3 +1,4 @@
+using JobNode.Api.Endpoints;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 

@@ -2,10 +2,10 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using JobNode.Cluster;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api;

@@ -1,4 +1,6 @@
 using System.Text.Json.Serialization;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
 
 namespace JobNode.Api;
 

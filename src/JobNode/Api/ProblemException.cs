@@ -1,5 +1,7 @@
 using System.IO.Pipelines;
-using JobNode.Cluster;
+using JobNode.Api.Parsing;
+using JobNode.Forwarding;
+using JobNode.Storage;
 
 namespace JobNode.Api;
 

@@ -1,8 +1,9 @@
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
-using JobNode.Cluster;
 using JobNode.Jobs;
+using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Api;
 

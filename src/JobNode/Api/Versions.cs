@@ -1,4 +1,5 @@
-using JobNode.Cluster;
+using JobNode.Membership;
+using JobNode.Raft;
 
 namespace JobNode.Api;
 

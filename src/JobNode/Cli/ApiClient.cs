@@ -5,8 +5,9 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
-using JobNode.Api.Earlier;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Legacy;
+using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Text.Json;
-using JobNode.Api;
 using JobNode.Hashing;
+using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli;

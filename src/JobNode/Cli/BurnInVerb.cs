@@ -1,6 +1,7 @@
 using System.CommandLine;
-using JobNode.Api;
 using JobNode.Hashing;
+using JobNode.Membership;
+using JobNode.Settings;
 
 namespace JobNode.Cli;
 

@@ -4,7 +4,9 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Runtime.InteropServices;
-using JobNode.Cli.Earlier;
+using JobNode.Cli.Legacy;
+using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

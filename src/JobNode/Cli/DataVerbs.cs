@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Net.Http.Headers;
-using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
+using JobNode.Storage;
 
 namespace JobNode.Cli;
 

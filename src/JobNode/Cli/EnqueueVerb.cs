@@ -5,8 +5,11 @@ using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using Spectre.Console;
 
 namespace JobNode.Cli;

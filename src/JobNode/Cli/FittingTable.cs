@@ -1,3 +1,5 @@
+using JobNode.Jobs;
+using JobNode.Membership;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

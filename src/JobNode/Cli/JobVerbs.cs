@@ -1,5 +1,7 @@
 using System.CommandLine;
 using JobNode.Api;
+using JobNode.Api.Parsing;
+using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli;

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Text;
-using JobNode.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Api.Status;
 using JobNode.Settings;
 using Spectre.Console;
 

@@ -1,4 +1,4 @@
-using JobNode.Cluster;
+using JobNode.Storage;
 
 namespace JobNode.Cli;
 

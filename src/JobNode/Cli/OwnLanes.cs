@@ -1,6 +1,6 @@
-using JobNode.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Settings;
 using Spectre.Console;
 
 namespace JobNode.Cli;

@@ -1,7 +1,6 @@
 using System.CommandLine;
-using JobNode.Api;
-using JobNode.Cluster;
 using JobNode.Settings;
+using JobNode.Storage;
 
 namespace JobNode.Cli;
 

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using JobNode.Cluster;
+using JobNode.Storage;
 
 namespace JobNode.Cli;
 

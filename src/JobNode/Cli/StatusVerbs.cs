@@ -1,6 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Runtime;
 using Spectre.Console;
 
 namespace JobNode.Cli;

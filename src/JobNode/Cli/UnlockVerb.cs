@@ -1,5 +1,4 @@
 using System.CommandLine;
-using JobNode.Api;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Settings;

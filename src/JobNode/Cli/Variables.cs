@@ -1,7 +1,7 @@
 using System.Collections;
 using System.CommandLine;
 using System.Text.RegularExpressions;
-using JobNode.Cli.Earlier;
+using JobNode.Cli.Legacy;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Api;
+using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Settings;

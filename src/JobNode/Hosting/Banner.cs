@@ -1,7 +1,7 @@
-using JobNode.Api;
-using JobNode.Cluster;
 using JobNode.Hashing;
+using JobNode.Health;
 using JobNode.Settings;
+using JobNode.Transport;
 
 namespace JobNode.Hosting;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;

@@ -1,8 +1,17 @@
 using System.Collections.Frozen;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Status;
 using JobNode.Hashing;
-using JobNode.Work;
+using JobNode.Health;
+using JobNode.Hosting.Telemetry;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Scheduler;
+using JobNode.Scheduler.Eta;
+using JobNode.Security;
+using JobNode.Transport;
+using JobNode.Worker;
 
 namespace JobNode.Hosting;
 
@@ -33,7 +42,7 @@ internal static class LogCategories
         [typeof(StatusView)] = "JobNode.Api.StatusView",
         [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",
         [typeof(WorkDesk)] = "JobNode.Work.WorkDesk",
-        [typeof(Worker)] = "JobNode.Work.Worker",
+        [typeof(WorkerService)] = "JobNode.Work.Worker",
     }.ToFrozenDictionary();
 }
 

@@ -4,10 +4,24 @@ using System.Text.Json.Serialization;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Http;
 using JobNode.Api;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Api.Status;
+using JobNode.Forwarding;
 using JobNode.Hashing;
+using JobNode.Health;
+using JobNode.Hosting.Telemetry;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Scheduler;
+using JobNode.Scheduler.Eta;
+using JobNode.Security;
 using JobNode.Settings;
-using JobNode.Work;
+using JobNode.Storage;
+using JobNode.Transport;
+using JobNode.Worker;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -299,7 +313,7 @@ internal static class NodeApp
                 services.GetRequiredService<NodeCondition>().Threads,
                 services.GetRequiredService<ChainKernel>(),
                 services.GetRequiredService<ILogger<HashPool>>()))
-            .AddHosted<Worker>()
+            .AddHosted<WorkerService>()
             .AddGrpc(grpc =>
             {
                 // Otherwise gRPC's catch-all route matches any path with two segments, which hides 404 and 405 answers.

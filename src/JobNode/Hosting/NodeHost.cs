@@ -1,8 +1,13 @@
 using DotNext.IO.Log;
-using JobNode.Cluster;
+using JobNode.Forwarding;
 using JobNode.Hashing;
+using JobNode.Health;
+using JobNode.Membership;
+using JobNode.Runtime;
 using JobNode.Settings;
-using JobNode.Work;
+using JobNode.Storage;
+using JobNode.Transport;
+using JobNode.Worker;
 
 namespace JobNode.Hosting;
 
@@ -166,7 +171,7 @@ internal static partial class NodeHost
         var condition = node.GetRequiredService<NodeCondition>();
         var formation = node.GetRequiredService<Formation>();
         var leaders = node.GetRequiredService<LeaderFinder>();
-        var worker = node.GetRequiredService<Worker>();
+        var worker = node.GetRequiredService<WorkerService>();
         var roster = node.GetRequiredService<Roster>();
         condition.IsDraining = true;
         if (formation is { IsVoter: true, Voters.Count: > 1 })

@@ -1,8 +1,13 @@
 using Grpc.Core;
-using JobNode.Cluster;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Status;
+using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Work;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Scheduler;
 
 namespace JobNode.Hosting;
 

@@ -1,5 +1,6 @@
 using Google.Protobuf;
-using JobNode.Jobs.Earlier;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,3 +1,4 @@
+using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -132,7 +133,7 @@ internal static class JobPages
 
 /// <summary>Selects jobs. The default selects all.</summary>
 /// <param name="State">None for all.</param>
-/// <param name="Batches">The keys of a batch (<see cref="Earlier.OldForms"/>); null for all jobs.</param>
+/// <param name="Batches">The keys of a batch (<see cref="Legacy.OldForms"/>); null for all jobs.</param>
 /// <param name="Text">A part of the job's name, in any case, or the last digits of its id.</param>
 /// <param name="TextApart">The same part with separate accents, as in names of files from a Mac, if it has any.</param>
 /// <param name="Clients">The numbers of the clients that sent them; null for all.</param>

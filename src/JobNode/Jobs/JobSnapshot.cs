@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,4 +1,5 @@
 using System.Text;
+using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

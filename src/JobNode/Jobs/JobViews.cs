@@ -1,3 +1,4 @@
+using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,3 +1,5 @@
+using JobNode.Jobs.Collections;
+
 namespace JobNode.Jobs;
 
 /// <summary>A result that was delivered under a lease. It exists until the result is acknowledged, pulled or forgotten.</summary>

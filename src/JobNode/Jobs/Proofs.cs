@@ -1,3 +1,5 @@
+using JobNode.Jobs.Collections;
+
 namespace JobNode.Jobs;
 
 /// <summary>A digest of a chain at one position. The points of a job form a list that begins with the newest.</summary>

@@ -1,4 +1,4 @@
-using JobNode.Jobs.Earlier;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

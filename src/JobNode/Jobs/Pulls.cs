@@ -1,3 +1,4 @@
+using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

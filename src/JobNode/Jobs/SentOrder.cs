@@ -1,3 +1,5 @@
+using JobNode.Jobs.Collections;
+
 namespace JobNode.Jobs;
 
 /// <summary>

@@ -1,0 +1,129 @@
+using Google.Protobuf;
+using JobNode.Api.Endpoints;
+using JobNode.Forwarding;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Storage;
+using JobNode.Tests.Jobs;
+using JobNode.Transport;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>The node only says that it is the leader. The tests have their own jobs and clock.</summary>
+public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
+{
+    private const int Night = 7;
+
+    private readonly FakeTimeProvider _time = new();
+    private readonly ReplicatedJobs _jobs = new("", error => Assert.Fail(error.Message), int.MaxValue);
+    private readonly LeaderFinder _leaders;
+    private readonly ResultWaiters _waiters;
+    private int _entries;
+
+    public ResultWaitersTests(OneNode node)
+    {
+        _leaders = node.Cluster.Get<LeaderFinder>(0);
+        var clock = new EntryClock(new SteadyClock(_time));
+        _waiters = new ResultWaiters(_jobs, _leaders, node.Cluster.Get<ClusterNetwork>(0), clock, _time);
+    }
+
+    [Fact]
+    public async Task Each_result_wakes_the_pull_that_has_waited_longest_for_one_like_it()
+    {
+        Task first = WaitAsync(Night);
+        Task second = WaitAsync();
+        Task third = WaitAsync(Night);
+
+        Finish(1, Night);
+        await EndAsync(first);
+        Assert.False(second.IsCompleted);
+        Finish(2, Night);
+        await EndAsync(second);
+        Finish(3, batch: 8);
+        Assert.False(third.IsCompleted);
+        Finish(4, Night);
+        await EndAsync(third);
+    }
+
+    [Fact]
+    public async Task A_pull_does_not_wait_if_there_is_a_result_for_it()
+    {
+        Finish(1, Night);
+        Assert.False(WaitAsync(8).IsCompleted);
+        await EndAsync(WaitAsync(8, Night));
+        await EndAsync(WaitAsync());
+    }
+
+    [Fact]
+    public async Task A_result_that_the_first_pull_does_not_take_wakes_the_next_one()
+    {
+        Task[] pulls = [WaitAsync(), WaitAsync()];
+        Finish(1);
+        await EndAsync(pulls[0]);
+        Assert.False(pulls[1].IsCompleted);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        await EndAsync(pulls[1]);
+    }
+
+    [Fact]
+    public async Task A_result_whose_lease_ends_wakes_a_pull()
+    {
+        Finish(1);
+        Apply(new Command
+        {
+            Lease = new Lease { Pull = new Pull { Key = RandomCommands.Number(1), Top = 1 }, DurationMs = 10_000 },
+        });
+        Task pull = WaitAsync();
+        _time.Advance(TimeSpan.FromSeconds(9));
+        Assert.False(pull.IsCompleted);
+        _time.Advance(TimeSpan.FromSeconds(2));
+        await EndAsync(pull);
+    }
+
+    [Fact]
+    public async Task A_pull_waits_no_longer_than_its_client_wants()
+    {
+        Task pull = WaitAsync();
+        _time.Advance(TimeSpan.FromSeconds(59));
+        Assert.False(pull.IsCompleted);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        await EndAsync(pull);
+    }
+
+    [Fact]
+    public async Task No_pull_waits_at_a_node_that_is_no_longer_the_leader()
+    {
+        Task pull = WaitAsync();
+        _leaders.Forget(_leaders.Current!);
+        _time.Advance(TimeSpan.FromSeconds(1));
+        _leaders.Forget("");
+        await EndAsync(pull);
+    }
+
+    public void Dispose() => _waiters.Dispose();
+
+    private static Task EndAsync(Task pull) => pull.WaitAsync(TimeSpan.FromMinutes(1));
+
+    /// <param name="batches">None for all jobs.</param>
+    private Task WaitAsync(params UInt128[] batches) =>
+        _waiters.WaitHereAsync(batches is [] ? [0] : batches, TimeSpan.FromMinutes(1), CancellationToken.None);
+
+    private void Finish(int id, int batch = 0)
+    {
+        var job = new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 1 };
+        if (batch > 0)
+        {
+            (job.Batch, job.BatchKey) = ($"{batch}", RandomCommands.Number(batch));
+        }
+
+        Apply(new Command { Enqueue = job }, new Command { Complete = job });
+    }
+
+    private void Apply(params Command[] commands) => _jobs.Apply(new JournalEntry(
+        ++_entries,
+        term: 1,
+        isConfiguration: false,
+        new Entry { TimeMs = _time.GetUtcNow().ToUnixTimeMilliseconds(), Commands = { commands } }.ToByteArray()));
+}

@@ -1,0 +1,199 @@
+using System.Diagnostics;
+using System.Net;
+using JobNode.Api.Status;
+using JobNode.Membership;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Health;
+
+/// <summary>What the remaining nodes of an unhealthy cluster report in <c>jobnode status</c> and on the page.</summary>
+public sealed class HealthTests
+{
+    [Fact]
+    public async Task A_dead_leader_is_named_at_every_other_node_by_an_address_that_clients_can_use()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        int dead = await cluster.WaitForLeaderAsync();
+        await cluster.StopAsync(dead);
+
+        foreach (int node in cluster.Running)
+        {
+            await UntilSaidAsync(
+                cluster, node, "One more loss stops the cluster", $"No word from {cluster.OptionsOf(dead).Listen}.");
+        }
+    }
+
+    [Fact]
+    public async Task A_dead_leader_is_not_forgotten_while_the_next_one_takes_over()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        await cluster.StopAsync(await cluster.WaitForLeaderAsync());
+        int[] nodes = [.. cluster.Running];
+        foreach (int node in nodes)
+        {
+            await UntilSaidAsync(cluster, node, "No word from");
+        }
+
+        // Look all the time, because each moment in which it is forgotten is short.
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < TimeSpan.FromSeconds(3);)
+        {
+            foreach (int node in nodes)
+            {
+                Assert.NotEqual("well", (await cluster.StatusAsync(node)).Verdict.Health);
+            }
+        }
+    }
+
+    [Fact]
+    public async Task The_last_voter_names_those_that_it_cannot_reach()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        await cluster.StopAsync(0);
+        await cluster.StopAsync(1);
+
+        string lost = $"{cluster.OptionsOf(0).Listen} and {cluster.OptionsOf(1).Listen}";
+        await UntilSaidAsync(cluster, 2, "Stopped. Only 1 of 3 voters", $"No word from {lost}.");
+    }
+
+    [Fact]
+    public async Task A_full_disk_is_reported_by_the_other_nodes_too()
+    {
+        await using ClusterUnderTest cluster = await StartAsync(
+            (options, node) => node == 1 ? options with { FreeDiskBytesMin = long.MaxValue } : options);
+        foreach (int node in cluster.Running)
+        {
+            await UntilSaidAsync(cluster, node, "Needs attention.", $"{cluster.OptionsOf(1).Listen}: The disk of");
+        }
+    }
+
+    [Fact]
+    public async Task A_node_that_starts_over_again_and_again_is_reported_by_the_other_nodes_too()
+    {
+        await using ClusterUnderTest cluster = await StartAsync();
+        cluster.Get<NodeLife>(1).StartOver("the log failed: No space left on device", setLogAside: false);
+        foreach (int node in cluster.Running)
+        {
+            await UntilSaidAsync(
+                cluster, node, "One more loss stops the cluster", $"{cluster.OptionsOf(1).Listen} had to start over");
+        }
+    }
+
+    [Fact]
+    public async Task One_full_disk_does_not_keep_new_jobs_out_but_two_do()
+    {
+        static NodeOptions WithFullDisk(NodeOptions options) => options with { FreeDiskBytesMin = long.MaxValue };
+        await using ClusterUnderTest cluster = await StartAsync((options, node) => node == 1 ? WithFullDisk(options) : options);
+        foreach (int node in cluster.Running)
+        {
+            await UntilSaidAsync(cluster, node, $"{cluster.OptionsOf(1).Listen}: The disk of");
+            await cluster.EnqueueAsync(node);
+        }
+
+        await cluster.StopAsync(2);
+        cluster.Change(2, WithFullDisk);
+        await cluster.StartAsync(2);
+        foreach (int node in cluster.Running)
+        {
+            HttpResponseMessage answer = null!;
+            await ClusterUnderTest.UntilAsync(
+                async () =>
+                {
+                    answer = await cluster.Http.PutAsync(cluster.Api(node, "/enqueue?iterations=3"), new StringContent("x"));
+                    return answer.StatusCode == HttpStatusCode.InsufficientStorage;
+                },
+                () => $"node {node} refuses jobs, instead of answering {answer.StatusCode}");
+            await OneNode.AssertProblemAsync(answer, 507, "disk-low");
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Nodes_that_refuse_each_other_give_the_reason_instead_of_the_advice_to_restart(bool isRestarted)
+    {
+        string[] files = [.. Enumerable.Range(0, 3).Select(_ => Path.GetTempFileName())];
+        Array.ForEach(files, file => File.WriteAllText(file, "the-first-of-the-tokens"));
+        await using ClusterUnderTest cluster = await StartAsync(
+            (options, node) => options with { JoinTokenFile = files[node] });
+        await cluster.UntilWellAsync();
+
+        if (isRestarted)
+        {
+            await cluster.StopAsync(2);
+        }
+
+        await File.WriteAllTextAsync(files[2], "the-second-of-the-tokens");
+        if (isRestarted)
+        {
+            await cluster.StartAsync(2);
+        }
+
+        const string Reason = ": it has a different join token. Use the same --join-token-file on all nodes.";
+        await UntilSaidAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
+        await UntilSaidAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
+
+        // A node that has just started does not know the API addresses of the others yet.
+        string[] others = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node)).Select(
+            options => isRestarted ? $"{options.ClusterListen} (cluster port)" : $"{options.Listen}")];
+        await UntilSaidAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)}{Reason}");
+        Array.ForEach(files, File.Delete);
+    }
+
+    [Fact]
+    public async Task API_ports_in_peers_are_reported_as_a_mistake()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        HostPort[] wrong = [.. Enumerable.Range(0, 3).Select(node => cluster.OptionsOf(node).Listen)];
+        for (int node = 0; node < 3; node++)
+        {
+            cluster.Change(node, options => options with { Peers = wrong });
+        }
+
+        await cluster.StartAsync();
+        foreach (int node in cluster.Running)
+        {
+            await UntilSaidAsync(cluster, node, "Starting.", "is the API port of a node. Use its cluster port");
+        }
+    }
+
+    [Fact]
+    public async Task The_command_line_recognizes_a_cluster_port()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        CliRun run = await CliRun.OfAsync($"status --node {cluster.OptionsOf(0).ClusterListen}");
+        Assert.Contains("is the port for the other nodes of the cluster", run.Errors, StringComparison.Ordinal);
+    }
+
+    private static async Task<ClusterUnderTest> StartAsync(Func<NodeOptions, int, NodeOptions>? adapt = null)
+    {
+        var cluster = new ClusterUnderTest(3, adapt: adapt);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        for (int node = 0; node < 3; node++)
+        {
+            // Wait until every node knows all others.
+            await ClusterUnderTest.UntilAsync(
+                async () => (await cluster.StatusAsync(node)).Nodes.Count(member => member.ApiAddress is not null) == 3,
+                () => $"node {node} knows all others");
+        }
+
+        return cluster;
+    }
+
+    private static async Task UntilSaidAsync(ClusterUnderTest cluster, int node, params string[] parts)
+    {
+        Verdict verdict = null!;
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                verdict = (await cluster.StatusAsync(node)).Verdict;
+                return parts.All(part => verdict.ToString().Contains(part, StringComparison.Ordinal));
+            },
+            () => $"node {node} says {string.Join(" and ", parts)}, not: {verdict}");
+    }
+}

@@ -1,0 +1,85 @@
+using System.Net;
+using JobNode.Api;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Health;
+
+/// <summary>Nodes that cannot commit say so, and a leader that is the cause makes way.</summary>
+public sealed class StallTests
+{
+    [Fact]
+    public async Task The_other_voters_go_on_if_the_disk_of_the_leader_hangs_and_it_forwards_calls_to_them()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        int hung = await cluster.WaitForLeaderAsync();
+        int other = (hung + 1) % 3;
+
+        cluster.DiskOf(hung).Hang();
+        await cluster.EnqueueAsync(other);
+        await cluster.EnqueueAsync(hung);
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.StatusAsync(other)).Verdict.ToString()
+                .Contains("does not complete writes", StringComparison.Ordinal),
+            () => "the others name the disk");
+
+        cluster.DiskOf(hung).Release();
+        await cluster.AssertEqualAsync();
+    }
+
+    [Fact]
+    public async Task An_idle_node_whose_disk_hangs_is_not_ready_until_it_can_commit_again()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.UntilWellAsync();
+
+        cluster.DiskOf(0).Hang();
+        await UntilReadyzAsync(cluster, 0, HttpStatusCode.ServiceUnavailable);
+        ClusterStatus status = await cluster.StatusAsync(0);
+        Assert.Equal(("stalled", "down"), (status.Node.State, status.Verdict.Health));
+
+        cluster.DiskOf(0).Release();
+        await UntilReadyzAsync(cluster, 0, HttpStatusCode.OK);
+    }
+
+    [Fact]
+    public async Task A_node_whose_own_commands_get_lost_is_not_ready_although_the_cluster_commits()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        cluster.Network.RefusesPlainConnections = true;
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Propose";
+        await cluster.StartAsync();
+        int follower = (await cluster.WaitForLeaderAsync() + 1) % 3;
+
+        Task<string> sending = cluster.EnqueueAsync(follower);
+        await ClusterUnderTest.UntilAsync(
+            async () => sending.IsCompleted || (await cluster.StatusAsync(follower)).Node.State == "stalled",
+            () => "it stalls, unless it has become the leader");
+
+        cluster.Network.BrokenPath = null;
+        await sending;
+        await UntilReadyzAsync(cluster, follower, HttpStatusCode.OK);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_stalled_node_says_so_with_or_without_a_leader(bool hasLeader)
+    {
+        ClusterStatus status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b"), TestStatus.Node("c"));
+        status = status with { Node = status.Node with { Stalled = true }, Leader = hasLeader ? "a" : null };
+        Assert.Equal(("down", "Stalled"), (status.Verdict.Health, status.Verdict.Headline));
+    }
+
+    private static Task UntilReadyzAsync(ClusterUnderTest cluster, int node, HttpStatusCode expected) =>
+        ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(node, "/readyz"));
+                return answer.StatusCode == expected;
+            },
+            () => $"/readyz answers {expected}");
+}

@@ -1,0 +1,27 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+
+namespace JobNode.Tests.Jobs.Legacy;
+
+/// <summary>A node of version 0.8.2 sends one command for a pull, and returns its outcome to the client.</summary>
+public sealed class PullAgeTests
+{
+    private readonly JobStateMachine _machine = new();
+
+    [Fact]
+    public void Its_client_can_poll_with_one_key_and_an_older_call_takes_nothing()
+    {
+        Assert.Empty(Pull(openMs: 0, atMs: 1_000).Jobs);
+        JobStateMachineTests.Fill(_machine, 1, iterations: 1);
+
+        Assert.Equal(new Outcome { IsOver = true }, Pull(openMs: 500, atMs: 1_200));
+        Assert.Single(Pull(openMs: 100, atMs: 1_200).Jobs);
+        Assert.Single(Pull(openMs: 900, atMs: 1_300).Jobs);
+    }
+
+    private Outcome Pull(uint openMs, long atMs)
+    {
+        var command = new Command { Pull = new Pull { Key = RandomCommands.Number(1), Top = 1, OpenMs = openMs } };
+        return _machine.Tables.AnswerIdle(command, atMs) ?? _machine.Apply(command, atMs);
+    }
+}

@@ -1,0 +1,90 @@
+using Grpc.Core;
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Scheduler;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using JobNode.Transport;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>Two clusters never mix, although one knows the addresses of the other.</summary>
+public sealed class ForeignClusterTests
+{
+    [Fact]
+    public async Task A_restored_node_keeps_its_data_beside_the_cluster_of_its_backup()
+    {
+        await using var cluster = new ClusterUnderTest(2, adapt: (options, node) => options with
+        {
+            Peers = node == 0 ? [] : [options.Peers[0]],
+        });
+        await cluster.StartAsync(0);
+        await cluster.EnqueueAsync(0);
+        string backup = Path.Combine(cluster.OptionsOf(0).DataFolder, "backup");
+        JobSnapshot state = cluster.JobsOf(0).Freeze().State;
+        await using (FileStream stream = File.Create(backup))
+        {
+            state.Write(stream);
+        }
+
+        await OfflineData.RestoreAsync(backup, cluster.OptionsOf(1).DataFolder);
+        await cluster.StartAsync(1);
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<NodeLife>(1).SetsLogAside
+                || (cluster.Get<Formation>(1).MustGiveUpJobs && cluster.Get<Roster>(1).Report is not null),
+            "it has found the other cluster");
+
+        Assert.False(cluster.Get<NodeLife>(1).SetsLogAside);
+        Assert.False(cluster.Get<ClusterIdentity>(1).MayFollow);
+        await AssertRefusedAsync(cluster, from: 1, to: 0);
+    }
+
+    [Fact]
+    public async Task A_worker_does_not_follow_another_cluster_that_has_got_the_address_of_its_leader()
+    {
+        await using var cluster = new ClusterUnderTest(2, adapt: (options, node) => options with
+        {
+            Peers = node == 0 ? [] : [options.Peers[0]],
+            ComputeOnly = node == 1,
+        });
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(1);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<Roster>(1).Report is not null, "it has joined");
+
+        await cluster.StopAsync(0);
+        cluster.Wipe(0);
+        await cluster.StartAsync(0);
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.StatusAsync(1)).Verdict.ToString().Contains("another cluster", StringComparison.Ordinal),
+            () => "the worker says so");
+
+        await AssertRefusedAsync(cluster, from: 1, to: 0);
+        Assert.NotNull(await cluster.Get<Formation>(1).AdmitAsync(cluster.Get<VoterLog>(0).History, [], CancellationToken.None));
+        Assert.DoesNotContain(cluster.Get<WorkDesk>(0).Report?.Members ?? [], member => !member.IsVoter);
+    }
+
+    [Fact]
+    public async Task A_node_of_an_earlier_version_is_judged_by_its_founders_or_its_name()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        var identity = cluster.Get<ClusterIdentity>(0);
+
+        Assert.Equal((true, false), Judge(new() { Founders = { identity.Id, "b" } }));
+        Assert.Equal((false, true), Judge(new() { Founders = { "a", "b" } }));
+        Assert.Equal((true, false), Judge(new() { VoterName = cluster.Get<DataFolder>(0).VoterName!.ToString() }));
+        Assert.Equal((false, false), Judge(new() { VoterName = "http://node-b/" }));
+
+        (bool IsOwn, bool IsForeign) Judge(GreetingReply node) => (identity.IsOwn(node), identity.IsForeign(node));
+    }
+
+    private static async Task AssertRefusedAsync(ClusterUnderTest cluster, int from, int to)
+    {
+        Nodes.NodesClient other = cluster.Get<ClusterNetwork>(from).ClientOf(cluster.OptionsOf(to).ClusterListen.ToString());
+        await Assert.ThrowsAsync<RpcException>(async () => await other.ShareLogbookAsync(new LogbookPages()));
+    }
+}

@@ -1,0 +1,53 @@
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>Tests that a node gets its vote, whatever happened to it or to others while they joined.</summary>
+public sealed class JoinTests
+{
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)] // Version 0.8.2 raised the term of such a node with each start.
+    public async Task A_node_that_restarts_while_it_joins_a_single_voter_keeps_its_term_and_gets_a_vote(long term)
+    {
+        HostPort? first = null;
+        await using var cluster = new ClusterUnderTest(2, adapt: (options, node) =>
+        {
+            first ??= options.ClusterListen;
+            return options with { Peers = node == 0 ? [] : [first.Value] };
+        });
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        (string history, string name) = (cluster.Get<VoterLog>(0).History, $"{cluster.Get<DataFolder>(0).VoterName}");
+        await cluster.StopAsync(0);
+        await cluster.StartAsync(1);
+        Assert.Null(await cluster.Get<Formation>(1).AdmitAsync(history, [name], default));
+        await cluster.Get<VoterLog>(1).VoteAsync(term, []);
+
+        await cluster.StopAsync(1);
+        await cluster.StartAsync(1);
+
+        Assert.Equal(term, cluster.Get<VoterLog>(1).Term);
+        await cluster.StartAsync(0);
+        await cluster.UntilVotersAsync(0, 1);
+    }
+
+    [Theory]
+    [InlineData(0, 0, "b")]
+    [InlineData(2, 0, "b")]
+    [InlineData(3, 0, "c")]
+    [InlineData(3, 3, "b")]
+    public void A_node_that_fails_to_catch_up_does_not_keep_out_the_others(int failuresOfB, int failuresOfC, string next)
+    {
+        KnownNode[] nodes = [.. ((string[])["a", "b", "c"]).Select(id => new KnownNode(
+            new Member { Id = id, Address = id, VoterName = $"{VoterName.Of(id)}" }, TimeSpan.Zero))];
+        var failures = new Dictionary<string, int> { ["b"] = failuresOfB, ["c"] = failuresOfC };
+
+        Assert.Equal(next, MemberKeeper.Plan(["node-a"], [], nodes, "node-a", TimeSpan.FromMinutes(5), failures)?.Node.Id);
+    }
+}

@@ -1,0 +1,141 @@
+using JobNode.Protocol;
+using Microsoft.Extensions.Time.Testing;
+using static JobNode.Tests.Jobs.RandomCommands;
+
+namespace JobNode.Tests.Raft;
+
+public sealed class EntryClockTests
+{
+    private static readonly TimeSpan Lease = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(1);
+
+    private readonly FakeTimeProvider _real = new();
+    private readonly List<Entry> _log = [];
+    private int _keys;
+
+    private long RealMs => _real.GetUtcNow().ToUnixTimeMilliseconds();
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void No_jump_restart_or_change_of_leader_shortens_a_lease(bool mayMoveLeases)
+    {
+        double[] jumps = [0, 2, -2, 45, -45, 1_000, -1_000, 30_000_000];
+        var random = new Random(505);
+        SimulatedVoter[] voters =
+            [.. Enumerable.Range(0, 3).Select(_ => new SimulatedVoter(_real, _log) { MayMoveLeases = mayMoveLeases })];
+        SimulatedVoter leader = voters[0];
+        Complete(leader);
+        (long leasedMs, int leases) = (0, 0);
+        for (int step = 0; step < 5_000; step++)
+        {
+            SimulatedVoter any = voters[random.Next(voters.Length)];
+            _real.Advance(TimeSpan.FromMilliseconds(random.Next(200)));
+            long sentMs = RealMs;
+            switch (random.Next(30))
+            {
+                case < 3:
+                    any.Wall.Jump = TimeSpan.FromSeconds(jumps[random.Next(jumps.Length)]);
+                    break;
+                case < 6:
+                    leader = any;
+                    break;
+                case 6:
+                    any.Restart();
+                    break;
+                case 7:
+                    leader.Propose(new Command { TurnBack = true });
+                    break;
+                case < 15:
+                    any.CatchUp();
+                    break;
+                case < 30 when TryLease(leader, TimeSpan.FromMilliseconds(random.Next(2, 300))):
+                    Assert.InRange(sentMs - leasedMs, Lease.TotalMilliseconds, double.MaxValue);
+                    (leasedMs, leases) = (sentMs, leases + 1);
+                    break;
+            }
+        }
+
+        Assert.InRange(leases, 100, int.MaxValue);
+    }
+
+    /// <summary>A jump that brings a clock closer to the time of the cluster counts at once.</summary>
+    [Fact]
+    public void A_lease_outlasts_a_second_wrong_clock_while_the_log_is_still_ahead_from_the_first()
+    {
+        var voter = new SimulatedVoter(_real, _log) { Wall = { Jump = TimeSpan.FromMinutes(16) } };
+        voter.Restart();
+        Complete(voter);
+        voter.Wall.Jump = TimeSpan.Zero;
+        voter.Restart();
+        Assert.True(TryLease(voter));
+
+        voter.Wall.Jump = TimeSpan.FromMinutes(18);
+
+        AssertLeaseEndsAfter(Lease, voter);
+    }
+
+    [Fact]
+    public void After_an_outage_jobs_have_the_time_of_the_calendar_and_a_lease_has_what_it_had_left()
+    {
+        var voter = new SimulatedVoter(_real, _log);
+        Complete(voter);
+        Assert.True(TryLease(voter));
+        _real.Advance(TimeSpan.FromSeconds(1));
+        Assert.False(TryLease(voter));
+
+        _real.Advance(TimeSpan.FromHours(9));
+        voter.Restart();
+
+        AssertLeaseEndsAfter(Lease - TimeSpan.FromSeconds(1), voter);
+        Assert.Equal(RealMs, voter.Tables.LastTimeMs);
+    }
+
+    [Fact]
+    public void Beside_earlier_versions_the_log_catches_up_with_the_calendar_once_no_lease_is_left()
+    {
+        var voter = new SimulatedVoter(_real, _log) { MayMoveLeases = false };
+        Complete(voter);
+        Assert.True(TryLease(voter));
+        _real.Advance(TimeSpan.FromHours(9));
+        voter.Restart();
+
+        AssertLeaseEndsAfter(Lease, voter);
+        Assert.Equal(RealMs, voter.Tables.LastTimeMs);
+        Assert.DoesNotContain(_log, entry => entry.Commands[0].HasJumpMs);
+    }
+
+    [Fact]
+    public void Neither_a_clock_that_is_behind_nor_slow_and_frequent_commits_make_a_lease_longer()
+    {
+        var voter = new SimulatedVoter(_real, _log);
+        Complete(voter);
+        voter.Wall.Jump = TimeSpan.FromSeconds(-50);
+        long endMs = RealMs + (long)Lease.TotalMilliseconds;
+        Assert.True(TryLease(voter));
+        while (RealMs < endMs)
+        {
+            Assert.False(TryLease(voter, commitLatency: TimeSpan.FromMilliseconds(0.7)));
+        }
+
+        Assert.True(TryLease(voter));
+    }
+
+    private void AssertLeaseEndsAfter(TimeSpan time, SimulatedVoter leader)
+    {
+        Assert.False(TryLease(leader));
+        _real.Advance(time - (2 * Tick));
+        Assert.False(TryLease(leader));
+        _real.Advance(2 * Tick);
+        Assert.True(TryLease(leader));
+    }
+
+    private static void Complete(SimulatedVoter leader) =>
+        leader.Propose(new Command { Enqueue = new Job { Id = Number(1), Digest = Digest(0), Iterations = 1 } });
+
+    private bool TryLease(SimulatedVoter leader, TimeSpan commitLatency = default)
+    {
+        var lease = new Lease { Pull = new Pull { Key = Number(++_keys), Top = 1 }, DurationMs = (uint)Lease.TotalMilliseconds };
+        return leader.Propose(new Command { Lease = lease }, commitLatency).Jobs.Count > 0;
+    }
+}

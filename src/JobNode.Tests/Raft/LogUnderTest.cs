@@ -1,0 +1,97 @@
+using DotNext.IO.Log;
+using DotNext.Net.Cluster;
+using DotNext.Net.Cluster.Consensus.Raft;
+using Google.Protobuf;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Storage;
+
+namespace JobNode.Tests.Raft;
+
+/// <summary>The log of a node that is not running, in a directory of its own.</summary>
+internal sealed class LogUnderTest : IAsyncDisposable
+{
+    private readonly LogApplier _applier;
+    private readonly RaftLog _raft;
+
+    private LogUnderTest(string folder, long bytesPerFile, int entriesPerSnapshot)
+    {
+        (Folder, EntriesPerSnapshot) = (new DataFolder(folder), entriesPerSnapshot);
+        Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
+        Log = new VoterLog(Folder, bytesPerFile);
+        _applier = new LogApplier(Log, Jobs, new EntryClock(new SteadyClock(TimeProvider.System)), TimeProvider.System);
+        _raft = new RaftLog(Folder, Jobs, Log, _applier);
+    }
+
+    public DataFolder Folder { get; }
+
+    public int EntriesPerSnapshot { get; }
+
+    public ReplicatedJobs Jobs { get; }
+
+    public VoterLog Log { get; }
+
+    /// <summary>Why a snapshot could not be written, or null.</summary>
+    public Exception? SnapshotFailure { get; private set; }
+
+    public IPersistentState Raft => _raft;
+
+    public static ClusterMemberId Node(int number) => ClusterMemberId.FromEndPoint(new System.Net.IPEndPoint(0, number));
+
+    public static async Task<LogUnderTest> OpenAsync(
+        string folder, long bytesPerFile = 64 << 20, int entriesPerSnapshot = int.MaxValue)
+    {
+        var log = new LogUnderTest(folder, bytesPerFile, entriesPerSnapshot);
+        try
+        {
+            await log._raft.InitializeAsync();
+            return log;
+        }
+        catch
+        {
+            await log.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>An entry that changes nothing, with about this many bytes.</summary>
+    public static BinaryLogEntry EntryOf(long term, int size = 100) => new()
+    {
+        Content = new Entry { TimeMs = 1, Commands = { new Command { Release = new string('x', size) } } }.ToByteArray(),
+        Term = term,
+    };
+
+    /// <summary>Appends entries as a follower.</summary>
+    public async Task AppendAsync(long startIndex, params long[] terms) => await Raft.AppendAsync(
+        new LogEntryProducer<BinaryLogEntry>([.. terms.Select(term => EntryOf(term))]), startIndex, skipCommitted: true);
+
+    /// <summary>Applies all committed entries.</summary>
+    public Task ApplyAsync() => _applier.ApplyAsync();
+
+    /// <summary>Commits entries, and waits until they are applied.</summary>
+    public async Task CommitAsync(long index)
+    {
+        await Raft.CommitAsync(index);
+        await Raft.WaitForApplyAsync(index);
+    }
+
+    public async Task<IReadOnlyList<long>> ReadTermsAsync() => await Raft.ReadAsync(new Terms(), 1, Log.LastIndex);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _raft.DisposeAsync();
+        await _applier.DisposeAsync();
+        Log.Dispose();
+        Folder.Dispose();
+    }
+
+    public sealed class Terms : ILogEntryConsumer<IRaftLogEntry, IReadOnlyList<long>>
+    {
+        public ValueTask<IReadOnlyList<long>> ReadAsync<TEntry, TList>(
+            TList entries, long? snapshotIndex, CancellationToken token)
+            where TEntry : IRaftLogEntry
+            where TList : IReadOnlyList<TEntry> => new([.. entries.Select(entry => entry.Term)]);
+    }
+}

@@ -1,0 +1,193 @@
+using Google.Protobuf;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Raft;
+
+/// <summary>Tests the logs of several voters whose leaders send entries directly, without a network.</summary>
+public sealed class ReplicatorTests : IDisposable
+{
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(4)]
+    [InlineData(5)]
+    public async Task What_is_committed_never_changes_whatever_is_lost_late_or_repeated(int voters)
+    {
+        int committed = 0;
+        for (int seed = 1; seed <= 12; seed++)
+        {
+            await using VotersUnderTest logs = await VotersUnderTest.OpenAsync(voters, Path.Combine(_root, $"{voters}-{seed}"));
+            var cluster = new RandomVoters(logs, seed);
+            for (int step = 0; step < 250; step++)
+            {
+                await cluster.StepAsync();
+                await cluster.CheckAsync($"{voters} voters, seed {seed}, step {step}");
+            }
+
+            committed += cluster.Committed;
+        }
+
+        Assert.True(committed > 200, $"only {committed} entries were committed");
+    }
+
+    [Fact]
+    public async Task Without_streams_jobs_are_accepted_all_the_same_and_the_streams_return()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        for (int loss = 0; loss < 2; loss++)
+        {
+            await UntilStreamsAsync(reachMajority: true);
+            cluster.Network.RefusesPlainConnections = true;
+            cluster.Network.Cut(cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen.Port);
+            cluster.Network.Heal();
+            await cluster.EnqueueAsync(0);
+            await UntilStreamsAsync(reachMajority: false);
+            await cluster.EnqueueAsync(1);
+            cluster.Network.RefusesPlainConnections = false;
+        }
+
+        await UntilStreamsAsync(reachMajority: true);
+
+        Task UntilStreamsAsync(bool reachMajority) => ClusterUnderTest.UntilAsync(
+            () => cluster.Leader() is >= 0 and int leader
+                && cluster.Get<Replicator>(leader).ReachesMajority == reachMajority,
+            $"the streams {(reachMajority ? "reach" : "do not reach")} a majority");
+    }
+
+    [Fact]
+    public async Task An_entry_counts_once_a_majority_has_it()
+    {
+        await using VotersUnderTest cluster = await VotersUnderTest.OpenAsync(5, Path.Combine(_root, "count"));
+        LogUnderTest leader = cluster.Logs[0];
+        await cluster.ElectAsync(0, [1, 2]);
+        long term = leader.Log.Term;
+        long index = leader.Log.Append(term, LogUnderTest.EntryOf(term).Content.ToArray(), proposed: null);
+
+        Assert.False(leader.Log.CommitStored(term, (_, voter) => voter == cluster.NameOf(1) ? index : 0));
+        Assert.Equal(0, leader.Log.Committed);
+
+        await leader.Log.SyncAsync(index);
+        Assert.True(leader.Log.CommitStored(
+            term, (_, voter) => voter == cluster.NameOf(1) || voter == cluster.NameOf(4) ? index : 0));
+        Assert.Equal(index, leader.Log.Committed);
+    }
+
+    [Fact]
+    public async Task A_voter_stores_only_what_follows_its_last_entry_of_that_leader()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(Path.Combine(_root, "follower"));
+        await log.Raft.UpdateTermAsync(2, resetLastVote: true);
+        ByteString entry = ByteString.CopyFrom(LogUnderTest.EntryOf(term: 2).Content.Span);
+
+        Assert.Equal(0, log.Log.Store(new NewEntries { Term = 2, First = 1, Entries = { entry } }));
+        await log.AppendAsync(1, 1, 2);
+        Assert.Equal(0, log.Log.Store(new NewEntries { Term = 1, First = 3, Entries = { entry } }));
+        Assert.Equal(2, log.Log.Store(new NewEntries { Term = 2, First = 4, Entries = { entry } }));
+        Assert.Equal(4, log.Log.Store(new NewEntries { Term = 2, First = 3, Entries = { entry, entry } }));
+        Assert.Equal(4, log.Log.Store(new NewEntries { Term = 2, First = 3, Entries = { entry } }));
+        Assert.Equal([1, 2, 2, 2], await log.ReadTermsAsync());
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    /// <summary>Voters that do at random what raft allows. Messages wait until they are delivered, perhaps late, twice or
+    /// never.</summary>
+    private sealed class RandomVoters(VotersUnderTest voters, int seed)
+    {
+        private readonly Random _random = new(seed);
+        private readonly List<(int From, int To, NewEntries Message)> _underWay = [];
+        private readonly List<long> _committedTerms = [];
+        private int _elected;
+
+        public int Committed => _committedTerms.Count;
+
+        private List<LogUnderTest> Logs => voters.Logs;
+
+        public async Task StepAsync()
+        {
+            // Mostly the last leader, so that something gets done.
+            int one = _random.Next(4) > 0 ? _elected : _random.Next(Logs.Count);
+            int other = _random.Next(Logs.Count);
+            long term = Logs[one].Raft.Term;
+            switch (_random.Next(100))
+            {
+                case < 3:
+                    one = _random.Next(Logs.Count);
+                    int[] reachable = [.. Enumerable.Range(0, Logs.Count)
+                        .Where(voter => voter != one && (Logs.Count < 5 || _random.Next(4) > 0))];
+                    int[] agreed = await voters.ElectAsync(one, reachable);
+                    _elected = agreed.Length > Logs.Count / 2 ? one : _elected;
+                    break;
+                case < 30:
+                    try
+                    {
+                        Logs[one].Log.Append(term, LogUnderTest.EntryOf(term).Content.ToArray(), proposed: null);
+                    }
+                    catch (LeaderLostException)
+                    {
+                        // It does not lead.
+                    }
+
+                    break;
+                case < 45 when one != other && Leads(one):
+                    await voters.CatchUpAsync(one, other);
+                    break;
+                case < 70 when one != other && Leads(one):
+                    if (Logs[one].Log.ReadNew(term, _random.NextInt64(Logs[one].Log.LastIndex + 2)) is { } message)
+                    {
+                        _underWay.Add((one, other, message));
+                    }
+
+                    break;
+                default:
+                    if (_underWay.Count > 0)
+                    {
+                        await DeliverAsync(_random.Next(_underWay.Count));
+                    }
+
+                    break;
+            }
+        }
+
+        /// <summary>Compares what the logs have committed with what any of them had committed before.</summary>
+        public async Task CheckAsync(string moment)
+        {
+            foreach (LogUnderTest log in Logs)
+            {
+                long committed = log.Log.Committed;
+                if (committed == 0)
+                {
+                    continue;
+                }
+
+                IReadOnlyList<long> terms = await log.ReadTermsAsync();
+                for (int i = 0; i < committed; i++)
+                {
+                    if (i == _committedTerms.Count)
+                    {
+                        _committedTerms.Add(terms[i]);
+                    }
+
+                    Assert.True(terms[i] == _committedTerms[i], $"{moment}: committed entry {i + 1} has changed");
+                }
+            }
+        }
+
+        private bool Leads(int voter) => Logs[voter].Log is var log && log.ReadNew(log.Term, 0) is not null && log.LastIndex > 0;
+
+        private async Task DeliverAsync(int number)
+        {
+            (int from, int to, NewEntries message) = _underWay[number];
+            if (_random.Next(4) > 0)
+            {
+                _underWay.RemoveAt(number);
+            }
+
+            await voters.DeliverAsync(from, to, message, isAnswerLost: _random.Next(5) == 0);
+        }
+    }
+}

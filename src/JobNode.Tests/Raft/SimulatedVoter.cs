@@ -1,0 +1,58 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Tests.Support;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Raft;
+
+/// <summary>The state and the clocks of a voter, whose log is a list that it shares with the others.</summary>
+internal sealed class SimulatedVoter
+{
+    private readonly List<Entry> _log;
+    private JobStateMachine _machine = new();
+    private int _applied;
+
+    public SimulatedVoter(FakeTimeProvider real, List<Entry> log)
+    {
+        _log = log;
+        Wall = new JumpingClock(real);
+        Clock = new EntryClock(new SteadyClock(Wall));
+    }
+
+    public JumpingClock Wall { get; }
+
+    public EntryClock Clock { get; private set; }
+
+    public JobTables Tables => _machine.Tables;
+
+    /// <summary>Whether all voters understand <see cref="LogProtocol.TimeJumps"/>.</summary>
+    public bool MayMoveLeases { get; init; } = true;
+
+    public void Restart() => (_machine, _applied, Clock) = (new(), 0, new EntryClock(new SteadyClock(Wall)));
+
+    /// <returns>The outcome of the last command, if there was any.</returns>
+    public Outcome? CatchUp()
+    {
+        Outcome? last = null;
+        for (; _applied < _log.Count; _applied++)
+        {
+            last = _machine.Apply(_log[_applied]).Outcomes[^1];
+            Clock.Note(Tables.LastTimeMs);
+        }
+
+        return last;
+    }
+
+    /// <summary>Commits a command as the leader.</summary>
+    public Outcome Propose(Command command, TimeSpan commitLatency = default)
+    {
+        CatchUp();
+        var entry = new Entry { Commands = { command } };
+        Clock.Stamp(entry, Tables, MayMoveLeases);
+        _log.Add(entry);
+        Wall.Advance(commitLatency);
+        return CatchUp()!;
+    }
+}

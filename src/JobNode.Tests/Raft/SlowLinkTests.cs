@@ -1,0 +1,108 @@
+using System.Net;
+using JobNode.Forwarding;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using JobNode.Transport;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Raft;
+
+/// <summary>Tests that entries cross a link once, however slow it is.</summary>
+public sealed class SlowLinkTests
+{
+    private const int Entries = 20;
+    private const int EntryBytes = 40_000;
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_voter_behind_a_slow_link_catches_up_and_gets_each_entry_once(bool hasNewLeader)
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int slow = (await cluster.WaitForLeaderAsync() + 1) % 3;
+        await cluster.StopAsync(slow);
+        await FillAsync(cluster);
+        if (hasNewLeader)
+        {
+            await cluster.Get<Handover>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
+        }
+
+        int port = cluster.OptionsOf(slow).ClusterListen.Port;
+        foreach (int node in cluster.Running)
+        {
+            cluster.Network.Limit(cluster.OptionsOf(node).ClusterListen.Port, port, bytesPerSecond: Entries * EntryBytes / 2);
+        }
+
+        await cluster.StartAsync(slow);
+        await cluster.AssertEqualAsync();
+
+        Assert.InRange(cluster.Get<VoterLog>(slow).Progress.Steps, 1, long.MaxValue);
+        Assert.InRange(cluster.Network.BytesTo(port), Entries * EntryBytes, Entries * EntryBytes * 3 / 2);
+    }
+
+    [Fact]
+    public async Task Raft_does_not_send_entries_again_that_a_voter_got_directly()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int port = cluster.OptionsOf((await cluster.WaitForLeaderAsync() + 1) % 3).ClusterListen.Port;
+
+        await FillAsync(cluster);
+        await cluster.AssertEqualAsync();
+
+        Assert.InRange(cluster.Network.BytesTo(port), 0, Entries * EntryBytes * 3 / 2);
+    }
+
+    [Theory]
+    [InlineData(true, 1)]
+    [InlineData(false, 1_000_000)] // An earlier version gets a second for 10 KB.
+    public async Task A_transfer_has_no_timeout_while_it_makes_progress_but_ends_when_it_stalls(bool counts, long bytes)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        var time = new FakeTimeProvider();
+        DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
+        using var voter = new Voter(() => counts ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
+        using var network = new ClusterNetwork(
+            "http", () => voter, cluster.Get<NodeAddress>(0), cluster.Get<VoterLog>(0), cluster.Get<AddressBook>(0), time);
+
+        // The voter answers at once, so everything happens on the thread that advances the clock.
+        await Task.Run(async () =>
+        {
+            Task<bool> watch = network.WatchAsync(
+                cluster.Get<Formation>(0).Name, new TaskCompletionSource().Task, bytes, CancellationToken.None);
+            for (int second = 0; second < 1_000 && !watch.IsCompleted; second++)
+            {
+                time.Advance(TimeSpan.FromSeconds(1));
+            }
+
+            Assert.True(watch.IsCompleted);
+            Assert.False(await watch);
+        });
+
+        Assert.InRange((time.GetUtcNow() - stall).TotalSeconds, 5, 15);
+    }
+
+    private static async Task FillAsync(ClusterUnderTest cluster)
+    {
+        for (int entry = 0; entry < Entries; entry++)
+        {
+            await cluster.Get<CommandRouter>(await cluster.WaitForLeaderAsync())
+                .SendAsync(new Command { Release = new string('x', EntryBytes) }, default);
+        }
+    }
+
+    private sealed class Voter(Func<string?> progress) : HttpMessageHandler
+    {
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            Task.FromResult(progress() is { } steps
+                ? new HttpResponseMessage { Headers = { { Progress.Header, steps } } }
+                : new HttpResponseMessage(HttpStatusCode.NotFound));
+    }
+}

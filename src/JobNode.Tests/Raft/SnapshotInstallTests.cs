@@ -1,0 +1,109 @@
+using DotNext.IO;
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using Google.Protobuf;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Raft;
+
+/// <summary>Tests that a voter needs memory for one state only, and still loses nothing if an installation fails.</summary>
+public sealed class SnapshotInstallTests : IDisposable
+{
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    private string Folder => Path.Combine(_root, "node");
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(int.MaxValue)]
+    public async Task The_old_state_is_dropped_before_a_snapshot_is_read_and_rebuilt_if_that_is_damaged(int entriesPerSnapshot)
+    {
+        await using LogUnderTest log = await OpenWithJobsAsync(entriesPerSnapshot);
+        (long, UInt128) before = log.Jobs.Fingerprint();
+        JobTables old = log.Jobs.Read(tables => tables);
+
+        await Assert.ThrowsAsync<InvalidDataException>(
+            async () => await log.Raft.AppendAsync(new Transfer(BytesOf(log)[..^1]), 9));
+
+        Assert.NotSame(old, log.Jobs.Read(tables => tables));
+        Assert.Equal(before, log.Jobs.Fingerprint());
+        await AddJobAsync(log, 6);
+        Assert.Equal(6, log.Jobs.Read(tables => tables.Jobs.Count));
+    }
+
+    [Fact]
+    public async Task A_transfer_that_breaks_off_or_ends_with_a_power_failure_changes_nothing()
+    {
+        await using LogUnderTest log = await OpenWithJobsAsync(int.MaxValue);
+        (long, UInt128) before = log.Jobs.Fingerprint();
+        JobTables old = log.Jobs.Read(tables => tables);
+        byte[] bytes = BytesOf(log);
+
+        await Assert.ThrowsAsync<IOException>(async () => await log.Raft.AppendAsync(new Transfer(bytes, breaksOff: true), 9));
+
+        Assert.Same(old, log.Jobs.Read(tables => tables));
+        Assert.Null(log.Log.Failure);
+        Assert.Empty(Directory.GetFiles(log.Folder.Snapshots));
+
+        string copy = Path.Combine(_root, "copy");
+        ClusterUnderTest.CopyFolder(Folder, copy);
+        await File.WriteAllBytesAsync(Path.Combine(copy, "snapshots", "received"), bytes);
+        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(copy);
+        await afterwards.CommitAsync(5);
+        Assert.Equal(before, afterwards.Jobs.Fingerprint());
+        Assert.Empty(Directory.GetFiles(afterwards.Folder.Snapshots));
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    private static byte[] BytesOf(LogUnderTest log)
+    {
+        using var stream = new MemoryStream();
+        log.Jobs.Freeze().State.Write(stream);
+        return stream.ToArray();
+    }
+
+    private static async Task AddJobAsync(LogUnderTest log, int index)
+    {
+        var digest = ByteString.CopyFrom(new byte[64]);
+        var job = new Job { Id = ((UInt128)index).ToBytes(), Digest = digest, Done = 1, Iterations = 9 };
+        byte[] content = new Entry { TimeMs = index, Commands = { new Command { Enqueue = job } } }.ToByteArray();
+        await log.Raft.AppendAsync(
+            new LogEntryProducer<BinaryLogEntry>([new() { Content = content, Term = 1 }]), index, skipCommitted: true);
+        await log.CommitAsync(index);
+    }
+
+    private async Task<LogUnderTest> OpenWithJobsAsync(int entriesPerSnapshot)
+    {
+        LogUnderTest log = await LogUnderTest.OpenAsync(Folder, bytesPerFile: 200, entriesPerSnapshot);
+        for (int index = 1; index <= 5; index++)
+        {
+            await AddJobAsync(log, index);
+        }
+
+        return log;
+    }
+
+    private sealed class Transfer(byte[] bytes, bool breaksOff = false) : IRaftLogEntry
+    {
+        public long Term => 1;
+
+        public bool IsSnapshot => true;
+
+        public bool IsReusable => false;
+
+        public long? Length => null;
+
+        public async ValueTask WriteToAsync<TWriter>(TWriter writer, CancellationToken token)
+            where TWriter : IAsyncBinaryWriter
+        {
+            await writer.Invoke(bytes, token);
+            if (breaksOff)
+            {
+                throw new IOException("the connection was reset");
+            }
+        }
+    }
+}

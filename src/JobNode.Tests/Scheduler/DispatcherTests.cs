@@ -1,0 +1,525 @@
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Scheduler;
+using JobNode.Tests.Jobs;
+
+namespace JobNode.Tests.Scheduler;
+
+public sealed class DispatcherTests
+{
+    private const ulong Long = 100_000_000;
+
+    private readonly JobStateMachine _machine = new();
+    private readonly Dispatcher _dispatcher = new(0, new Random(1));
+    private Decisions _decisions = new();
+
+    [Fact]
+    public void Every_job_gets_its_right_result_whichever_nodes_join_or_leave_or_lead()
+    {
+        for (int seed = 0; seed < 50; seed++)
+        {
+            WorkModel model = Run(seed, 0, wrongEvery: 0);
+            Assert.Empty(model.WrongResults);
+            Assert.Equal(0UL, model.Tables.DifferentResults);
+        }
+    }
+
+    [Fact]
+    public void A_worker_with_wrong_results_is_detected_and_no_other_is_blamed()
+    {
+        int found = 0;
+        for (int seed = 0; seed < 100; seed++)
+        {
+            WorkModel model = Run(seed, seed % 2 == 0 ? 1 : 0.2, wrongEvery: 1 + (seed % 5));
+            Assert.Subset(new HashSet<string> { "node1" }, model.Quarantined);
+            found += model.Quarantined.Count;
+        }
+
+        Assert.InRange(found, 90, 100);
+    }
+
+    [Fact]
+    public void With_everything_checked_no_wrong_result_of_a_short_job_counts()
+    {
+        for (int seed = 0; seed < 25; seed++)
+        {
+            var model = new WorkModel(seed, verifyShare: 1);
+            model.Lead();
+            model.Join("node1", wrongEvery: 1 + (seed % 4));
+            model.Join("node2");
+            model.Join("node3");
+            model.AddJobs(500);
+            model.Finish($"seed {seed}");
+            Assert.DoesNotContain(model.WrongResults, iterations => iterations <= 2_000);
+            Assert.Equal(["node1"], model.Quarantined);
+        }
+    }
+
+    [Fact]
+    public void A_paused_job_saves_its_progress_makes_room_for_others_and_goes_on_from_there()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(2, Long);
+        Assign();
+        hand.TakeOutbox();
+        Change(ChangeKind.Pause, first: 1, count: 1);
+        Return(hand, done: 5_000);
+        Assign();
+        Assert.Equal(RandomCommands.Number(2), Assert.Single(hand.Jobs).Id.ToBytes());
+        Job saved = Assert.Single(_decisions.Commands).Checkpoint;
+        Assert.Equal((RandomCommands.Number(1), 5_000UL), (saved.Id, saved.Done));
+
+        hand.TakeOutbox();
+        Change(ChangeKind.Pause, first: 2, count: 1);
+        Return(hand, done: 6_000);
+        Change(ChangeKind.Resume, first: 1, count: 1);
+        Assign();
+        Assert.Equal(5_000UL, Assert.Single(hand.Jobs).Done);
+    }
+
+    [Fact]
+    public void Paused_jobs_do_not_hold_up_the_next_one_and_go_on_where_they_were_when_resumed()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(20_000, Long);
+        for (int first = 1; first <= 20_000; first += 4_000)
+        {
+            Change(ChangeKind.Pause, first, 4_000);
+        }
+
+        Enqueue(1, Long);
+        Assign();
+        Assert.Equal(RandomCommands.Number(20_001), Assert.Single(hand.Jobs).Id.ToBytes());
+        Assert.InRange(_machine.Tables.Pending[Limits.PriorityMax]!.Looks, 0, 1_000);
+
+        Change(ChangeKind.Cancel, first: 20_001, count: 1);
+        Change(ChangeKind.Resume, first: 9, count: 2);
+        Assign();
+        Assert.Equal(RandomCommands.Number(9), Assert.Single(hand.Jobs).Id.ToBytes());
+    }
+
+    [Fact]
+    public void A_job_that_waits_goes_first_once_it_has_a_higher_priority()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(1, Long);
+        Assign();
+        Enqueue(5, Long);
+        Assign();
+        Change(ChangeKind.Priority, first: 5, count: 1, priority: 3);
+        Change(ChangeKind.Cancel, first: 1, count: 1);
+        Assign();
+        Assert.Equal(RandomCommands.Number(5), Assert.Single(hand.Jobs).Id.ToBytes());
+    }
+
+    [Fact]
+    public void Jobs_spread_over_all_threads_before_they_share_lanes_and_their_number_is_limited()
+    {
+        WorkerHand[] hands = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
+        Enqueue(4, Long);
+        Assign();
+        Assert.Equal([2, 2], hands.Select(hand => hand.Jobs.Count));
+        Enqueue(28, Long);
+        Assign();
+        Assert.Equal([16, 16], hands.Select(hand => hand.Jobs.Count));
+        Enqueue(100, Long);
+        Assign();
+        Assert.Equal([16, 16], hands.Select(hand => hand.Jobs.Count));
+
+        // There is still room for short ones.
+        Enqueue(1, 1_000);
+        Assign();
+        Assert.Equal(1, hands.Sum(hand => hand.Jobs.Count(job => job.IsShort)));
+    }
+
+    [Fact]
+    public void A_node_that_joins_gets_the_waiting_jobs_at_once_and_then_its_share_of_the_running_ones()
+    {
+        WorkerHand first = Join("a", threads: 1, lanes: 16, isOneCore: true);
+        Enqueue(24, Long);
+        Assign();
+        WorkerHand second = Join("b", threads: 1, lanes: 16, isOneCore: true);
+        Assign();
+        Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
+
+        first.TakeOutbox();
+        Rearrange();
+        Return(first, 7_000_000);
+        Assign();
+        Assert.Equal((13, 11), (first.Jobs.Count, second.Jobs.Count));
+        Assert.Equal(3, second.TakeOutbox()!.Assigned.Count(job => job.Done == 7_000_000));
+        Rearrange();
+        Assert.Null(second.TakeOutbox());
+    }
+
+    [Fact]
+    public void A_starved_worker_loses_all_jobs_even_if_it_never_reports_them_and_gets_new_ones_once_it_has_recovered()
+    {
+        WorkerHand starved = Join("a", threads: 2, lanes: 2);
+        Enqueue(1, Long);
+        Enqueue(1, 1_000);
+        Assign();
+        starved.TakeOutbox();
+        WorkerHand other = Join("b", threads: 2, lanes: 2);
+        Member well = starved.Member;
+        starved.Member = new Member(well) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
+        for (int tick = 0; tick <= WorkRules.ReturnTimeoutTicks + 2; tick++)
+        {
+            Rearrange();
+        }
+
+        Assert.Equal((0, 2), (starved.Jobs.Count, other.Jobs.Count));
+        Enqueue(5, Long);
+        Assign();
+        Assert.Empty(starved.Jobs);
+
+        starved.Member = well;
+        Rearrange();
+        Assign();
+        Assert.Equal(2, starved.Jobs.Count);
+    }
+
+    [Fact]
+    public void Jobs_that_have_a_thread_each_stay_where_they_are()
+    {
+        WorkerHand first = Join("a", threads: 4, lanes: 16);
+        Enqueue(4, Long);
+        Assign();
+        first.TakeOutbox();
+        Join("b", threads: 4, lanes: 16);
+        Rearrange();
+        Assert.Null(first.TakeOutbox());
+    }
+
+    [Fact]
+    public void A_lone_short_job_stays_at_the_leader_and_several_spread_over_all_nodes()
+    {
+        WorkerHand[] hands = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
+        Enqueue(1, 1_000);
+        Assign();
+        Assert.Equal([0, 1, 0], hands.Select(hand => hand.Jobs.Count));
+        Enqueue(5, 1_000);
+        Assign();
+        Assert.Equal([2, 2, 2], hands.Select(hand => hand.Jobs.Count));
+    }
+
+    [Fact]
+    public void Running_jobs_are_listed_with_their_nodes()
+    {
+        Enqueue(9, Long);
+        WorkerHand hand = Join("a", threads: 1, lanes: 4);
+        hand.Member.ApiAddress = "10.0.0.1:5000";
+        Assign();
+        JobId[] running = _dispatcher.ListRunning();
+        Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value));
+        Assert.All(_dispatcher.FindProgress(running).Values, job => Assert.Equal("10.0.0.1:5000", job.Node));
+    }
+
+    [Fact]
+    public void The_highest_priority_goes_first_and_then_short_jobs_before_long_ones()
+    {
+        Enqueue(1, Long);
+        Enqueue(1, 1_000);
+        Enqueue(1, Long, priority: 9);
+        Enqueue(1, 1_000, priority: 9);
+        WorkerHand hand = Join("a", threads: 1, lanes: 4);
+        Assign();
+        Assert.Equal([4, 3, 2, 1], hand.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
+    }
+
+    [Theory]
+    [InlineData(1_000, 8)]
+    [InlineData(Long, 2)]
+    public void Clients_have_equal_shares_however_many_jobs_and_priorities_one_sends(ulong iterations, int share)
+    {
+        Enqueue(20_000, iterations, priority: 9, client: 1);
+        WorkerHand hand = Join("a", threads: 1, lanes: 4);
+        Assign();
+        Enqueue(10, iterations, client: 2);
+
+        // The assigned jobs are finished, and the next ones are assigned.
+        for (int turn = 0; turn < 8; turn++)
+        {
+            DispatchedJob job = hand.Jobs.MinBy(job => job.Id)!;
+            _dispatcher.Finish(hand, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
+            Assign();
+        }
+
+        Assert.Equal(share, hand.Jobs.Count(job => Number(job.Id.ToBytes()) > 20_000));
+    }
+
+    [Fact]
+    public void A_client_with_one_long_job_gets_a_lane_although_another_has_a_thousand()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(1_000, Long, priority: 9, client: 1);
+        Assign();
+        Enqueue(1, Long, client: 2);
+        Assign();
+        Assert.DoesNotContain(hand.Jobs, job => job.Priority == 0);
+
+        Advance(hand, 1, WorkRules.SliceIterations + 1);
+        Rearrange();
+        Assert.Contains(hand.Jobs, job => job.Priority == 0);
+    }
+
+    [Fact]
+    public void Jobs_that_may_overtake_go_before_all_others()
+    {
+        Enqueue(100, 1_000, priority: 9, client: 1);
+        Enqueue(1, 1_000, priority: 1, client: 2, overtakes: true);
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Assign();
+        Assert.Equal(101, Number(hand.TakeOutbox()!.Assigned[0].Id));
+    }
+
+    [Fact]
+    public void A_short_job_is_found_behind_any_number_of_long_ones()
+    {
+        Enqueue(WorkRules.ReadyLow + (3 * WorkRules.JobsPerRead), Long);
+        Enqueue(1, 1_000);
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Assign();
+        Assert.Single(hand.Jobs, job => job.IsShort);
+    }
+
+    [Fact]
+    public void A_job_makes_room_for_a_smaller_one_after_its_slice_and_later_continues_where_it_was()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(1, Long);
+        Assign();
+        Enqueue(1, Long / 2);
+        Assign();
+        hand.TakeOutbox();
+        Rearrange();
+        Assert.Null(hand.TakeOutbox());
+
+        Advance(hand, 1, WorkRules.SliceIterations + 1);
+        Rearrange();
+        FromLeader message = hand.TakeOutbox()!;
+        Assert.Equal((1, 2), (Number(Assert.Single(message.Dropped)), Number(Assert.Single(message.Assigned).Id)));
+
+        // No other worker gets the job before this one has reported how far it got.
+        WorkerHand other = Join("b", threads: 1, lanes: 1);
+        Assign();
+        Assert.Null(other.TakeOutbox());
+        Return(hand, 5_000_000);
+        Assign();
+        Assert.Equal(5_000_000UL, Assert.Single(other.TakeOutbox()!.Assigned).Done);
+    }
+
+    [Fact]
+    public void A_leaving_worker_gets_nothing_new_and_its_jobs_continue_elsewhere_from_its_last_report()
+    {
+        WorkerHand leaving = Join("a", threads: 1, lanes: 1);
+        Enqueue(3, Long);
+        Assign();
+        Advance(leaving, 1, 2_000_000);
+        leaving.Member = new Member(leaving.Member) { Draining = true };
+        leaving.TakeOutbox();
+        Rearrange();
+        Assert.Null(leaving.TakeOutbox());
+        Assert.Equal(2_000_000UL, Assert.Single(Dispatcher.TakeCheckpoints(leaving, 0)).Checkpoint.Done);
+
+        _dispatcher.Leave(leaving);
+        WorkerHand other = Join("b", threads: 3, lanes: 3);
+        Assign();
+        Assert.Equal(
+            [2_000_000UL, 1UL, 1UL],
+            other.TakeOutbox()!.Assigned.OrderBy(job => Number(job.Id)).Select(job => job.Done));
+    }
+
+    [Fact]
+    public void A_job_with_a_proof_has_more_checkpoints()
+    {
+        WorkerHand hand = Join("a", threads: 2, lanes: 2);
+        Enqueue(1, Long);
+        Enqueue(1, Long, hasProof: true);
+        Assign();
+        var saved = new List<ulong>();
+        for (ulong done = 2_000_000; done < Long; done += 2_000_000)
+        {
+            Advance(hand, 1, done);
+            Advance(hand, 2, done);
+            Rearrange();
+            saved.AddRange(_decisions.Commands.ConvertAll(command => (ulong)Number(command.Checkpoint.Id)));
+        }
+
+        // Every ten seconds of work, and twenty points.
+        Assert.Equal((8, 16), (saved.Count(job => job == 1), saved.Count(job => job == 2)));
+    }
+
+    [Fact]
+    public void A_job_reassigned_before_it_was_sent_is_sent_only_to_its_new_worker()
+    {
+        WorkerHand busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
+        Enqueue(2, Long);
+        Assign();
+        WorkerHand idle = Join("b", threads: 1, lanes: 4);
+        Rearrange();
+        Assign();
+        Assert.Single(idle.TakeOutbox()!.Assigned);
+        FromLeader message = busy.TakeOutbox()!;
+        Assert.Equal((0, 1), (message.Dropped.Count, message.Assigned.Count));
+    }
+
+    [Fact]
+    public void Results_of_a_worker_in_quarantine_are_ignored_and_it_gets_no_work()
+    {
+        WorkerHand faulty = Join("a", threads: 1, lanes: 1);
+        faulty.IsQuarantined = true;
+        Enqueue(1, Long);
+        _dispatcher.Finish(faulty, [new Job { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
+        Assign();
+        Assert.Empty(_decisions.Results);
+        FromLeader message = faulty.TakeOutbox()!;
+        Assert.Equal((1, 0), (message.Dropped.Count, message.Assigned.Count));
+    }
+
+    [Fact]
+    public void A_chain_touched_by_a_faulty_worker_restarts_and_late_reports_of_it_are_ignored()
+    {
+        WorkerHand faulty = Join("a", threads: 1, lanes: 1);
+        Enqueue(1, Long);
+        Assign();
+        Advance(faulty, 1, 2_000_000);
+        _dispatcher.Leave(faulty);
+        WorkerHand good = Join("b", threads: 1, lanes: 1);
+        Assign();
+        good.TakeOutbox();
+
+        _dispatcher.Quarantine(Join("a", threads: 1, lanes: 1));
+        Advance(good, 1, 3_000_000);
+        Assign();
+        Assert.Equal(1UL, Assert.Single(_decisions.Commands).Recall.Done);
+        FromLeader message = good.TakeOutbox()!;
+        Assert.Equal((1, 1UL), (Number(Assert.Single(message.Dropped)), Assert.Single(message.Assigned).Done));
+    }
+
+    [Fact]
+    public void A_checkpoint_is_due_after_ten_seconds_of_work_in_a_lane()
+    {
+        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        Enqueue(1, Long);
+        Assign();
+        Advance(hand, 1, 9_000_000);
+        Rearrange();
+        Assert.Empty(_decisions.Commands);
+        Assert.Equal(8_999_999, Assert.Single(_dispatcher.SinceCheckpoints()).Iterations);
+        Advance(hand, 1, 10_000_002);
+        Rearrange();
+        Assert.Equal(10_000_002UL, Assert.Single(_decisions.Commands).Checkpoint.Done);
+        Rearrange();
+        Assert.Empty(_decisions.Commands);
+        Assert.Empty(_dispatcher.SinceCheckpoints());
+    }
+
+    private static int Number(Google.Protobuf.ByteString id) => (int)JobId.From(id).Value;
+
+    private WorkerHand Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
+    {
+        var hand = new WorkerHand(new Member
+        {
+            Id = node,
+            Threads = threads,
+            Lanes = lanes,
+            FullRate = 1_000_000 * (isOneCore ? 1 : lanes),
+            ChainRate = 1_000_000,
+            Protocol = 1,
+        })
+        {
+            IsLocal = isLocal,
+        };
+        _dispatcher.Join(hand, [], _ => null);
+        return hand;
+    }
+
+    private void Enqueue(
+        int count, ulong iterations, uint priority = 0, uint client = 0, bool overtakes = false, bool hasProof = false)
+    {
+        for (; count > 0; count--)
+        {
+            var job = new Job
+            {
+                Id = RandomCommands.Number(_machine.Tables.Jobs.Count + 1),
+                Digest = RandomCommands.Digest(0),
+                Iterations = iterations,
+                Priority = priority,
+                Client = client,
+                Overtakes = overtakes,
+            };
+            _machine.Apply(hasProof ? new Command { EnqueueWithProof = job } : new Command { Enqueue = job }, 1);
+        }
+    }
+
+    private void Change(ChangeKind kind, int first, int count, uint priority = 0)
+    {
+        var change = new Change
+        {
+            Kind = kind,
+            Jobs = { Enumerable.Range(first, count).Select(RandomCommands.Number) },
+            Priority = priority,
+        };
+        Applied applied = _machine.Apply(new Entry { Commands = { new Command { Change = change } } });
+        applied.Events.ForEach(changed => _dispatcher.Note(changed, id => _machine.Tables.Find(id)));
+    }
+
+    private void Assign()
+    {
+        while (!_dispatcher.Jobs.Refill(_machine.Tables))
+        {
+        }
+
+        _decisions = _dispatcher.Decide(rearranges: false);
+    }
+
+    private void Rearrange() => _decisions = _dispatcher.Decide(rearranges: true);
+
+    private void Advance(WorkerHand hand, int id, ulong done) => _dispatcher.Advance(
+        hand,
+        [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
+        isReturn: false);
+
+    /// <summary>The worker reports the progress of all jobs that were taken from it.</summary>
+    private void Return(WorkerHand hand, ulong done) => _dispatcher.Advance(
+        hand,
+        [.. hand.Returning.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
+        isReturn: true);
+
+    private static WorkModel Run(int seed, double verifyShare, int wrongEvery)
+    {
+        var random = new Random(seed);
+        var model = new WorkModel(seed, verifyShare);
+        model.Lead();
+        for (int step = 0; step < 300; step++)
+        {
+            string node = $"node{random.Next(1, 5)}";
+            int wrong = node == "node1" ? wrongEvery : 0;
+            switch (random.Next(25))
+            {
+                case 0:
+                    model.Lose(node);
+                    break;
+                case 1 or 2:
+                    model.Join(node, wrong);
+                    break;
+                case 3 when random.Next(4) == 0:
+                    model.Lead();
+                    break;
+                case 4:
+                    model.Settle();
+                    break;
+                default:
+                    model.Step();
+                    break;
+            }
+        }
+
+        model.Join("node2");
+        model.Join("node3");
+        model.Finish($"seed {seed}");
+        return model;
+    }
+}

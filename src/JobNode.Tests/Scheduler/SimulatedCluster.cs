@@ -1,0 +1,212 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Scheduler;
+using JobNode.Scheduler.Eta;
+
+namespace JobNode.Tests.Scheduler;
+
+/// <summary>
+/// A leader's real dispatcher and replicated state, with workers that compute in simulated time. Nothing is hashed, and messages
+/// take one step. Also used by <c>make bench</c>.
+/// </summary>
+internal sealed class SimulatedCluster
+{
+    /// <summary>A quarter of a worker's slice.</summary>
+    private const double Step = 0.016;
+
+    private const int StepsPerTick = 6;
+    private const int StepsPerReport = 31;
+    private const int CommandsPerEntry = 4_096;
+
+    private readonly JobStateMachine _machine = new();
+    private readonly List<SimulatedNode> _nodes = [];
+    private readonly List<Command> _enqueues = [];
+    private long _steps;
+
+    public JobTables Tables => _machine.Tables;
+
+    public Dispatcher Dispatcher { get; private set; } = new(0, new Random(1));
+
+    /// <summary>Seconds since the start.</summary>
+    public double Now => _steps * Step;
+
+    /// <summary>All jobs in order of arrival.</summary>
+    public List<SimulatedJob> Jobs { get; } = [];
+
+    public bool HasWork => Tables.Pending.Count > 0 || _enqueues.Count > 0;
+
+    /// <summary>The id of the job with this place in <see cref="Jobs"/>.</summary>
+    public static JobId IdOf(int job) => new((UInt128)(job + 1));
+
+    public void Join(uint threads, uint lanes, double chainRate, double fullRate)
+    {
+        var hand = new WorkerHand(new Member
+        {
+            Id = $"node{_nodes.Count}",
+            Threads = threads,
+            Lanes = lanes,
+            ChainRate = chainRate,
+            FullRate = fullRate,
+            Protocol = 1,
+        });
+        _nodes.Add(new SimulatedNode(hand));
+        Dispatcher.Join(hand, [], FindPending);
+    }
+
+    /// <summary>Removes the last node that joined.</summary>
+    public void Lose()
+    {
+        Dispatcher.Leave(_nodes[^1].Hand);
+        _nodes.RemoveAt(_nodes.Count - 1);
+    }
+
+    /// <summary>Lets other programs leave only this part of the processor time to the hash threads of all nodes.</summary>
+    public void Slow(double share) => _nodes.ForEach(node => node.Share = share);
+
+    /// <summary>The same for one node.</summary>
+    public void Slow(int node, double share) => _nodes[node].Share = share;
+
+    /// <summary>Loses all nodes, and all that is not in the log.</summary>
+    public void Crash()
+    {
+        _nodes.Clear();
+        Dispatcher = new(0, new Random(1));
+    }
+
+    /// <param name="client">The number of its client.</param>
+    /// <param name="iterations">Its length.</param>
+    /// <param name="priority">Its priority.</param>
+    /// <param name="batch">The number of its batch; 0 for none.</param>
+    public void Enqueue(int client, double iterations, int priority = 0, int batch = 0)
+    {
+        _enqueues.Add(new Command
+        {
+            Enqueue = new Job
+            {
+                Id = IdOf(Jobs.Count).ToBytes(),
+                Digest = default(Digest512).ToBytes(),
+                Iterations = (ulong)iterations,
+                Client = (uint)client,
+                Priority = (uint)priority,
+                BatchKey = ((UInt128)batch).ToBytes(),
+                Batch = batch == 0 ? "" : $"{batch}",
+            },
+        });
+        Jobs.Add(new SimulatedJob(client, batch, priority, iterations));
+    }
+
+    public void Pause(int job) => Apply(
+        [new Command { Change = new Change { Kind = ChangeKind.Pause, Jobs = { IdOf(job).ToBytes() } } }]);
+
+    public void Run(double seconds)
+    {
+        Apply(_enqueues);
+        _enqueues.Clear();
+        for (double end = Now + seconds; Now < end && HasWork;)
+        {
+            bool isTick = ++_steps % StepsPerTick == 0;
+            bool hasFinished = false;
+            foreach (SimulatedNode node in _nodes)
+            {
+                var finished = new List<Job>();
+                node.Advance(Step, finished);
+                finished.ForEach(job => Find(job).EndedAt = Now);
+                Dispatcher.Finish(node.Hand, finished);
+                hasFinished |= finished.Count > 0;
+                Dispatcher.Advance(node.Hand, node.TakeDropped(), isReturn: true);
+                if (_steps % StepsPerReport == 0)
+                {
+                    Dispatcher.Advance(node.Hand, node.Report(TimeSpan.FromSeconds(Now)), isReturn: false);
+                }
+            }
+
+            if (isTick || hasFinished)
+            {
+                Dispatch(isTick);
+            }
+        }
+    }
+
+    /// <summary>Makes a forecast as <see cref="Forecaster"/> does.</summary>
+    /// <param name="last">What was shown before, if anything.</param>
+    public Outlook Foresee(Outlook? last = null)
+    {
+        var state = DispatcherState.Of(Dispatcher);
+        var backlog = new Backlog(state.LongJobs);
+        while (backlog.Read(Tables))
+        {
+        }
+
+        var outlook = Outlook.Create(state, backlog, TimeSpan.FromSeconds(Now), last);
+        while (outlook.ReadBatches(Tables))
+        {
+        }
+
+        return outlook;
+    }
+
+    /// <summary>Estimates when a job starts and ends, in seconds from now.</summary>
+    public Times Ask(Outlook outlook, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
+        ? outlook.OfJob(pending, TimeSpan.FromSeconds(Now)) : Times.Unknown;
+
+    private SimulatedJob Find(Job job) => Jobs[(int)JobId.From(job.Id).Value - 1];
+
+    private void Dispatch(bool isTick)
+    {
+        while (!Dispatcher.Jobs.Refill(Tables))
+        {
+        }
+
+        Decisions decisions = Dispatcher.Decide(rearranges: isTick);
+        Apply(decisions.Commands);
+        Apply([.. decisions.Results.Select(result => new Command { Complete = result.Message })]);
+        decisions.Results.ForEach(result => Dispatcher.Settle(result.Message, result.By));
+        foreach (SimulatedNode node in _nodes)
+        {
+            while (node.Hand.TakeOutbox() is { } message)
+            {
+                node.Take(message);
+                foreach (Job job in message.Assigned)
+                {
+                    Find(job).StartedAt ??= Now;
+                    Find(job).Assignments++;
+                }
+            }
+        }
+    }
+
+    private void Apply(IEnumerable<Command> commands)
+    {
+        foreach (Command[] some in commands.Chunk(CommandsPerEntry))
+        {
+            _machine.Apply(new Entry { TimeMs = 1 + (long)(Now * 1_000), Commands = { some } })
+                .Events.ForEach(change => Dispatcher.Note(change, FindPending));
+        }
+    }
+
+    private JobRecord? FindPending(JobId id) => Tables.Find(id) is { State: JobState.Pending } job ? job : null;
+}
+
+/// <summary>What happened to a job, in seconds since the start.</summary>
+/// <param name="client">The number of its client.</param>
+/// <param name="batch">The number of its batch; 0 for none.</param>
+/// <param name="priority">Its priority.</param>
+/// <param name="iterations">Its length.</param>
+internal sealed class SimulatedJob(int client, int batch, int priority, double iterations)
+{
+    public int Client => client;
+
+    public int Batch => batch;
+
+    public int Priority => priority;
+
+    public double Iterations => iterations;
+
+    /// <summary>When it was first assigned to a worker.</summary>
+    public double? StartedAt { get; set; }
+
+    public double? EndedAt { get; set; }
+
+    /// <summary>How often it was given to a worker.</summary>
+    public int Assignments { get; set; }
+}

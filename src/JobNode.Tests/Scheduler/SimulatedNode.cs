@@ -1,0 +1,165 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Scheduler;
+using JobNode.Worker;
+
+namespace JobNode.Tests.Scheduler;
+
+/// <summary>
+/// A worker without threads. Its chains take turns in the lanes as those of <see cref="JobsInHand"/> do: after a slice, a chain
+/// makes room for a waiting one.
+/// </summary>
+internal sealed class SimulatedNode(WorkerHand hand)
+{
+    private static readonly double _slice = JobsInHand.Slice.TotalSeconds;
+
+    private readonly Dictionary<JobId, Chain> _chains = [];
+    private readonly Queue<Chain> _waiting = new();
+    private readonly PriorityQueue<Chain, long> _waitingShort = new();
+    private readonly List<Chain> _lanes = [];
+    private readonly List<Job> _dropped = [];
+    private readonly double _fullRate = hand.Member.FullRate;
+    private readonly double _chainRate = hand.Member.ChainRate;
+    private readonly RateMeter _meter = new(hand.Member.FullRate, hand.Member.ChainRate, (int)hand.Member.Threads);
+    private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
+    private long _added;
+
+    public WorkerHand Hand => hand;
+
+    /// <summary>The part of the processor time that other programs leave to its threads.</summary>
+    public double Share { get; set; } = 1;
+
+    public void Take(FromLeader message)
+    {
+        foreach (Google.Protobuf.ByteString id in message.Dropped)
+        {
+            if (_chains.Remove(JobId.From(id), out Chain? chain))
+            {
+                chain.IsDropped = true;
+                _dropped.Add(chain.Show());
+            }
+        }
+
+        foreach (Job job in message.Assigned)
+        {
+            var chain = new Chain(job, _added++);
+            _chains.Add(JobId.From(job.Id), chain);
+            LineUp(chain);
+        }
+    }
+
+    /// <summary>Returns the progress of the chains that the leader has taken back.</summary>
+    public Job[] TakeDropped()
+    {
+        Job[] dropped = [.. _dropped];
+        _dropped.Clear();
+        return dropped;
+    }
+
+    /// <summary>Reports the progress of its chains, and how fast it is.</summary>
+    public IEnumerable<Job> Report(TimeSpan now)
+    {
+        _meter.Sample(now, _work);
+        (hand.Member.FullRate, hand.Member.ChainRate) = (_meter.Full, _meter.Chain);
+        return [.. _chains.Values.Select(chain => chain.Show())];
+    }
+
+    public void Advance(double seconds, List<Job> finished)
+    {
+        _lanes.RemoveAll(chain => chain.IsDropped);
+        while (_lanes.Count < hand.Member.Lanes && TakeWaiting() is { } next)
+        {
+            _lanes.Add(next);
+        }
+
+        double busy = seconds * Math.Min(_lanes.Count, hand.Member.Threads);
+        _work.Time += TimeSpan.FromSeconds(busy);
+        _work.ExpectedSeconds += busy * Share;
+        double rate = Share * Math.Min(_chainRate, _fullRate / Math.Max(1, _lanes.Count));
+        for (int lane = _lanes.Count - 1; lane >= 0; lane--)
+        {
+            Advance(lane, seconds, rate, finished);
+        }
+    }
+
+    private void Advance(int lane, double seconds, double rate, List<Job> finished)
+    {
+        while (true)
+        {
+            Chain chain = _lanes[lane];
+            double left = (chain.Job.Iterations - chain.Done) / rate;
+            double step = Math.Min(seconds, left);
+            chain.Done += step * rate;
+            chain.Slice += step;
+            seconds -= step;
+            bool isFinished = left <= step;
+            if (isFinished)
+            {
+                _chains.Remove(JobId.From(chain.Job.Id));
+                finished.Add(new Job(chain.Job) { Done = chain.Job.Iterations });
+            }
+            else if (chain.Slice < _slice)
+            {
+                return;
+            }
+
+            if (TakeWaiting() is { } next)
+            {
+                _lanes[lane] = next;
+                if (!isFinished)
+                {
+                    LineUp(chain);
+                }
+            }
+            else if (isFinished)
+            {
+                _lanes.RemoveAt(lane);
+                return;
+            }
+
+            if (seconds <= 0)
+            {
+                return;
+            }
+        }
+    }
+
+    private void LineUp(Chain chain)
+    {
+        _waiting.Enqueue(chain);
+        if (WorkRules.IsShort(chain.Job.Iterations))
+        {
+            _waitingShort.Enqueue(chain, chain.Order);
+        }
+    }
+
+    private Chain? TakeWaiting()
+    {
+        while (_waiting.TryDequeue(out Chain? chain))
+        {
+            chain = WorkRules.IsShort(chain.Job.Iterations) ? _waitingShort.Dequeue() : chain;
+            if (!chain.IsDropped)
+            {
+                chain.Slice = 0;
+                return chain;
+            }
+        }
+
+        return null;
+    }
+
+    private sealed class Chain(Job job, long order)
+    {
+        public long Order => order;
+
+        public Job Job => job;
+
+        public double Done { get; set; } = job.Done;
+
+        public double Slice { get; set; }
+
+        public bool IsDropped { get; set; }
+
+        public Job Show() => new(job) { Done = (ulong)Done };
+    }
+}

@@ -1,0 +1,361 @@
+using Google.Protobuf;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Scheduler;
+using JobNode.Tests.Jobs;
+
+namespace JobNode.Tests.Scheduler;
+
+/// <summary>
+/// A random simulation of a leader's dispatcher with the real state machine, and of workers whose messages arrive late but in
+/// order. Nothing is hashed: a digest contains its chain's number, its progress, and whether a worker made it wrong.
+/// </summary>
+internal sealed class WorkModel(int seed, double verifyShare = 0)
+{
+    private readonly Random _random = new(seed);
+    private readonly JobStateMachine _machine = new();
+    private readonly Queue<(Command Command, WorkerHand? By)> _log = new();
+    private readonly Dictionary<string, ModelWorker> _workers = [];
+    private Dispatcher _dispatcher = null!;
+    private int _jobs;
+
+    public HashSet<string> Quarantined { get; } = [];
+
+    public JobTables Tables => _machine.Tables;
+
+    /// <summary>Iterations of jobs with wrong results.</summary>
+    public IEnumerable<ulong> WrongResults => JobStateMachineTests.ListAll(Tables)
+        .Where(job => job.State == JobState.Completed && IsWrong(job.Digest))
+        .Select(job => job.Iterations);
+
+    /// <summary>Starts a new leader, which knows nothing. The workers tell it which jobs they have.</summary>
+    public void Lead()
+    {
+        _dispatcher = new Dispatcher(verifyShare, _random);
+        foreach ((string node, ModelWorker worker) in _workers)
+        {
+            Join(node, worker.WrongEvery);
+        }
+    }
+
+    /// <param name="node">The node that joins, perhaps again.</param>
+    /// <param name="wrongEvery">About one in this many pieces gets a wrong result; 0 for none.</param>
+    public void Join(string node, int wrongEvery = 0)
+    {
+        Lose(node);
+        if (!_workers.TryGetValue(node, out ModelWorker? worker))
+        {
+            uint threads = (uint)_random.Next(1, 4);
+            _workers[node] = worker = new ModelWorker(new Member
+            {
+                Id = node,
+                Threads = threads,
+                Lanes = threads * (uint)(1 << _random.Next(5)),
+                ChainRate = 1_000_000,
+                FullRate = 1_000_000 * threads,
+                Protocol = (uint)_random.Next(2),
+            });
+        }
+
+        worker.WrongEvery = wrongEvery;
+        worker.Hand = new WorkerHand(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
+        _dispatcher.Join(worker.Hand, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
+        _dispatcher.Finish(worker.Hand, [.. worker.Unsettled.Values.Select(job => job.Clone())]);
+    }
+
+    public void Lose(string node)
+    {
+        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.Hand is { } hand)
+        {
+            worker.Hand = null;
+            worker.ToLeader.Clear();
+            worker.FromLeader.Clear();
+            if (_dispatcher.Hands.Contains(hand))
+            {
+                _dispatcher.Leave(hand);
+            }
+
+            if (_random.Next(2) == 0)
+            {
+                // Its process ended.
+                worker.Jobs.Clear();
+                worker.Unsettled.Clear();
+            }
+        }
+    }
+
+    public void AddJobs(int count)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            int id = ++_jobs;
+            int iterations = _random.Next(2) == 0 ? _random.Next(1, 2_000) : _random.Next(1, 20_000_000);
+            _log.Enqueue((
+                new Command
+                {
+                    Enqueue = new Job
+                    {
+                        Id = RandomCommands.Number(id),
+                        Digest = Chain(id, 1, isWrong: false),
+                        Iterations = (ulong)iterations,
+                        Priority = (uint)Math.Max(0, _random.Next(-10, 10)),
+                        Client = (uint)_random.Next(3),
+                        Overtakes = _random.Next(10) == 0,
+                    },
+                },
+                null));
+        }
+    }
+
+    /// <summary>Simulates a random event.</summary>
+    public void Step()
+    {
+        switch (_random.Next(13))
+        {
+            case 12 when _jobs > 0:
+                Change((ChangeKind)_random.Next(1, 4), _random.Next(1, _jobs + 1));
+                break;
+            case 0:
+                AddJobs(_random.Next(1, 40));
+                break;
+            case 1 when _jobs > 0:
+                _log.Enqueue((new Command { Cancel = RandomCommands.Number(_random.Next(1, _jobs + 1)) }, null));
+                break;
+            case < 5:
+                Dispatch();
+                break;
+            case < 7:
+                Apply(_random.Next(1, 50));
+                break;
+            default:
+                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+                {
+                    Deliver(worker, _random.Next(3));
+                    Compute(worker);
+                }
+
+                break;
+        }
+    }
+
+    /// <summary>Runs until no work is left.</summary>
+    public void Finish(string where)
+    {
+        Change(ChangeKind.Resume, 1);
+        for (int turn = 0; Tables.Pending.Count > 0 || _log.Count > 0; turn++)
+        {
+            Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never end");
+            Settle();
+            Dispatch();
+            _workers.Values.Where(worker => worker.Hand is not null).ToList().ForEach(Compute);
+        }
+    }
+
+    /// <summary>Delivers all messages, and checks that each worker has the jobs that the leader assigned to it.</summary>
+    public void Settle()
+    {
+        do
+        {
+            Apply(int.MaxValue);
+            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+            {
+                Deliver(worker, int.MaxValue);
+            }
+
+            SendOutboxes();
+        }
+        while (_log.Count > 0 || _workers.Values.Any(worker => worker.FromLeader.Count + worker.ToLeader.Count > 0));
+
+        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+        {
+            // It may continue with a job whose result crossed the message that assigned the job again.
+            bool IsWanted(JobId id) => worker.Hand!.Checks.ContainsKey(id)
+                || _dispatcher.FindRunning(id) is { IsFinished: false };
+            Assert.DoesNotContain(worker.Hand!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
+            Assert.Equal(
+                worker.Hand!.Jobs.Select(job => job.ChainId).Concat(worker.Hand.Checks.Keys).Order(),
+                worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
+        }
+    }
+
+    /// <summary>Pauses or resumes all jobs from this one on, or gives them another priority.</summary>
+    private void Change(ChangeKind kind, int first) => _log.Enqueue((
+        new Command
+        {
+            Change = new Change
+            {
+                Kind = kind,
+                Jobs = { Enumerable.Range(first, _jobs + 1 - first).Select(RandomCommands.Number).Take(Limits.PullTopMax) },
+                Priority = (uint)_random.Next(Limits.PriorityMax + 1),
+            },
+        },
+        null));
+
+    private static ByteString Chain(int id, ulong done, bool isWrong)
+    {
+        byte[] bytes = new byte[Digest512.SizeBytes];
+        BitConverter.TryWriteBytes(bytes, id);
+        BitConverter.TryWriteBytes(bytes.AsSpan(8), done);
+        bytes[^1] = isWrong ? (byte)1 : (byte)0;
+        return ByteString.CopyFrom(bytes);
+    }
+
+    private static bool IsWrong(Digest512 digest) => digest.Bytes[^1] != 0;
+
+    /// <summary>Returns the digest after more iterations without further errors.</summary>
+    private static Digest512 Continue(ChainPiece piece)
+    {
+        Digest512 digest = piece.Start;
+        BitConverter.TryWriteBytes(digest.Bytes[8..], piece.EndDone);
+        return digest;
+    }
+
+    private JobRecord? FindPending(JobId id) => Tables.Find(id) is { State: JobState.Pending } job ? job : null;
+
+    private void Dispatch()
+    {
+        while (!_dispatcher.Jobs.Refill(Tables))
+        {
+        }
+
+        bool rearranges = _random.Next(2) == 0;
+        Decisions decisions = _dispatcher.Decide(rearranges);
+        if (!rearranges && _random.Next(3) == 0)
+        {
+            AssertNoLaneIsIdle();
+        }
+
+        foreach ((WorkerHand hand, string reason) in decisions.Faulty)
+        {
+            Quarantined.Add(hand.Member.Id);
+            Propose([new Command { Quarantine = new Quarantine { Node = hand.Member.Id, Reason = reason } }]);
+        }
+
+        Propose(decisions.Commands);
+        decisions.Disputes.ForEach(dispute => _dispatcher.Judge(dispute, Continue(dispute.Piece)));
+        decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
+        SendOutboxes();
+        DispatchedJob[] held = [.. _dispatcher.Hands.SelectMany(hand => hand.Jobs)];
+        Assert.Equal(held.Length, held.Distinct().Count());
+    }
+
+    private void AssertNoLaneIsIdle()
+    {
+        bool doWait = JobStateMachineTests.ListAll(Tables).Exists(job =>
+            job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
+        Assert.True(!doWait || _dispatcher.Hands.TrueForAll(
+            hand => hand.IsQuarantined || hand.Jobs.Count >= hand.Member.Lanes), "a lane is idle while jobs wait");
+    }
+
+    private void SendOutboxes()
+    {
+        foreach (ModelWorker worker in _workers.Values)
+        {
+            while (worker.Hand?.TakeOutbox() is { } message)
+            {
+                worker.FromLeader.Enqueue(message);
+            }
+        }
+    }
+
+    private void Propose(IEnumerable<Command> commands) =>
+        commands.ToList().ForEach(command => _log.Enqueue((command.Clone(), null)));
+
+    private void Apply(int max)
+    {
+        for (; max > 0 && _log.TryDequeue(out (Command Command, WorkerHand? By) next); max--)
+        {
+            Applied applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
+            if (next.By is { } worker)
+            {
+                Dispatcher.Settle(next.Command.Complete, worker);
+            }
+
+            applied.Events.ForEach(change => _dispatcher.Note(change, FindPending));
+        }
+    }
+
+    private void Deliver(ModelWorker worker, int max)
+    {
+        for (int left = max; left > 0 && worker.FromLeader.TryDequeue(out FromLeader? message); left--)
+        {
+            worker.Take(message);
+        }
+
+        for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
+        {
+            _dispatcher.Advance(worker.Hand!, message.Progress, isReturn: message.Me is null);
+            _dispatcher.Finish(worker.Hand!, message.Finished);
+        }
+    }
+
+    private void Compute(ModelWorker worker)
+    {
+        var message = new FromWorker { Me = worker.Member };
+        foreach (Job job in worker.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
+        {
+            (int id, bool isWrong) = (BitConverter.ToInt32(job.Digest.Span), job.Digest[^1] != 0);
+            job.Done = Math.Min(job.Iterations, job.Done + (ulong)_random.Next(2_000, 3_000_000));
+            job.Digest = Chain(id, job.Done, isWrong || (worker.WrongEvery > 0 && _random.Next(worker.WrongEvery) == 0));
+            if (job.Done == job.Iterations)
+            {
+                worker.Jobs.Remove(job.Id);
+                worker.Unsettled.Add(job.Id, job);
+                message.Finished.Add(job.Clone());
+            }
+            else
+            {
+                message.Progress.Add(job.Clone());
+            }
+        }
+
+        worker.ToLeader.Enqueue(message);
+    }
+
+    private sealed class ModelWorker(Member member)
+    {
+        public Member Member { get; } = member;
+
+        public int WrongEvery { get; set; }
+
+        /// <summary>Null while it is not connected.</summary>
+        public WorkerHand? Hand { get; set; }
+
+        public Dictionary<ByteString, Job> Jobs { get; } = [];
+
+        public Dictionary<ByteString, Job> Unsettled { get; } = [];
+
+        public Queue<FromLeader> FromLeader { get; } = new();
+
+        public Queue<FromWorker> ToLeader { get; } = new();
+
+        /// <summary>As <see cref="JobNode.Worker.WorkerService"/> does it.</summary>
+        public void Take(FromLeader message)
+        {
+            var answer = new FromWorker();
+            message.Settled.ToList().ForEach(id => Unsettled.Remove(id));
+            foreach (ByteString id in message.Dropped)
+            {
+                Unsettled.Remove(id);
+                if (Jobs.Remove(id, out Job? job))
+                {
+                    answer.Progress.Add(job);
+                }
+            }
+
+            foreach (Job job in message.Assigned)
+            {
+                if (Unsettled.TryGetValue(job.Id, out Job? result))
+                {
+                    answer.Finished.Add(result);
+                }
+                else
+                {
+                    Jobs.TryAdd(job.Id, job.Clone());
+                }
+            }
+
+            ToLeader.Enqueue(answer);
+        }
+    }
+}

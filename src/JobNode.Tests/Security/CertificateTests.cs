@@ -1,0 +1,274 @@
+using System.Net;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using JobNode.Security;
+using JobNode.Settings;
+using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Security;
+
+/// <summary>Real connections over loopback, with certificates of a cluster and of strangers.</summary>
+public sealed class CertificateTests : IDisposable
+{
+    private readonly CertificateFolder _cluster = new();
+    private readonly CertificateFolder _strangers = new("another CA");
+    private readonly FakeTimeProvider _time = new();
+    private readonly RecordedLog _log = new();
+    private readonly Refusals _refusals = new(TimeProvider.System);
+
+    [Fact]
+    public async Task Nodes_of_one_cluster_talk_over_http2()
+    {
+        await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
+        Assert.Equal("HTTP/2", await CallAsync(node, Open(_cluster.Make("b")).ForCallsToNodes!));
+    }
+
+    [Fact]
+    public async Task Certificates_below_an_intermediate_are_accepted()
+    {
+        await using WebApplication node = await StartAsync(
+            Open(_cluster.Make("a", isBelowIntermediate: true)).UseOnClusterPort);
+        SslClientAuthenticationOptions other = Open(_cluster.Make("b", isBelowIntermediate: true)).ForCallsToNodes!;
+        Assert.Equal("HTTP/2", await CallAsync(node, other));
+    }
+
+    [Fact]
+    public async Task A_stranger_is_refused_and_logged_without_control_characters()
+    {
+        await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
+        SslClientAuthenticationOptions stranger = Open(_strangers.Make("x\u001b[2J")).ForCallsToNodes!;
+        stranger.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
+        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, stranger));
+        Assert.Contains("(CN=x [2J, issued by CN=another CA) was not signed by the cluster's CA", Assert.Single(_log.Lines));
+    }
+
+    [Fact]
+    public async Task A_caller_without_a_certificate_is_refused()
+    {
+        await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
+        var nobody = new SslClientAuthenticationOptions
+        {
+            RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null,
+        };
+        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, nobody));
+        Assert.Contains("it shows no certificate", Assert.Single(_log.Lines));
+    }
+
+    [Fact]
+    public async Task A_node_does_not_talk_to_a_stranger_that_answers_at_its_peers_address()
+    {
+        await using WebApplication stranger = await StartAsync(Open(_strangers.Make("x")).UseOnClusterPort);
+        await Assert.ThrowsAsync<HttpRequestException>(
+            () => CallAsync(stranger, Open(_cluster.Make("a")).ForCallsToNodes!));
+        Assert.Contains(_log.Lines, line => line.Contains("refused a node that was called: its certificate (CN=x"));
+    }
+
+    [Fact]
+    public async Task A_replaced_certificate_takes_effect_without_a_restart_unless_it_is_invalid()
+    {
+        TlsFiles files = _cluster.Make("a");
+        var options = new NodeOptions { DataFolder = "", ApiTls = files };
+        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
+        await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
+        string first = await ShownAsync(node);
+
+        await File.WriteAllTextAsync(files.Certificate, "half a certifi");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.Equal(first, await ShownAsync(node));
+        Assert.Contains("the old one stays", Assert.Single(_log.Lines));
+
+        _cluster.Make("a");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.NotEqual(first, await ShownAsync(node));
+        Assert.Contains("now using the changed API certificate", _log.Lines.Last());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_node_with_a_certificate_also_answers_plain_HTTP_if_it_is_told_to(bool isToldTo)
+    {
+        var options = new NodeOptions { DataFolder = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = isToldTo };
+        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
+        await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
+        Assert.NotEmpty(await ShownAsync(node));
+        var address = new UriBuilder(UrlOf(node)) { Scheme = "http" };
+        using var client = new HttpClient();
+        if (isToldTo)
+        {
+            Assert.Equal("HTTP/1.1", await client.GetStringAsync(address.Uri));
+        }
+        else
+        {
+            await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync(address.Uri));
+        }
+    }
+
+    [Fact]
+    public async Task Connections_from_nodes_of_a_removed_CA_end()
+    {
+        TlsFiles files = _cluster.Make("a") with { Ca = _cluster.PathOf("both.pem") };
+        string own = await File.ReadAllTextAsync(_cluster.PathOf("ca.pem"));
+        await File.WriteAllTextAsync(files.Ca, $"{own}\n{await File.ReadAllTextAsync(_strangers.PathOf("ca.pem"))}\n");
+        await using WebApplication node = await StartAsync(Open(files).UseOnClusterPort);
+        SslClientAuthenticationOptions other = Open(_strangers.Make("b")).ForCallsToNodes!;
+        other.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
+        using HttpClient client = ClientOf(other);
+        await using Stream answer = await client.GetStreamAsync($"{UrlOf(node)}/endless");
+
+        await File.WriteAllTextAsync(files.Ca, own);
+        _time.Advance(TimeSpan.FromSeconds(2));
+
+        await Assert.ThrowsAnyAsync<IOException>(() => answer.ReadAsync(new byte[1]).AsTask());
+    }
+
+    [Theory]
+    [InlineData(0, "")]
+    [InlineData(13, "The certificate a.pem expires in 17 days, on ")]
+    [InlineData(31, "The certificate a.pem expired on ")]
+    [InlineData(-61, "The certificate a.pem is not valid before ")]
+    public void A_certificate_that_expires_is_reported_in_good_time(int days, string start)
+    {
+        string warning = FindWarning(_cluster.Make("a", endsInDays: 30), days);
+        Assert.StartsWith(start, warning);
+        Assert.Equal(start.Length == 0, warning.Length == 0);
+    }
+
+    [Fact]
+    public void If_the_CA_expires_too_it_must_be_replaced_first() =>
+        Assert.StartsWith("The cluster's CA in ca.pem expires in ", FindWarning(_cluster.Make("a", endsInDays: 99), 80));
+
+    [Fact]
+    public void A_file_that_cannot_be_used_is_named_with_the_reason()
+    {
+        TlsFiles files = _cluster.Make("a");
+        AssertRefused(files with { Ca = _strangers.PathOf("ca.pem") }, "was not signed by the cluster's CA");
+        AssertRefused(files with { Key = _cluster.Make("b").Key }, "is not the key of the certificate in");
+        AssertRefused(files with { Key = _cluster.PathOf("nowhere.pem") }, "nowhere.pem");
+        AssertRefused(_cluster.Make("old", endsInDays: -3), "certificate has expired. 'jobnode certs node' makes new ones.");
+        AssertRefused(_cluster.Make("early", startsInDays: 2), "is not valid before ", ". Correct it, or ");
+        AssertRefused(_cluster.Make("old", endsInDays: -3) with { Ca = null }, "it expired on");
+    }
+
+    [Fact]
+    public void Certificates_are_read_however_they_were_saved()
+    {
+        TlsFiles files = _cluster.Make("a", isBelowIntermediate: true);
+        string pem = File.ReadAllText(files.Certificate);
+        string key = File.ReadAllText(files.Key);
+        string[] parts = pem.Split("-----END CERTIFICATE-----");
+        var own = X509Certificate2.CreateFromPem(pem, key);
+        (string Form, byte[] Certificate, byte[] Key)[] forms =
+        [
+            ("Windows line ends", Encoding.UTF8.GetBytes($"\uFEFF{pem.ReplaceLineEndings("\r\n")}"), Encoding.UTF8.GetBytes(key)),
+            ("UTF-16", Encoding.Unicode.GetBytes(pem), Encoding.Unicode.GetBytes($"\uFEFF{key}")),
+            ("text around it", Encoding.UTF8.GetBytes($"Bag Attributes\n  name: a\n{pem}\nthe end"), Encoding.UTF8.GetBytes(key)),
+            ("JSON", Encoding.UTF8.GetBytes(pem.Replace("\n", "\\n")), Encoding.UTF8.GetBytes(key.Replace("\n", "\\n"))),
+            ("CA first", Encoding.UTF8.GetBytes($"{parts[1]}-----END CERTIFICATE-----\n{parts[0]}-----END CERTIFICATE-----"),
+                Encoding.UTF8.GetBytes(key)),
+            ("swapped", Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(pem)),
+            ("one file", Encoding.UTF8.GetBytes($"{key}\n{pem}"), Encoding.UTF8.GetBytes($"{key}\n{pem}")),
+            ("PKCS#12", own.Export(X509ContentType.Pkcs12), own.Export(X509ContentType.Pkcs12)),
+            ("DER", own.RawData, own.GetECDsaPrivateKey()!.ExportPkcs8PrivateKey()),
+            ("DER, old key", own.RawData, own.GetECDsaPrivateKey()!.ExportECPrivateKey()),
+        ];
+        foreach ((string form, byte[] certificate, byte[] secret) in forms)
+        {
+            File.WriteAllBytes(files.Certificate, certificate);
+            File.WriteAllBytes(files.Key, secret);
+            (X509Certificate2 read, _) = CertificateFile.ReadPair(files.Certificate, files.Key);
+            Assert.True(read.HasPrivateKey && read.Thumbprint == own.Thumbprint, form);
+        }
+    }
+
+    [Fact]
+    public void A_certificate_that_a_node_cannot_use_is_refused_with_the_remedy()
+    {
+        TlsFiles files = _cluster.Make("a");
+        var own = X509Certificate2.CreateFromPemFile(files.Certificate, files.Key);
+        var rules = new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1000);
+        string locked = own.GetECDsaPrivateKey()!.ExportEncryptedPkcs8PrivateKeyPem("secret", rules);
+        AssertRefused(files with { Key = Save(locked) }, "odd has a passphrase, which a node cannot enter", "openssl pkey -in '");
+        AssertRefused(files with { Key = Save("") }, "odd has no private key");
+        AssertRefused(files with { Certificate = Save("hello") }, "odd has no certificate");
+        AssertRefused(files with { Ca = files.Key }, "a-key.pem has no certificate");
+        File.WriteAllBytes(_cluster.PathOf("it's odd"), own.Export(X509ContentType.Pkcs12, "secret"));
+        AssertRefused(files with { Certificate = _cluster.PathOf("it's odd") }, "has a password", "openssl pkcs12 -nodes -in '");
+
+        string Save(string text)
+        {
+            File.WriteAllText(_cluster.PathOf("it's odd"), text);
+            return _cluster.PathOf("it's odd");
+        }
+    }
+
+    public void Dispose()
+    {
+        _cluster.Dispose();
+        _strangers.Dispose();
+    }
+
+    private static Task<WebApplication> StartAsync(Action<ListenOptions> secure) => LocalServer.StartAsync(app =>
+    {
+        app.MapGet("/", (HttpContext http) => http.Request.Protocol);
+        app.MapGet("/endless", async (HttpContext http) =>
+        {
+            await http.Response.Body.FlushAsync();
+            await Task.Delay(Timeout.Infinite, http.RequestAborted);
+        });
+    }, listen: secure);
+
+    private static async Task<string> CallAsync(WebApplication node, SslClientAuthenticationOptions tls)
+    {
+        using HttpClient client = ClientOf(tls);
+        return await client.GetStringAsync(UrlOf(node));
+    }
+
+    private static HttpClient ClientOf(SslClientAuthenticationOptions tls) =>
+        new(new SocketsHttpHandler { SslOptions = tls }) { DefaultRequestVersion = HttpVersion.Version20 };
+
+    private static string UrlOf(WebApplication node) => node.Urls.Single().Replace("http:", "https:");
+
+    /// <summary>Returns the warning at a later time, with the names of the files instead of their paths.</summary>
+    private static string FindWarning(TlsFiles files, int inDays)
+    {
+        var authorities = new X509Certificate2Collection();
+        authorities.ImportFromPemFile(files.Ca!);
+        string? warning = CertificateExpiry.FindWarning(
+            X509CertificateLoader.LoadCertificateFromFile(files.Certificate),
+            authorities,
+            files,
+            DateTimeOffset.UtcNow.AddDays(inDays));
+        return warning?.Replace($"{Path.GetDirectoryName(files.Ca)}/", "") ?? "";
+    }
+
+    private static async Task<string> ShownAsync(WebApplication node)
+    {
+        string shown = "";
+        await CallAsync(node, new SslClientAuthenticationOptions
+        {
+            RemoteCertificateValidationCallback = (_, certificate, _, _) =>
+            {
+                shown = certificate!.GetSerialNumberString();
+                return shown.Length > 0;
+            },
+        });
+        return shown;
+    }
+
+    private Certificates Open(TlsFiles cluster) =>
+        new(new NodeOptions { DataFolder = "", ClusterTls = cluster }, _refusals, _time, _log.For<Certificates>());
+
+    private void AssertRefused(TlsFiles files, params string[] reasons)
+    {
+        string message = Assert.ThrowsAny<IOException>(() => Open(files)).Message;
+        Assert.All(reasons, reason => Assert.Contains(reason, message));
+    }
+}

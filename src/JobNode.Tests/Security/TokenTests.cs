@@ -1,0 +1,391 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Text;
+using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Security;
+using JobNode.Settings;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Hosting;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Security;
+
+public sealed class TokenTests : IDisposable
+{
+    private readonly string _file = Path.GetTempFileName();
+    private readonly FakeTimeProvider _time = new();
+    private readonly RecordedLog _log = new();
+    private readonly Refusals _refusals = new(TimeProvider.System);
+
+    [Theory]
+    [InlineData("/open", "nobody unknown enqueue pull admin")]
+    [InlineData("/read", "enqueue pull admin")]
+    [InlineData("/enqueue", "enqueue admin")]
+    [InlineData("/admin", "admin")]
+    public async Task An_endpoint_answers_exactly_the_tokens_with_its_scope(string path, string allowed)
+    {
+        await File.WriteAllTextAsync(
+            _file,
+            """
+            # who may do what
+            the-token-of-enqueue enqueue the web shop
+
+            the-token-of-pull    pull
+            the-token-of-admin   admin
+            """);
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        foreach (string caller in (string[])["nobody", "unknown", "enqueue", "pull", "admin"])
+        {
+            HttpStatusCode expected = allowed.Split(' ').Contains(caller) ? HttpStatusCode.OK
+                : caller is "nobody" or "unknown" ? HttpStatusCode.Unauthorized : HttpStatusCode.Forbidden;
+            using HttpResponseMessage answer = await CallAsync(
+                node, path, caller == "nobody" ? null : $"the-token-of-{caller}");
+            Assert.True(expected == answer.StatusCode, $"{path} by {caller}: {answer.StatusCode}, expected {expected}");
+        }
+    }
+
+    [Theory]
+    [InlineData("* enqueue\nthe-token-of-the-shop enqueue the shop", null, "127.0.0.1", "enqueue")]
+    [InlineData("* pull\nthe-token-of-the-shop enqueue the shop", "the-token-of-the-shop", "the shop", "enqueue cancel")]
+    [InlineData("the-token-of-the-shop admin", "the-token-of-the-shop", "the token in line 1", "enqueue cancel pull admin")]
+    [InlineData(null, null, "127.0.0.1", "enqueue cancel pull admin")]
+    public async Task Callers_are_told_who_they_are_and_what_they_may_do(string? file, string? token, string name, string may)
+    {
+        await File.WriteAllTextAsync(_file, file);
+        await using WebApplication node = await StartAsync(
+            new NodeOptions { DataFolder = "", ApiTokenFile = file is null ? null : _file });
+        CallerView caller = (await CallAsync(node, "/caller", token)).Read(ApiJson.Default.CallerView);
+        Assert.Equal((name, may), (caller.Name, string.Join(' ', caller.May)));
+    }
+
+    [Theory]
+    [InlineData("/read", null, null, HttpStatusCode.OK)]
+    [InlineData("/enqueue", null, null, HttpStatusCode.OK)]
+    [InlineData("/cancel", null, null, HttpStatusCode.Unauthorized)]
+    [InlineData("/admin", null, null, HttpStatusCode.Unauthorized)]
+    [InlineData("/enqueue", "not-a-token-of-the-file", null, HttpStatusCode.Unauthorized)]
+    [InlineData("/cancel", "the-token-of-the-shop", null, HttpStatusCode.OK)]
+    [InlineData("/enqueue", null, "evil.example", HttpStatusCode.Forbidden)]
+    [InlineData("/enqueue", "the-token-of-the-shop", "jobs.example", HttpStatusCode.OK)]
+    public async Task A_line_for_everybody_gives_some_rights_to_callers_without_a_token(
+        string path, string? token, string? host, HttpStatusCode expected)
+    {
+        await File.WriteAllTextAsync(_file, "* enqueue,pull\nthe-token-of-the-shop enqueue the shop");
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        using HttpResponseMessage answer = await CallAsync(node, path, token, host);
+        Assert.Equal(expected, answer.StatusCode);
+        Assert.Equal("the-token-of-the-shop", new TokenFile(_file, hasScopes: false).First);
+    }
+
+    [Fact]
+    public async Task A_changed_file_takes_effect_without_a_restart_unless_it_is_invalid()
+    {
+        await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-first-of-the-tokens")).StatusCode);
+
+        await File.WriteAllTextAsync(_file, "the-second-of-the-tokens everything");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-first-of-the-tokens")).StatusCode);
+        Assert.Contains("line 1: expected TOKEN SCOPE", Assert.Single(_log.Lines));
+
+        await File.WriteAllTextAsync(_file, "the-second-of-the-tokens pull");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-second-of-the-tokens")).StatusCode);
+        using HttpResponseMessage old = await CallAsync(node, "/read", "the-first-of-the-tokens");
+        Assert.Equal(HttpStatusCode.Unauthorized, old.StatusCode);
+    }
+
+    [Theory]
+    [InlineData("mv")]
+    [InlineData("cp --preserve=timestamps")]
+    public async Task A_file_with_the_time_of_the_one_before_takes_effect_too(string command)
+    {
+        await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        string next = Path.GetTempFileName();
+        await File.WriteAllTextAsync(next, "the-other-of-the-tokens pull");
+        File.SetLastWriteTimeUtc(next, File.GetLastWriteTimeUtc(_file));
+        using (var replace = System.Diagnostics.Process.Start("bash", ["-c", $"{command} {next} {_file}"]))
+        {
+            await replace.WaitForExitAsync();
+        }
+
+        File.Delete(next);
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-other-of-the-tokens")).StatusCode);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_call_ends_once_its_token_is_no_longer_in_the_file(bool isOfNode)
+    {
+        await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
+        await using WebApplication node = await StartAsync(
+            isOfNode ? new() { DataFolder = "", JoinTokenFile = _file } : new() { DataFolder = "", ApiTokenFile = _file });
+        using var client = new HttpClient();
+        client.DefaultRequestHeaders.Add("Jobnode-Token", "the-first-of-the-tokens");
+        client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", "the-first-of-the-tokens");
+        await using Stream answer = await client.GetStreamAsync($"{node.Urls.Single()}/endless");
+        Task<int> end = answer.ReadAsync(new byte[1]).AsTask();
+
+        await File.WriteAllTextAsync(_file, "the-second-of-the-tokens pull\nthe-first-of-the-tokens pull");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        Assert.Contains("now using the changed", Assert.Single(_log.Lines));
+        Assert.False(end.IsCompleted);
+
+        await File.WriteAllTextAsync(_file, "the-second-of-the-tokens pull");
+        _time.Advance(TimeSpan.FromSeconds(2));
+        await Assert.ThrowsAnyAsync<IOException>(() => end);
+    }
+
+    [Theory]
+    [InlineData("127.0.0.1:5000", null, HttpStatusCode.OK)]
+    [InlineData("localhost:5000", "http://localhost:5000", HttpStatusCode.OK)]
+    [InlineData("127.0.0.1:5000", "https://evil.example", HttpStatusCode.Forbidden)]
+    [InlineData("evil.example:5000", null, HttpStatusCode.Forbidden)]
+    public async Task Without_tokens_pages_of_other_sites_cannot_use_a_node(
+        string host, string? origin, HttpStatusCode expected)
+    {
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "" });
+        using HttpResponseMessage answer = await CallAsync(node, "/admin", null, host, origin);
+        Assert.Equal(expected, answer.StatusCode);
+        Assert.Equal(expected, (await CallAsync(node, "/enqueue", null, host, origin)).StatusCode);
+        Assert.Equal(expected, (await CallAsync(node, "/read", null, host, origin)).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/open", null, host, origin)).StatusCode);
+    }
+
+    [Fact]
+    public async Task Browsers_may_use_host_names_that_the_operator_allows()
+    {
+        await using WebApplication node = await StartAsync(
+            new NodeOptions { DataFolder = "", AllowedHosts = ["jobs.example.com"] });
+        Assert.Equal(
+            HttpStatusCode.OK,
+            (await CallAsync(node, "/read", null, "Jobs.example.com", "https://jobs.example.com")).StatusCode);
+    }
+
+    [Theory]
+    [InlineData("https://jobs.example.com:8443", true, true)]
+    [InlineData("https://jobs.example.com", false, true)]
+    [InlineData("https://evil.example", false, false)]
+    [InlineData("https://evil.example", true, false)]
+    public async Task Pages_of_allowed_hosts_can_call_a_node_and_read_its_answers(string origin, bool hasTokens, bool isAllowed)
+    {
+        await File.WriteAllTextAsync(_file, "the-token-of-the-page pull");
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with
+        {
+            AllowedHosts = ["jobs.example.com"],
+            ApiTokenFile = hasTokens ? _file : null,
+        });
+        await cluster.StartAsync();
+        using var preflight = new HttpRequestMessage(HttpMethod.Options, cluster.Api(0, "/enqueue?iterations=3"));
+        preflight.Headers.Add("Origin", origin);
+        preflight.Headers.Add("Access-Control-Request-Method", "PUT");
+        preflight.Headers.Add("Access-Control-Request-Headers", "authorization,idempotency-key");
+        using HttpResponseMessage answer = await cluster.Http.SendAsync(preflight);
+        Assert.Equal(HttpStatusCode.NoContent, answer.StatusCode);
+        Assert.Equal(isAllowed, answer.Headers.Contains("Access-Control-Allow-Origin"));
+        Assert.Equal(isAllowed, answer.Headers.Contains("Access-Control-Allow-Headers"));
+
+        using var call = new HttpRequestMessage(HttpMethod.Get, cluster.Api(0, "/status"));
+        call.Headers.Add("Origin", origin);
+        using HttpResponseMessage status = await cluster.Http.SendAsync(call);
+        Assert.Equal(isAllowed, status.Headers.TryGetValues("Access-Control-Allow-Origin", out IEnumerable<string>? allowed)
+            && allowed.Single() == origin);
+    }
+
+    [Fact]
+    public void Clients_are_identified_by_the_name_of_their_token_or_by_their_address()
+    {
+        Assert.Equal(Of("10.0.0.1", token: "shop"), Of("10.0.0.2", token: "shop"));
+        Assert.NotEqual(Of("10.0.0.1", token: "shop"), Of("10.0.0.1", token: "lab"));
+        Assert.Equal(Of("::ffff:10.0.0.1"), Of("10.0.0.1"));
+        Assert.NotEqual(Of("10.0.0.2"), Of("10.0.0.1"));
+        Assert.Equal(Of("2001:db8::1"), Of("2001:db8::2"));
+        Assert.NotEqual(Of("2001:db8:0:1::1"), Of("2001:db8::1"));
+
+        static int Of(string address, string? token = null)
+        {
+            Caller caller = Caller.Of(IPAddress.Parse(address));
+            return (token is null ? caller : caller.With(new TokenFile.Token([], [], token, token))).Client;
+        }
+    }
+
+    [Theory]
+    [InlineData("the-token-of-the-shop admin the shop", "the shop")]
+    [InlineData("# tokens\nthe-token-of-the-shop admin", "the token in line 2")]
+    [InlineData(null, "10.0.0.2")]
+    public async Task The_log_names_callers_by_token_or_address_but_shows_no_secret(string? file, string name)
+    {
+        await File.WriteAllTextAsync(_file, file);
+        var http = new DefaultHttpContext { Connection = { RemoteIpAddress = IPAddress.Parse("::ffff:10.0.0.2") } };
+        http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(), null));
+        http.Request.Headers.Authorization = "Bearer the-token-of-the-shop";
+        var options = new NodeOptions { DataFolder = "", ApiTokenFile = file is null ? null : _file };
+
+        await new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
+
+        Assert.Equal(name, Caller.Of(http).Name);
+    }
+
+    [Theory]
+    [InlineData(false, true, "10.0.0.2:5001", 403)]
+    [InlineData(false, true, "10.0.0.3:5001", 200, "10.0.0.2")]
+    [InlineData(true, true, "10.0.0.3:5001", 200)]
+    [InlineData(true, false, "10.0.0.2:5001", 200)]
+    [InlineData(true, false, "[::ffff:10.0.0.2]:5001", 200)]
+    [InlineData(true, false, "10.0.0.3:5001", 403)]
+    public async Task Without_tokens_the_leader_trusts_calls_that_the_machines_of_its_nodes_forward(
+        bool isPassedOn, bool hasJoinToken, string node, int expected, string self = "10.0.0.1")
+    {
+        var http = new DefaultHttpContext
+        {
+            Connection = { RemoteIpAddress = IPAddress.Parse("10.0.0.2"), LocalIpAddress = IPAddress.Parse(self) },
+        };
+        http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(new RequiredScope("admin")), null));
+        if (isPassedOn)
+        {
+            LeaderCalls.AcceptPassedOn(http, "/backup");
+        }
+
+        var options = new NodeOptions { DataFolder = "", JoinTokenFile = hasJoinToken ? "token" : null };
+        var roster = new Roster { Nodes = [new KnownNode(new Member { Address = node }, TimeSpan.Zero)] };
+        var tokens = new ApiTokens(options, roster, _time, _log.For<ApiTokens>());
+        await tokens.CheckAsync(http, _ => Task.CompletedTask);
+        Assert.Equal(expected, http.Response.StatusCode);
+    }
+
+    [Fact]
+    public async Task The_cluster_port_gives_no_right_that_the_token_does_not_have()
+    {
+        await File.WriteAllTextAsync(_file, "the-token-of-pull pull");
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = _file });
+        await cluster.StartAsync();
+        using var client = new HttpClient
+        {
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        string nodes = $"http://{cluster.OptionsOf(0).ClusterListen}/api";
+        Assert.Equal(HttpStatusCode.Unauthorized, (await client.GetAsync($"{nodes}/jobs")).StatusCode);
+        Assert.Equal(HttpStatusCode.Unauthorized, (await client.PostAsync($"{nodes}/drain", null)).StatusCode);
+        client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", "the-token-of-pull");
+        Assert.Equal(HttpStatusCode.OK, (await client.GetAsync($"{nodes}/jobs")).StatusCode);
+        Assert.Equal(HttpStatusCode.Forbidden, (await client.PostAsync($"{nodes}/drain", null)).StatusCode);
+    }
+
+    [Theory]
+    [InlineData("", "contains no tokens")]
+    [InlineData("token-that-may-pull", "line 1: expected TOKEN SCOPE")]
+    [InlineData("token-that-may-pull pull,", "line 1: expected TOKEN SCOPE")]
+    [InlineData("\nshort pull", "line 2: a token must have 16 to 256 letters")]
+    [InlineData("token-that-may-pull pull,read-only", "line 1: expected TOKEN SCOPE")]
+    [InlineData("* admin", "line 1: callers without a token cannot have the scope admin")]
+    [InlineData("token-that-may-pull\"and-more pull", "line 1: a token must have 16 to 256 letters")]
+    public void A_wrong_line_is_named_and_no_token_is_shown(string text, string reason)
+    {
+        File.WriteAllText(_file, text);
+        string message = Assert.Throws<IOException>(() => new TokenFile(_file, hasScopes: true)).Message;
+        Assert.Contains(reason, message);
+        Assert.DoesNotContain("token-that", message);
+    }
+
+    [Theory]
+    [InlineData("the-token-of-the-shop enqueue,pull the shop\r\n")]
+    [InlineData("\uFEFF# clients\r\n\r\nthe-token-of-the-shop\tEnqueue, Pull  the  shop  # since 2026\r\n")]
+    [InlineData("\"the-token-of-the-shop enqueue ; pull the shop\"")]
+    [InlineData("'the-token-of-the-shop' enqueue,pull the shop")]
+    [InlineData("Authorization: Bearer the-token-of-the-shop enqueue,pull the shop")]
+    public void Tokens_are_read_however_they_were_saved(string text)
+    {
+        foreach (Encoding encoding in new[] { Encoding.UTF8, Encoding.Unicode, Encoding.BigEndianUnicode })
+        {
+            File.WriteAllBytes(_file, encoding.GetBytes(text));
+            TokenFile.Token token = new TokenFile(_file, hasScopes: true).Find("the-token-of-the-shop")!;
+            Assert.Equal(["enqueue", "pull"], token.Scopes);
+            Assert.Equal("the shop", token.Name);
+            Assert.Equal("the-token-of-the-shop", new TokenFile(_file, hasScopes: false).First);
+        }
+    }
+
+    [Theory]
+    [InlineData("pull Shop, Berlin", "pull", "Shop, Berlin")]
+    [InlineData("pull shop #1", "pull", "shop #1")]
+    [InlineData("admin", "admin", "the-token-of-the-shop")]
+    public void A_name_may_have_commas_and_numbers(string text, string scope, string name)
+    {
+        File.WriteAllText(_file, $"the-token-of-the-shop {text}");
+        TokenFile.Token token = new TokenFile(_file, hasScopes: true).Find("the-token-of-the-shop")!;
+        Assert.Equal((scope, name), (Assert.Single(token.Scopes), token.Name));
+    }
+
+    [Fact]
+    public void A_file_that_cannot_be_read_is_named_with_the_remedy()
+    {
+        Assert.Contains("/nowhere does not exist", Assert.Throws<IOException>(() => new TokenFile("/nowhere", false)).Message);
+        Assert.Contains("name a file in it", Assert.Throws<IOException>(() => new TokenFile("/tmp", false)).Message);
+    }
+
+    [Fact]
+    public async Task Nodes_accept_all_join_tokens_of_the_file()
+    {
+        await File.WriteAllTextAsync(_file, "the-old-join-token\nthe-new-join-token\n");
+        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", JoinTokenFile = _file });
+        Assert.Equal(HttpStatusCode.OK, await JoinAsync("the-new-join-token"));
+        Assert.Equal(HttpStatusCode.Forbidden, await JoinAsync("the-token-of-another-cluster"));
+        Assert.Contains("it sent a different join token", Assert.Single(_log.Lines));
+
+        async Task<HttpStatusCode> JoinAsync(string token)
+        {
+            using var client = new HttpClient();
+            using var request = new HttpRequestMessage(HttpMethod.Get, $"{node.Urls.Single()}/open");
+            JoinToken.AddTo(request, token);
+            using HttpResponseMessage answer = await client.SendAsync(request);
+            return answer.StatusCode;
+        }
+    }
+
+    public void Dispose() => File.Delete(_file);
+
+    private static async Task<HttpResponseMessage> CallAsync(
+        WebApplication node, string path, string? token, string? host = null, string? origin = null)
+    {
+        using var client = new HttpClient();
+        using var request = new HttpRequestMessage(HttpMethod.Get, node.Urls.Single() + path);
+        request.Headers.Host = host;
+        request.Headers.Authorization = token is null ? null : new AuthenticationHeaderValue("Bearer", token);
+        if (origin is not null)
+        {
+            request.Headers.Add("Origin", origin);
+        }
+
+        return await client.SendAsync(request);
+    }
+
+    private Task<WebApplication> StartAsync(NodeOptions options) => LocalServer.StartAsync(app =>
+    {
+        var tokens = new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>());
+        app.Use(tokens.CheckAsync);
+        tokens.MapCaller(app);
+        app.Use(new JoinToken(options, _refusals, _time, _log.For<JoinToken>()).CheckAsync);
+        app.MapGet("/open", () => Results.Ok()).AllowAnonymous();
+        app.MapGet("/read", () => Results.Ok());
+        app.MapGet("/endless", async (HttpContext http) =>
+        {
+            await http.Response.Body.FlushAsync();
+            await Task.Delay(Timeout.Infinite, http.RequestAborted);
+        });
+        app.MapGet("/enqueue", () => Results.Ok()).RequireScope("enqueue");
+        app.MapGet("/cancel", () => Results.Ok()).RequireScope("enqueue", ofToken: true);
+        app.MapGet("/admin", () => Results.Ok()).RequireScope("admin");
+    });
+}

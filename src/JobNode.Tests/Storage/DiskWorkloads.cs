@@ -1,0 +1,358 @@
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using Google.Protobuf;
+using JobNode.Api.Status;
+using JobNode.Protocol;
+using JobNode.Raft.DotNext;
+using JobNode.Storage;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Raft;
+using JobNode.Tests.Storage.Legacy;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace JobNode.Tests.Storage;
+
+/// <summary>All that the product does with a disk, for <see cref="CrashPoints"/>.</summary>
+internal static class DiskWorkloads
+{
+    public static IReadOnlyDictionary<string, Func<DiskWorkload>> All { get; } = new Dictionary<string, Func<DiskWorkload>>
+    {
+        ["votes and entries"] = () => new VotesAndEntries(),
+        ["own snapshot"] = () => new OwnSnapshot(),
+        ["received snapshot"] = () => new ReceivedSnapshot(),
+        ["small files"] = () => new SmallFiles(),
+        ["set aside"] = () => new SetAside(),
+        ["recover"] = () => new Recover(),
+        ["restore"] = () => new Restore(),
+        ["backup"] = () => new Backup(),
+        ["log of 0.2"] = () => new OldLogConversion(),
+    };
+
+    private static string NodeIn(string root) => Path.Combine(root, "lib", "node");
+
+    /// <summary>Returns what 'jobnode check' says about the jobs.</summary>
+    private static async Task<string> DescribeAsync(string root) =>
+        (await OfflineData.CheckAsync(NodeIn(root), default)).Split("is intact: ")[1].Split("),")[0];
+
+    /// <summary>A voter must keep its id, its vote and every entry that it has acknowledged.</summary>
+    private abstract class Voter : DiskWorkload
+    {
+        private string? _id;
+        private long _votedTerm;
+        private (long Index, long Term) _last;
+
+        public override string Acknowledged => $"vote in term {_votedTerm}, entry {_last}, {(_id is null ? "no id" : "id")}";
+
+        public override bool Restarts => true;
+
+        protected virtual long BytesPerFile => 300;
+
+        protected virtual int EntriesPerSnapshot => int.MaxValue;
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await using LogUnderTest log = await OpenAsync(root);
+            await RunAsync(log, disk);
+        }
+
+        /// <summary>Whatever it finds, it would acknowledge to a leader without writing it again.</summary>
+        public override async Task RestartAsync(string root, SimulatedDisk disk)
+        {
+            await using LogUnderTest log = await OpenAsync(root);
+            Stored(log.Log.LastIndex, TermOf(log, log.Log.LastIndex));
+            disk.CutPower();
+        }
+
+        public override async Task CheckAsync(string root)
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
+            Assert.Equal(_id ?? log.Folder.NodeId, log.Folder.NodeId);
+            Assert.InRange(log.Log.Term, _votedTerm, long.MaxValue);
+            bool hasVoted = _votedTerm > 0 && log.Log.Term == _votedTerm;
+            Assert.False(hasVoted && log.Raft.IsVotedFor(LogUnderTest.Node(2)), "it would vote twice");
+            Assert.InRange(log.Log.LastIndex, _last.Index, long.MaxValue);
+            Assert.InRange(TermOf(log, _last.Index), _last.Term, long.MaxValue);
+        }
+
+        protected abstract Task RunAsync(LogUnderTest log, SimulatedDisk disk);
+
+        protected void Voted(long term) => _votedTerm = term;
+
+        protected void Stored(long index, long term) => _last = (index, term);
+
+        protected async Task AppendAsync(LogUnderTest log, long index, long term)
+        {
+            await log.AppendAsync(index, term);
+            Stored(index, term);
+        }
+
+        /// <summary>Returns the term of an entry, or of the snapshot that has it.</summary>
+        private static long TermOf(LogUnderTest log, long index) =>
+            log.Log.Read(index, index) is [var entry] ? entry.Term : log.Jobs.Snapshot?.Term ?? 0;
+
+        private async Task<LogUnderTest> OpenAsync(string root)
+        {
+            LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), BytesPerFile, EntriesPerSnapshot);
+            _id = log.Folder.NodeId;
+            return log;
+        }
+    }
+
+    /// <summary>A new node votes, gets entries on both paths, is elected, and commits one.</summary>
+    private sealed class VotesAndEntries : Voter
+    {
+        protected override long BytesPerFile => 600;
+
+        /// <summary>If it is killed before it has synced the names above its directory, it leaves them to the system.</summary>
+        public override Task PrepareAsync(string root) => Task.FromResult(Directory.CreateDirectory(NodeIn(root)));
+
+        protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
+        {
+            await log.Raft.UpdateTermAsync(1, resetLastVote: true);
+            await log.Raft.UpdateVotedForAsync(LogUnderTest.Node(1));
+            Voted(1);
+            await AppendAsync(log, 1, 1);
+
+            byte[] content = LogUnderTest.EntryOf(1, size: 1_500).Content.ToArray();
+            Stored(log.Log.Store(new NewEntries { Term = 1, First = 2, Entries = { ByteString.CopyFrom(content) } }), 1);
+
+            Voted(await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
+            long index = log.Log.AppendFirst(2, content);
+            log.Log.Agree(index);
+            await ClusterUnderTest.UntilAsync(() => log.Log.Committed == index || !disk.HasPower, "the entry is committed");
+            if (log.Log.Committed == index)
+            {
+                Stored(index, 2);
+            }
+        }
+    }
+
+    /// <summary>A snapshot makes the first files of the journal unnecessary.</summary>
+    private sealed class OwnSnapshot : Voter
+    {
+        private const int Entries = 6;
+
+        protected override int EntriesPerSnapshot => Entries;
+
+        public override async Task PrepareAsync(string root)
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), BytesPerFile);
+            for (int index = 1; index <= Entries; index++)
+            {
+                await AppendAsync(log, index, 1);
+            }
+        }
+
+        protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
+        {
+            await log.CommitAsync(Entries);
+            await ClusterUnderTest.UntilAsync(
+                () => log.Jobs.Snapshot is not null || log.SnapshotFailure is not null, "the snapshot is written");
+            await log.ApplyAsync();
+        }
+    }
+
+    /// <summary>A leader's snapshot replaces entries of an earlier term.</summary>
+    private sealed class ReceivedSnapshot : Voter
+    {
+        protected override long BytesPerFile => 64 << 20;
+
+        public override async Task PrepareAsync(string root)
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
+            await log.AppendAsync(1, 1, 1, 1);
+            SnapshotFile.Write(Path.GetDirectoryName(root)!, 2, 2, log.Jobs.Freeze().State.Write);
+        }
+
+        protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
+        {
+            string outside = Path.GetFullPath(Path.Combine(log.Folder.Root, "../../.."));
+            await log.Raft.AppendAsync(SnapshotFile.FindNewest(outside)!.Remember(), 2);
+            Stored(2, 2);
+            await AppendAsync(log, 3, 2);
+        }
+    }
+
+    /// <summary>Each file of a new data directory is missing, or has all of what was last written.</summary>
+    private sealed class SmallFiles : DiskWorkload
+    {
+        private static readonly Uri s_address = new("http://10.0.0.1:5001/");
+
+        private readonly Dictionary<string, byte[]> _files = [];
+
+        public override string Acknowledged => string.Join(' ', _files.Keys);
+
+        public override Task RunAsync(string root, SimulatedDisk disk)
+        {
+            using var folder = new DataFolder(NodeIn(root));
+            Note("node-id");
+            folder.Founders = [folder.NodeId];
+            Note("founders");
+            folder.KnownVoters = ["node-0123456789abcdef 10.0.0.2:5001"];
+            Note("known-voters");
+            folder.NoteLog();
+            Note("log");
+
+            // As DotNext does for a lone voter.
+            File.WriteAllText(folder.Voters, $"the only voter is {VoterName.Of(folder.NodeId)}");
+            folder.Sync();
+            Note("voters");
+
+            var logbook = new Logbook(folder, TimeProvider.System, NullLogger<Logbook>.Instance);
+            logbook.Add(new LogbookPages { Events = { new PastEvent { TimeMs = 60_000, Text = "started" } } });
+            logbook.Save();
+            if (disk.HasPower)
+            {
+                Note("logbook");
+            }
+
+            // DotNext has begun to overwrite its list.
+            File.WriteAllText(folder.Voters, "");
+            return Task.CompletedTask;
+
+            void Note(string name) => _files[name] = File.ReadAllBytes(Path.Combine(folder.Root, name));
+        }
+
+        public override Task CheckAsync(string root)
+        {
+            using var folder = new DataFolder(NodeIn(root));
+            folder.NameVoter(s_address);
+            folder.RequireIntactVoters();
+            Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(folder.Root, file.Key))));
+            if (_files.ContainsKey("voters"))
+            {
+                Assert.Equal($"the only voter is {VoterName.Of(folder.NodeId)}", File.ReadAllText(folder.Voters));
+            }
+
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>The node is the old one with all its files, or a new one with none of them beside the old one.</summary>
+    private class SetAside : DiskWorkload
+    {
+        private string _oldId = "";
+        private string _oldJobs = "";
+        private bool _isDone;
+
+        public override string Acknowledged => _isDone ? "done" : "nothing";
+
+        protected virtual bool KeepsJobs => false;
+
+        public override async Task PrepareAsync(string root)
+        {
+            FormatTests.Unpack("0.4", NodeIn(root));
+            _oldJobs = await DescribeAsync(root);
+            _oldId = await File.ReadAllTextAsync(Path.Combine(NodeIn(root), "node-id"));
+        }
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await ChangeAsync(NodeIn(root));
+            _isDone = true;
+        }
+
+        public override async Task CheckAsync(string root)
+        {
+            string node = NodeIn(root);
+            new DataFolder(node).Dispose();
+            bool isOld = await File.ReadAllTextAsync(Path.Combine(node, "node-id")) == _oldId;
+            Assert.False(isOld && _isDone, "the old node is back");
+            Assert.Equal(isOld || KeepsJobs ? _oldJobs : "0 jobs (0 to do, 0 to pull", await DescribeAsync(root));
+            string old = isOld ? node : Assert.Single(Directory.GetDirectories(node, "set-aside-*"));
+            Assert.Equal(_oldId, await File.ReadAllTextAsync(Path.Combine(old, "node-id")));
+            foreach (string part in (string[])["journal", "log", "voters"])
+            {
+                Assert.Equal((part, true, isOld), (part, Path.Exists($"{old}/{part}"), Path.Exists($"{node}/{part}")));
+            }
+        }
+
+        protected virtual Task ChangeAsync(string node)
+        {
+            using var folder = new DataFolder(node);
+            return Task.FromResult(folder.SetAside());
+        }
+    }
+
+    /// <summary>Wherever it is interrupted, the directory has all jobs.</summary>
+    private sealed class Recover : SetAside
+    {
+        protected override bool KeepsJobs => true;
+
+        protected override Task ChangeAsync(string node) => OfflineData.RecoverAsync(node, doIt: true, default);
+    }
+
+    private sealed class Restore : DiskWorkload
+    {
+        private string? _jobs;
+
+        public override string Acknowledged => _jobs ?? "nothing";
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await OfflineData.RestoreAsync(FormatTests.Sample("0.4.backup"), NodeIn(root));
+            _jobs = await DescribeAsync(root);
+        }
+
+        public override async Task CheckAsync(string root) =>
+            Assert.Equal(_jobs, _jobs is null ? null : await DescribeAsync(root));
+    }
+
+    /// <summary>The file is the old backup or the new one.</summary>
+    private sealed class Backup : DiskWorkload
+    {
+        private bool _isSaved;
+
+        public override string Acknowledged => _isSaved ? "saved" : "nothing";
+
+        public override Task PrepareAsync(string root) => File.WriteAllTextAsync($"{root}/jobs.backup", "old");
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await using FakeNode node = await FakeNode.StartAsync(_ => "the new one");
+            _isSaved = (await node.RunAsync($"backup {root}/jobs.backup")).Code == 0;
+            Assert.Equal(disk.HasPower, _isSaved);
+        }
+
+        public override async Task CheckAsync(string root) => Assert.Contains(
+            await File.ReadAllTextAsync($"{root}/jobs.backup"), (string[])["the new one", _isSaved ? "the new one" : "old"]);
+    }
+
+    /// <summary>Version 0.2 lost power while it replaced its last entry. Its log is checked, and then converted.</summary>
+    private sealed class OldLogConversion : DiskWorkload
+    {
+        private const string Note = "log/overwriting-from";
+
+        private bool _isChecked;
+
+        public override string Acknowledged => _isChecked ? "checked" : "nothing";
+
+        public override async Task PrepareAsync(string root)
+        {
+            using var data = new DataFolder(NodeIn(root));
+            await using var old = new WriteAheadLog(RaftLog.OptionsFor(data.LogNote), IStateMachine.CreateNoOp());
+            await old.InitializeAsync();
+            await ((IPersistentState)old).AppendAsync(
+                new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(LogUnderTest.EntryOf(1), 3)]), 1, skipCommitted: true);
+            await old.FlushAsync();
+            await File.WriteAllTextAsync(Path.Combine(data.Root, Note), "3");
+        }
+
+        public override async Task RunAsync(string root, SimulatedDisk disk)
+        {
+            await OfflineData.CheckAsync(NodeIn(root), default);
+            _isChecked = true;
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
+        }
+
+        public override async Task CheckAsync(string root)
+        {
+            // Version 0.2 may have gone on after the check. The note would then cut off entries that it has acknowledged.
+            Assert.False(_isChecked && File.Exists(Path.Combine(NodeIn(root), Note)), "the note is back");
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
+            Assert.Equal(2, log.Log.LastIndex);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+using System.Text.RegularExpressions;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Raft;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Storage;
+
+/// <summary>Tests that the product's syncs are enough, and that each of them is needed.</summary>
+public sealed partial class DurabilityTests
+{
+    /// <summary>Each sync by its method and kind, a part of the path if it has several uses, and the workload that needs
+    /// it.</summary>
+    public static TheoryData<string, string, string> Syncs => new()
+    {
+        { "JournalFile.Write Content", "", "votes and entries" },
+        { "JournalFile.WriteEndAgain File", "", "votes and entries" },
+        { "JournalFiles.Begin Folder", "", "received snapshot" },
+        { "JournalFiles.Continue Folder", "", "votes and entries" },
+        { "JournalFiles.DeleteOlder Folder", "", "received snapshot" },
+        { "SnapshotFile.ReceiveAsync File", "", "received snapshot" },
+        { "SnapshotFile.Adopt Folder", "", "received snapshot" },
+        { "DataFolder.Sync Folder", "/node$", "votes and entries" },
+        { "DataFolder.Sync Folder", "/snapshots$", "received snapshot" },
+        { "DataFolder.FinishSettingAside Folder", "", "set aside" },
+        { "DataFolder.SyncBeforeNewNode Folder", "", "recover" },
+        { "DurableFile.CreateFolder Folder", "/lib$", "restore" },
+        { "DurableFile.CreateFolder Folder", "/node$", "set aside" },
+        { "DurableFile.Write File", "/snapshot-", "own snapshot" },
+        { "DurableFile.Write File", "/node-id", "small files" },
+        { "DurableFile.Write File", "/founders", "small files" },
+        { "DurableFile.Write File", "/known-voters", "small files" },
+        { "DurableFile.Write File", "/log.new", "small files" },
+        { "DurableFile.Write File", "/voters", "small files" },
+        { "DurableFile.Write File", "/logbook", "small files" },
+        { "DurableFile.Write Folder", "/node$", "small files" },
+        { "DurableFile.Write Folder", "/snapshots$", "own snapshot" },
+        { "DataVerbs.SaveAsync File", "", "backup" },
+        { "DataVerbs.SaveAsync Folder", "", "backup" },
+        { "OldLog.ConvertAsync Folder", "", "log of 0.2" },
+        { "OldLog.ForgetOverwritten File", "", "log of 0.2" },
+        { "OldLog.ForgetOverwritten Folder", "", "log of 0.2" },
+    };
+
+    public static TheoryData<string> Workloads => [.. DiskWorkloads.All.Keys];
+
+    [Theory]
+    [MemberData(nameof(Workloads))]
+    public async Task Nothing_that_was_acknowledged_is_lost_wherever_the_power_fails(string workload)
+    {
+        string? loss = await new CrashPoints(DiskWorkloads.All[workload]).FindLossAsync();
+        Assert.True(loss is null, loss);
+    }
+
+    [Theory]
+    [MemberData(nameof(Syncs))]
+    public async Task Something_is_lost_without_this_sync(string sync, string path, string workload)
+    {
+        var crashes = new CrashPoints(
+            DiskWorkloads.All[workload],
+            skips: request => sync.EndsWith($".{request.Caller} {request.Kind}", StringComparison.Ordinal)
+                && Regex.IsMatch(request.Path, path, RegexOptions.None, Regex.InfiniteMatchTimeout));
+
+        Assert.NotNull(await crashes.FindLossAsync());
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task A_node_knows_its_voters_after_a_power_failure(int nodes)
+    {
+        await using var cluster = new ClusterUnderTest(nodes);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync([.. cluster.Running]);
+        await cluster.EnqueueAsync(0);
+        int leader = await cluster.WaitForLeaderAsync();
+        byte[] voters = await File.ReadAllBytesAsync(cluster.Get<DataFolder>(leader).Voters);
+
+        await cluster.CrashAsync([.. cluster.Running]);
+
+        await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataFolder);
+        left.Folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
+        Assert.Equal(voters, await File.ReadAllBytesAsync(left.Folder.Voters));
+    }
+
+    [Fact]
+    public async Task A_leader_commits_no_entry_before_its_own_disk_has_it()
+    {
+        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using (var disk = new SimulatedDisk(folder))
+        {
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(folder);
+            disk.Hang();
+            log.Log.Agree(log.Log.AppendFirst(log.Log.Term, []));
+            long meanwhile = log.Log.Committed;
+            disk.Release();
+
+            await log.Raft.WaitForApplyAsync(1);
+            Assert.Equal(0, meanwhile);
+        }
+
+        Directory.Delete(folder, recursive: true);
+    }
+
+    [Fact]
+    public void The_table_has_every_sync_of_the_product()
+    {
+        var found = new List<string>();
+        foreach (string file in Directory.GetFiles(Repository.PathOf("src/JobNode"), "*.cs", SearchOption.AllDirectories))
+        {
+            string type = Path.GetFileNameWithoutExtension(file);
+            string method = "";
+            foreach (string line in File.ReadLines(file))
+            {
+                method = Declaration().Match(line) is { Success: true } declared ? declared.Groups["name"].Value : method;
+                bool isInside = type == nameof(DurableFile) && !method.StartsWith("Sync", StringComparison.Ordinal);
+                if (Call().Match(line) is { Success: true } call && (isInside || call.Groups["type"].Success))
+                {
+                    found.Add($"{type}.{method} {(call.Groups["kind"].Success ? call.Groups["kind"].Value : "File")}");
+                }
+            }
+        }
+
+        Assert.Equal(Syncs.Select(row => (string)row[0]).Distinct().Order(), found.Order());
+    }
+
+    [GeneratedRegex(@"^    (public|internal|private) [^=]*?(?<name>\w+)\(", RegexOptions.ExplicitCapture, 60_000)]
+    private static partial Regex Declaration();
+
+    [GeneratedRegex(@"^[^/]*?(?<type>DurableFile\.)?\bSync(?<kind>Content|Folder)?\(", RegexOptions.ExplicitCapture, 60_000)]
+    private static partial Regex Call();
+}

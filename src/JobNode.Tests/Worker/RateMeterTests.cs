@@ -1,0 +1,91 @@
+using JobNode.Worker;
+
+namespace JobNode.Tests.Worker;
+
+public sealed class RateMeterTests
+{
+    /// <summary>The speed of a thread with all of its 16 lanes busy, and with a single chain.</summary>
+    private const double Full = 50_000_000;
+    private const double Chain = 1_800_000;
+
+    [Fact]
+    public void An_idle_node_has_its_kernels_capacity_and_no_throughput()
+    {
+        var meter = new RateMeter(Full, Chain, threads: 1);
+        meter.Sample(TimeSpan.Zero, default);
+        meter.Sample(TimeSpan.FromSeconds(1), default);
+        Assert.Equal((Full, Chain, 0), (meter.Full, meter.Chain, meter.Now));
+    }
+
+    [Fact]
+    public void A_single_call_hardly_changes_the_capacity_even_if_the_system_interrupts_it()
+    {
+        var meter = new RateMeter(Full, Chain, threads: 1);
+        meter.Sample(TimeSpan.Zero, default);
+        meter.Sample(TimeSpan.FromSeconds(1), (4_000, TimeSpan.FromMilliseconds(60), 0.001));
+        Assert.InRange(meter.Full, 0.94 * Full, Full);
+        Assert.Equal(4_000, meter.Now);
+    }
+
+    [Fact]
+    public void On_a_machine_that_is_busy_from_the_start_the_capacity_is_right_after_seconds()
+    {
+        RateMeter meter = AfterSeconds(2, iterationsPerSecond: 500_000, threads: 1, speed: 0.01);
+        Assert.InRange(meter.Full, 0.01 * Full, 0.011 * Full);
+    }
+
+    [Fact]
+    public void The_capacity_hardly_changes_while_other_programs_come_and_go()
+    {
+        var meter = new RateMeter(Full, Chain, threads: 1);
+        double expected = 0;
+        for (int second = 0; second < 200; second++)
+        {
+            meter.Sample(TimeSpan.FromSeconds(second), (0, TimeSpan.FromSeconds(second), expected));
+            expected += second % 10 < 5 ? 1 : 0.2;
+            if (second > 20)
+            {
+                Assert.InRange(meter.Full, 0.5 * Full, 0.7 * Full);
+            }
+        }
+    }
+
+    [Fact]
+    public void One_busy_lane_shows_in_the_throughput_and_not_in_the_capacity()
+    {
+        RateMeter meter = AfterSeconds(10, iterationsPerSecond: Chain, threads: 2, speed: 1);
+        Assert.Equal(Chain, meter.Now, 1.0);
+        Assert.Equal(Full, meter.Full, 1.0);
+    }
+
+    [Fact]
+    public void The_capacity_follows_how_fast_the_threads_really_are_and_stays_when_the_work_ends()
+    {
+        RateMeter meter = AfterSeconds(100, iterationsPerSecond: 10_000_000, threads: 1, speed: 0.2);
+        Assert.Equal(10_000_000, meter.Now, 1.0);
+        for (int second = 100; second < 110; second++)
+        {
+            meter.Sample(TimeSpan.FromSeconds(second), Work(100, 10_000_000, 0.2));
+        }
+
+        Assert.Equal(0, meter.Now);
+        Assert.InRange(meter.Full, 0.2 * Full, 0.202 * Full);
+        Assert.InRange(meter.Chain, 0.2 * Chain, 0.202 * Chain);
+    }
+
+    private static RateMeter AfterSeconds(int seconds, double iterationsPerSecond, int threads, double speed)
+    {
+        var meter = new RateMeter(Full, Chain, threads);
+        for (double second = 0; second <= seconds; second += 0.5)
+        {
+            meter.Sample(TimeSpan.FromSeconds(second), Work(second, iterationsPerSecond, speed));
+        }
+
+        return meter;
+    }
+
+    /// <summary>Simulates a thread that is always hashing, at this share of its initial speed.</summary>
+    private static (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work(
+        double seconds, double iterationsPerSecond, double speed) =>
+        ((ulong)(seconds * iterationsPerSecond), TimeSpan.FromSeconds(seconds), seconds * speed);
+}

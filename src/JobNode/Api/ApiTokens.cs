@@ -1,0 +1,192 @@
+using System.Net;
+using System.Net.NetworkInformation;
+using System.Net.Sockets;
+using JobNode.Membership;
+using JobNode.Security;
+using JobNode.Settings;
+using Microsoft.AspNetCore.Authorization;
+
+namespace JobNode.Api;
+
+/// <summary>
+/// Decides who may call the API. Endpoints require a scope with <c>RequireScope</c>, or admit everybody with
+/// <c>AllowAnonymous</c>; all others accept any token. Without a token file, every call is allowed unless it comes from a web
+/// page of another site, but calls with the scope admin must come from this machine. The file can also give scopes to callers
+/// without a token, and then the same is true of web pages.
+/// </summary>
+internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider time, ILogger<ApiTokens> logger)
+{
+    private const string Bearer = "Bearer ";
+
+    private readonly WatchedFiles<TokenFile>? _file = options.ApiTokenFile is { } path
+        ? new("API tokens", [path], () => new TokenFile(path, hasScopes: true), time, logger)
+        : null;
+
+    /// <summary>The host names of this node. A request with any other may come from an attacker's page (DNS rebinding).</summary>
+    private readonly HashSet<string> _hosts = new(
+        [
+            "localhost",
+            Environment.MachineName,
+            $"{Environment.MachineName}.{IPGlobalProperties.GetIPGlobalProperties().DomainName}",
+            options.Listen.Host,
+            options.ClusterListen.Host,
+            .. options.Advertise is { } advertise ? [advertise.Host] : Array.Empty<string>(),
+            .. options.AllowedHosts,
+        ],
+        StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>Whether pages of this origin may call the node.</summary>
+    public static bool IsAllowed(string origin, NodeOptions options) => Uri.TryCreate(origin, UriKind.Absolute, out Uri? page)
+        && options.AllowedHosts.Contains(page.Host, StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>Middleware of the API port.</summary>
+    public Task CheckAsync(HttpContext http, RequestDelegate next)
+    {
+        // Without an endpoint there is nothing to protect, and the answer is 404.
+        EndpointMetadataCollection? endpoint = http.GetEndpoint()?.Metadata;
+        if (endpoint is null || endpoint.GetMetadata<IAllowAnonymous>() is not null)
+        {
+            return next(http);
+        }
+
+        RequiredScope? scope = endpoint.GetMetadata<RequiredScope>();
+        if (_file is not null)
+        {
+            return RefuseToken(http, scope, _file.Current)?.ExecuteAsync(http) ?? ServeWhileValidAsync(http, next, _file);
+        }
+
+        bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
+        if (Caller.Of(http).IsPassedOn)
+        {
+            // The node that received the call has checked it. But if the cluster port is open, other machines can call it, too.
+            return needsAdmin && options is { ClusterTls: null, JoinTokenFile: null } ? ServeNodeAsync(http, next) : next(http);
+        }
+
+        Problem? problem = RefuseStrangePage(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
+            "Without API tokens, only programs on a node's own machine may do this. Run jobnode there, or start the nodes "
+            + "with --api-token-file, and send a token with the scope admin."));
+        return problem?.ExecuteAsync(http) ?? next(http);
+    }
+
+    /// <summary>Says who calls and what they may do, so that the dashboard offers nothing else.</summary>
+    public void MapCaller(IEndpointRouteBuilder routes) =>
+        routes.MapGet("/caller", (HttpContext http) => TypedResults.Json(Describe(http), ApiJson.Default.CallerView))
+            .WithName("ReadCaller")
+            .WithSummary("Read who calls, and what they may do")
+            .Produces<CallerView>();
+
+    private CallerView Describe(HttpContext http)
+    {
+        string shown = ShownBy(http);
+        string[] scopes = _file is not null ? _file.Current.Find(shown)?.Scopes ?? []
+            : IsLocal(http) ? ["admin"]
+            : ["enqueue", "cancel", "pull"];
+        return new CallerView(Caller.Of(http).Name, [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(deed =>
+            scopes.Contains("admin")
+            || scopes.Contains(deed)
+            || (deed == "cancel" && shown.Length > 0 && scopes.Contains("enqueue")))]);
+    }
+
+    private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
+        && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
+
+    /// <returns>The token of the call, or an empty string.</returns>
+    private static string ShownBy(HttpContext http)
+    {
+        string header = http.Request.Headers.Authorization.ToString();
+        return header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : "";
+    }
+
+    private async Task ServeWhileValidAsync(HttpContext http, RequestDelegate next, WatchedFiles<TokenFile> file)
+    {
+        await using ITimer check = file.EndWithToken(ShownBy(http), http.Abort, time);
+        await next(http);
+    }
+
+    private async Task ServeNodeAsync(HttpContext http, RequestDelegate next)
+    {
+        IPAddress? remote = http.Connection.RemoteIpAddress;
+        await (await IsOfNodeAsync(remote) ? next(http) : Problems.Forbidden(
+            $"The leader does not know {Refusals.NameOf(remote)} as the address of a node: make this call on the leader's own "
+            + $"machine, {Refusals.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with --join-token-file.")
+            .ExecuteAsync(http));
+    }
+
+    /// <summary>Whether a node of this cluster has this address. Only the leader knows.</summary>
+    private async Task<bool> IsOfNodeAsync(IPAddress? remote)
+    {
+        foreach (KnownNode node in roster.Nodes)
+        {
+            try
+            {
+                string host = new Uri($"http://{node.Member.Address}").DnsSafeHost;
+                if ((await Dns.GetHostAddressesAsync(host)).Any(address => address.MapToIPv6().Equals(remote?.MapToIPv6())))
+                {
+                    return true;
+                }
+            }
+            catch (SocketException)
+            {
+                // Its name is unknown here.
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// A malicious web page can call every node that the browser showing it can reach. Such calls are recognized by their Origin
+    /// header, or by a host name that is not this node's.
+    /// </summary>
+    private Problem? RefuseStrangePage(HttpRequest request)
+    {
+        string host = request.Host.Host;
+        if (host.Length > 0 && !_hosts.Contains(host) && !IPAddress.IsValid(host.AsSpan().Trim("[]")))
+        {
+            return Problems.Forbidden(
+                $"This node does not accept calls for the host name {host}: use its address, or start it with --allow-host "
+                + $"{host}.");
+        }
+
+        string origin = request.Headers.Origin.ToString();
+        bool isOwnPage = origin.Length == 0
+            || (Uri.TryCreate(origin, UriKind.Absolute, out Uri? page) && page.Authority == request.Host.Value);
+        return isOwnPage || IsAllowed(origin, options) ? null : Problems.Forbidden(
+            "Web pages of other sites may not call this node: use the node's own page, or start it with --allow-host and the "
+            + "host name of the other site.");
+    }
+
+    private Problem? RefuseToken(HttpContext http, RequiredScope? required, TokenFile tokens)
+    {
+        string shown = ShownBy(http);
+        bool isShown = shown.Length > 0;
+        string? scope = required?.Name;
+        TokenFile.Token? token = tokens.Find(shown);
+        Caller caller = Caller.Of(http);
+        if (!isShown && token is not null && required?.OfToken != true && (scope is null || token.Has(scope)))
+        {
+            http.Features.Set(caller with { MayOvertake = token.Has("priority") });
+            return caller.IsPassedOn ? null : RefuseStrangePage(http.Request);
+        }
+
+        if (!isShown || token is null)
+        {
+            http.Response.Headers.WWWAuthenticate = isShown ? "Bearer error=\"invalid_token\"" : "Bearer";
+            return Problems.TokenNeeded(isShown
+                ? "This token is not in the node's --api-token-file: ask whoever runs the cluster for a valid one."
+                : "This call needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file FILE "
+                    + "or the variable JOBNODE_TOKEN.");
+        }
+
+        http.Features.Set(caller.With(token));
+        if (scope is null || token.Has(scope))
+        {
+            return null;
+        }
+
+        http.Response.Headers.WWWAuthenticate = $"Bearer error=\"insufficient_scope\", scope=\"{scope}\"";
+        return Problems.Forbidden(
+            $"This token lacks the scope {scope}: use one that has it, or add it to the token's line in the node's "
+            + "--api-token-file.");
+    }
+}

@@ -1,0 +1,201 @@
+using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.Http;
+using JobNode.Api.Legacy;
+using JobNode.Api.Parsing;
+using JobNode.Api.Status;
+using JobNode.Health;
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Scheduler;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace JobNode.Api.Endpoints;
+
+internal static class ClusterEndpoints
+{
+    // What a backup contains.
+    public const string IndexHeader = "Jobnode-Index";
+    public const string DigestHeader = "Jobnode-Digest";
+    public const string JobsHeader = "Jobnode-Jobs";
+
+    public static void MapCluster(this IEndpointRouteBuilder routes)
+    {
+        routes.MapGet("/status", async (HttpContext http, StatusView status) =>
+                new JsonAnswer(await status.DescribeAllAsync(http.RequestAborted)))
+            .WithName("ReadStatus")
+            .WithSummary("Read the state of this node, the cluster and the queue")
+            .Produces<ClusterStatus>();
+        routes.MapGet("/livez", () => Results.Text("alive\n")).AllowAnonymous()
+            .WithName("CheckAlive")
+            .WithSummary("Check that the process is alive")
+            .Produces<string>(contentType: "text/plain");
+        routes.MapGet("/readyz", (StatusView status) => status.Describe().Node is { State: "ready" }
+                ? Results.Text("ready\n")
+                : Problems.NotReady(status.WhyNotReady))
+            .AllowAnonymous()
+            .WithName("CheckReady")
+            .WithSummary("Check that this node can accept jobs")
+            .Produces<string>(contentType: "text/plain");
+        routes.MapOldCalls();
+        routes.MapPost("/drain", DrainAsync).RequireScope("admin")
+            .WithName("Drain")
+            .WithSummary("Stop this node gracefully")
+            .WithDescription("It hands over its work and stops. With leave=true, it also gives up its vote.")
+            .Produces<Done>();
+
+        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
+        routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer changes, EventLog log) =>
+                changes.RunAsync(http, propose => ReleaseAsync(http, id, propose, log)))
+            .RequireScope("admin")
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .WithName("ReleaseMember")
+            .WithSummary("End a node's quarantine")
+            .Produces<Done>();
+        routes.MapDelete("/members/{id}", RemoveAsync).RequireScope("admin")
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .WithName("RemoveMember")
+            .WithSummary("Remove a voter that will not come back")
+            .Produces<Done>();
+        routes.MapPost("/transfer", TransferAsync).RequireScope("admin")
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .WithName("TransferLeadership")
+            .WithSummary("Transfer leadership to another voter")
+            .Produces<Done>();
+        routes.MapGet("/backup", BackUp).RequireScope("admin")
+            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .WithName("BackUp")
+            .WithSummary("Download a backup of the current state");
+    }
+
+    private static JsonAnswer Answer(string detail) => new(new Done(detail));
+
+    private static JsonAnswer DrainAsync(
+        HttpContext http, string? leave, NodeCondition condition, NodeAddress self, NodeLife life)
+    {
+        bool isForGood = false;
+        if (leave is not null && !Values.TryReadSwitch(leave, out isForGood))
+        {
+            throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
+        }
+
+        condition.IsLeaving = isForGood;
+        life.End($"{Caller.Of(http).Name} drained this node{(condition.IsLeaving ? " for good" : "")}");
+        return Answer($"{self.Api} is handing over its work and will then stop.");
+    }
+
+    private static async Task<IResult> ReleaseAsync(
+        HttpContext http, string id, Func<Command, Task<Outcome>> propose, EventLog log)
+    {
+        Outcome outcome = await propose(new Command { Release = id });
+        if (outcome.Code != Code.Ok)
+        {
+            return Answer($"{id} is not in quarantine.");
+        }
+
+        log.Add(http, $"ended the quarantine of {id}", id);
+        return Answer($"{id} gets work again.");
+    }
+
+    private static async Task<IResult> RemoveAsync(
+        HttpContext http, string id, IRaftHttpCluster raft, Roster roster, WorkDesk desk, EventLog log)
+    {
+        KnownNode? node = roster.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
+        if (node is null)
+        {
+            return Problems.MemberUnknown(id);
+        }
+
+        if (!node.IsSilent)
+        {
+            return Problems.MembershipRefused(
+                $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
+        }
+
+        if (VoterName.Find(((IRaftCluster)raft).Members, node.Member) is { } voter)
+        {
+            await raft.RemoveMemberAsync(voter, http.RequestAborted);
+        }
+
+        desk.Forget(VoterName.Of(node.Member));
+
+        log.Add(http, $"removed {node.Member.Address}", node.Member.Id);
+        return Answer($"{node.Member.Address} is no longer a member.");
+    }
+
+    private static async Task<IResult> TransferAsync(
+        HttpContext http, string? to, StatusView view, Handover handover, EventLog log)
+    {
+        IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
+        MemberStatus? wanted = to is null ? null
+            : nodes.FirstOrDefault(node => node.Id == to || node.Address == to || node.ApiAddress == to);
+        if (to is not null && wanted is null)
+        {
+            return Problems.MemberUnknown(to);
+        }
+
+        if (wanted is { Role: "leader" })
+        {
+            return Answer($"{Verdict.NameOf(wanted)} is already the leader.");
+        }
+
+        MemberStatus[] voters = [.. nodes.Where(node => node.Role == "voter")];
+        if (WhyNobodyCanLead(wanted is null ? voters : [wanted]) is { } obstacle)
+        {
+            return Problems.MembershipRefused(obstacle);
+        }
+
+        string? address = await handover.TransferAsync(
+            wanted is null ? null : voters.Where(node => node != wanted).Select(node => node.Address));
+        if (nodes.FirstOrDefault(node => node.Address == address) is not { } next)
+        {
+            return Problems.MembershipRefused(
+                "No other voter took over in time. Try again when 'jobnode status' says that all is well.");
+        }
+
+        string name = Verdict.NameOf(next);
+        log.Add(http, $"transferred leadership to {name}", next.Id);
+        return wanted is null || next == wanted
+            ? Answer($"{name} is the leader now.")
+            : Problems.MembershipRefused($"{name} is the leader now, because {Verdict.NameOf(wanted)} was too slow. Try again.");
+    }
+
+    /// <summary>Returns null if one of these nodes can take over from the leader.</summary>
+    internal static string? WhyNobodyCanLead(IEnumerable<MemberStatus> candidates)
+    {
+        (string Name, string? Reason)[] nodes = [.. candidates.Select(node => (Verdict.NameOf(node), node switch
+        {
+            { Role: "worker" } => "has no vote",
+            { Alive: false } => "does not answer",
+            { Draining: true } => "is shutting down",
+            { Failure: not null } => "had to start over moments ago",
+            { Stalled: true } => "is stalled",
+            { EntriesBehind: > 0 } => "lacks a part of the log",
+            _ => null,
+        }))];
+        return nodes.Length == 0 ? "This is the only voter, so no other node can lead."
+            : nodes.Any(node => node.Reason is null) ? null
+            : $"No other node can lead: {string.Join(", ", nodes.Select(node => $"{node.Name} {node.Reason}"))}.";
+    }
+
+    private static IResult BackUp(HttpContext http, ReplicatedJobs jobs, EventLog log)
+    {
+        log.Add(http, "started a backup");
+        (JobSnapshot state, long index) = jobs.Freeze();
+        (int count, UInt128 digest) = state.Summary;
+        http.Response.Headers[IndexHeader] = $"{index}";
+        http.Response.Headers[DigestHeader] = $"{digest:x32}";
+        http.Response.Headers[JobsHeader] = $"{count}";
+
+        // Snapshots are written synchronously, by a thread of their own.
+        http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
+        return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
+
+        Task WriteAsync(Stream stream) => OwnThread.RunAsync(() => state.Write(stream));
+    }
+}

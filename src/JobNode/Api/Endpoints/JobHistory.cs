@@ -1,0 +1,45 @@
+using JobNode.Api.Parsing;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Scheduler;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>Tells what has happened to a job, as far as the cluster still knows.</summary>
+internal static class JobHistory
+{
+    public static async Task<IResult> ReadAsync(HttpContext http, string id, ReplicatedJobs jobs, WorkDesk desk)
+    {
+        JobId job = Query.Job(id);
+        IReadOnlyList<(long TimeMs, string Node)> stops =
+            await desk.AskAsync(dispatcher => dispatcher.Stops.Of(job), http.RequestAborted) ?? [];
+        return jobs.Read(tables => tables.Find(job) is { } record ? Tell(tables, record, stops) : null) is { } steps
+            ? new JsonAnswer(steps)
+            : Problems.JobUnknown(id);
+    }
+
+    private static List<PastStep> Tell(JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> stops)
+    {
+        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Sent{By(tables.NameClient(job))}") };
+        steps.AddRange(stops.Select(stop => Step(stop.TimeMs, $"Given to {stop.Node}")));
+        if (job.FinishedMs > 0)
+        {
+            steps.Add(Step(job.FinishedMs, job.State == JobState.Cancelled ? "Cancelled" : "Finished"));
+        }
+
+        if (tables.FindPull(job) is { } pull)
+        {
+            string? client = tables.NameClient(pull);
+            steps.Add(Step(pull.TimeMs, pull.Kind == PullKind.Leased
+                ? $"Returns to the queue, unless {client ?? "its consumer"} acknowledges it"
+                : $"Pulled{By(client)}"));
+        }
+
+        return steps;
+    }
+
+    private static string By(string? client) => client is null ? "" : $" by {client}";
+
+    private static PastStep Step(long timeMs, string text) => new(Query.Iso(timeMs), text);
+}

@@ -1,0 +1,210 @@
+using Grpc.Core;
+using JobNode.Forwarding;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Transport;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>
+/// Lets pulls wait for results, at the leader, which knows at once when there are some. Each result wakes the pull that has
+/// waited longest for one like it.
+/// </summary>
+internal sealed class ResultWaiters : IDisposable
+{
+    /// <summary>How often to look whether there are results although pulls wait: a client that was told may be gone.</summary>
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
+
+    private readonly Lock _gate = new();
+
+    /// <summary>The waiting pulls by the key of a batch, or zero for all jobs. A pull may wait for several batches.</summary>
+    private readonly Dictionary<UInt128, LinkedList<Waiter>> _waiting = [];
+    private readonly ReplicatedJobs _jobs;
+    private readonly LeaderFinder _leaders;
+    private readonly ClusterNetwork _network;
+    private readonly EntryClock _clock;
+    private readonly TimeProvider _time;
+    private readonly ITimer _timer;
+    private long _waiters;
+
+    public ResultWaiters(
+        ReplicatedJobs jobs, LeaderFinder leaders, ClusterNetwork network, EntryClock clock, TimeProvider time)
+    {
+        (_jobs, _leaders, _network, _clock, _time) = (jobs, leaders, network, clock, time);
+        _timer = time.CreateTimer(_ => WakeAll(onlyForResults: leaders.IsSelf), null, Timeout.InfiniteTimeSpan, Tick);
+        jobs.Changed += Note;
+    }
+
+    /// <summary>Waits until a pull would probably find something, or the time is up.</summary>
+    /// <param name="batches">The keys of some batches; zero for all jobs.</param>
+    /// <param name="patience">How long to wait.</param>
+    /// <param name="token">Ends the wait with an exception.</param>
+    public async Task WaitAsync(UInt128[] batches, TimeSpan patience, CancellationToken token)
+    {
+        var request = new ResultsRequest { WaitMs = (uint)patience.TotalMilliseconds };
+        request.BatchKeys.Add(batches.Select(batch => batch.ToBytes()));
+        try
+        {
+            string leader = await _leaders.FindAsync(token).AsTask().WaitAsync(patience, _time, token);
+            await (_leaders.IsSelf
+                ? WaitHereAsync(batches, patience, token)
+                : _network.ClientOf(leader).AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
+        }
+        catch (TimeoutException)
+        {
+            // There was no leader. The next call to it will say so.
+        }
+        catch (RpcException) when (!token.IsCancellationRequested)
+        {
+            // It has lost its place, or is of a version that does not know this call.
+            await Task.Delay(Tick, _time, token);
+        }
+    }
+
+    /// <summary>Waits at the leader.</summary>
+    public async Task WaitHereAsync(UInt128[] batches, TimeSpan patience, CancellationToken token)
+    {
+        Waiter waiter = Add(batches);
+        try
+        {
+            // Look only after this, so that no result arrives unnoticed in between.
+            if (!HasResults(batches))
+            {
+                await waiter.News.Task.WaitAsync(patience, _time, token);
+            }
+        }
+        catch (TimeoutException)
+        {
+            // There was none.
+        }
+        finally
+        {
+            Remove(waiter);
+        }
+    }
+
+    public void Dispose() => _timer.Dispose();
+
+    private Waiter Add(UInt128[] batches)
+    {
+        lock (_gate)
+        {
+            var waiter = new Waiter(++_waiters);
+            if (_waiting.Count == 0)
+            {
+                _timer.Change(Tick, Tick);
+            }
+
+            foreach (UInt128 batch in batches)
+            {
+                if (!_waiting.TryGetValue(batch, out LinkedList<Waiter>? line))
+                {
+                    _waiting[batch] = line = [];
+                }
+
+                waiter.Places.Add((batch, line.AddLast(waiter)));
+            }
+
+            return waiter;
+        }
+    }
+
+    private void Remove(Waiter waiter)
+    {
+        lock (_gate)
+        {
+            foreach ((UInt128 batch, LinkedListNode<Waiter> place) in waiter.Places)
+            {
+                LinkedList<Waiter> line = place.List!;
+                line.Remove(place);
+                if (line.Count == 0)
+                {
+                    _waiting.Remove(batch);
+                }
+            }
+
+            waiter.Places.Clear();
+            if (_waiting.Count == 0)
+            {
+                _timer.Change(Timeout.InfiniteTimeSpan, Tick);
+            }
+        }
+    }
+
+    private void Note(IReadOnlyList<JobEvent> changes)
+    {
+        lock (_gate)
+        {
+            if (_waiting.Count == 0)
+            {
+                return;
+            }
+        }
+
+        if (changes.Any(change => change.Kind is JobEventKind.Returned or JobEventKind.Reset))
+        {
+            WakeAll(onlyForResults: true);
+            return;
+        }
+
+        UInt128[] batches = _jobs.Read(tables => changes
+            .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedFinished)
+            .Where(change => tables.Find(change.Id) is { State: JobState.Completed })
+            .Select(change => tables.Labels.BatchOf(change.Id.Value))
+            .ToArray());
+        lock (_gate)
+        {
+            foreach (UInt128 batch in batches)
+            {
+                Waiter? first = FirstOf(default);
+                Waiter? firstOfBatch = FirstOf(batch);
+                Wake(first is null || firstOfBatch?.Number < first.Number ? firstOfBatch : first);
+            }
+        }
+
+        Waiter? FirstOf(UInt128 batch) => _waiting.GetValueOrDefault(batch)?.First?.Value;
+    }
+
+    /// <summary>Wakes all pulls for which there may be results. Without leadership, nobody should wait here.</summary>
+    private void WakeAll(bool onlyForResults)
+    {
+        UInt128[] batches;
+        lock (_gate)
+        {
+            batches = [.. _waiting.Keys];
+        }
+
+        foreach (UInt128 batch in batches.Where(batch => !onlyForResults || HasResults([batch])))
+        {
+            lock (_gate)
+            {
+                while (_waiting.GetValueOrDefault(batch)?.First is { } next)
+                {
+                    Wake(next.Value);
+                }
+            }
+        }
+    }
+
+    private void Wake(Waiter? waiter)
+    {
+        if (waiter is not null)
+        {
+            Remove(waiter);
+            waiter.News.TrySetResult();
+        }
+    }
+
+    private bool HasResults(UInt128[] batches) => _jobs.Read(tables => tables.HasResults(batches, _clock.NowMs(tables)));
+
+    /// <param name="number">Smaller numbers have waited longer.</param>
+    private sealed class Waiter(long number)
+    {
+        public long Number => number;
+
+        public List<(UInt128 Batch, LinkedListNode<Waiter> Place)> Places { get; } = [];
+
+        public TaskCompletionSource News { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}

@@ -1,0 +1,195 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Runtime.CompilerServices;
+using System.Text;
+
+namespace JobNode.Api.Parsing;
+
+/// <summary>
+/// Reads a multipart body (RFC 2046, section 5.1). As a <see cref="PipeReader"/>, it returns the content of the current part
+/// straight from Kestrel's buffers. The framework's MultipartReader would copy it twice, and keep a buffer per request.
+/// </summary>
+/// <remarks>As that one does, it throws <see cref="IOException"/> if the body ends early, and <see cref="InvalidDataException"/>
+/// if it is malformed. It aborts the request if the client stalls.</remarks>
+internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan silenceMax) : PipeReader
+{
+    private const int HeaderBytesMax = 16 << 10;
+    private const int BoundaryLineBytesMax = 100;
+
+    private readonly PipeReader _body = http.Request.BodyReader;
+    private readonly byte[] _delimiter = Encoding.UTF8.GetBytes($"\r\n--{boundary}");
+
+    /// <summary>What was last read from the body, and the content of the part in it.</summary>
+    private ReadOnlySequence<byte> _buffer;
+    private ReadResult _content;
+    private bool _isInPreamble = true;
+
+    /// <summary>Whether the current part has been consumed, with the delimiter after it.</summary>
+    private bool _isPartConsumed;
+
+    /// <summary>The body may begin with the first boundary, without a line end before it.</summary>
+    private ReadOnlySpan<byte> Delimiter => _delimiter.AsSpan(_isInPreamble ? 2 : 0);
+
+    /// <summary>Skips the rest of the current part.</summary>
+    /// <returns>The header lines of the next part, or null at the end of the form.</returns>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<List<(string Name, string Value)>?> ReadHeadersAsync()
+    {
+        for (long skipped = 0; !_isPartConsumed;)
+        {
+            ReadResult read = await ReadAsync(http.RequestAborted);
+            skipped += read.Buffer.Length;
+            AdvanceTo(read.Buffer.End);
+            if (_isInPreamble && skipped > HeaderBytesMax)
+            {
+                throw new InvalidDataException($"Its boundary is not within the first {HeaderBytesMax} bytes");
+            }
+        }
+
+        (_isInPreamble, _isPartConsumed) = (false, false);
+        switch ((await ReadLineAsync(BoundaryLineBytesMax)).Trim())
+        {
+            case "--":
+                await SkipEpilogueAsync();
+                return null;
+            case not "":
+                throw new IOException("There is data on a boundary line");
+        }
+
+        var headers = new List<(string Name, string Value)>();
+        for (int left = HeaderBytesMax; await ReadLineAsync(left) is { Length: > 0 } line; left -= line.Length)
+        {
+            int colon = line.IndexOf(':', StringComparison.Ordinal);
+            headers.Add(colon > 0
+                ? (line[..colon], line[(colon + 1)..].Trim())
+                : throw new InvalidDataException($"Invalid header line: {Query.Quote(line)}"));
+        }
+
+        return headers;
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+    {
+        if (_isPartConsumed)
+        {
+            return new ReadResult(default, isCanceled: false, isCompleted: true);
+        }
+
+        while (true)
+        {
+            ReadResult read = await ReadBodyAsync();
+            _buffer = read.Buffer;
+            long length = FindDelimiter(_buffer, Delimiter, out bool isWhole);
+            if (isWhole || (length > 0 && !read.IsCompleted))
+            {
+                return _content = new ReadResult(_buffer.Slice(0, length), isCanceled: false, isCompleted: isWhole);
+            }
+
+            _body.AdvanceTo(_buffer.Start, _buffer.End);
+            if (read.IsCompleted)
+            {
+                throw new IOException("The form has no closing boundary");
+            }
+        }
+    }
+
+    public override void AdvanceTo(SequencePosition consumed)
+    {
+        if (!_isPartConsumed)
+        {
+            _isPartConsumed = _content.IsCompleted && _content.Buffer.Slice(consumed).IsEmpty;
+            _body.AdvanceTo(_isPartConsumed ? _buffer.GetPosition(Delimiter.Length, consumed) : consumed);
+        }
+    }
+
+    /// <summary>Not supported: what is not consumed is returned again at once.</summary>
+    public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => throw new NotSupportedException();
+
+    public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
+
+    public override void CancelPendingRead() => throw new NotSupportedException();
+
+    public override void Complete(Exception? exception = null)
+    {
+        // The body belongs to the request.
+    }
+
+    /// <summary>Returns the offset of the first delimiter, or of a prefix of one at the end, or else the length.</summary>
+    private static long FindDelimiter(in ReadOnlySequence<byte> buffer, ReadOnlySpan<byte> delimiter, out bool isWhole)
+    {
+        Span<byte> candidate = stackalloc byte[delimiter.Length];
+        long offset = 0;
+        foreach (ReadOnlyMemory<byte> segment in buffer)
+        {
+            ReadOnlySpan<byte> bytes = segment.Span;
+            if (bytes.IndexOf(delimiter) is >= 0 and int found)
+            {
+                isWhole = true;
+                return offset + found;
+            }
+
+            // It may straddle segments.
+            for (int at = Math.Max(0, bytes.Length - delimiter.Length + 1); at < bytes.Length; at++)
+            {
+                if (bytes[at] == delimiter[0])
+                {
+                    int length = (int)Math.Min(delimiter.Length, buffer.Length - offset - at);
+                    buffer.Slice(offset + at, length).CopyTo(candidate);
+                    if (delimiter.StartsWith(candidate[..length]))
+                    {
+                        isWhole = length == delimiter.Length;
+                        return offset + at;
+                    }
+                }
+            }
+
+            offset += bytes.Length;
+        }
+
+        isWhole = false;
+        return offset;
+    }
+
+    private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).OrCutAsync(http, silenceMax);
+
+    /// <summary>Reads up to the next CRLF, or to the end of the body.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<string> ReadLineAsync(int bytesMax)
+    {
+        while (true)
+        {
+            ReadResult read = await ReadBodyAsync();
+            long length = FindDelimiter(read.Buffer, "\r\n"u8, out bool isWhole);
+            if (length <= bytesMax && (isWhole || read.IsCompleted))
+            {
+                string line = Encoding.UTF8.GetString(read.Buffer.Slice(0, length));
+                _body.AdvanceTo(isWhole ? read.Buffer.GetPosition(length + 2) : read.Buffer.End);
+                return line;
+            }
+
+            _body.AdvanceTo(read.Buffer.Start, read.Buffer.End);
+            if (length > bytesMax)
+            {
+                throw new InvalidDataException("The headers of a part are too long");
+            }
+        }
+    }
+
+    /// <summary>Reads to the end, because only that shows whether a compressed or chunked body is intact.</summary>
+    private async ValueTask SkipEpilogueAsync()
+    {
+        for (long skipped = 0; skipped <= HeaderBytesMax;)
+        {
+            ReadResult read = await ReadBodyAsync();
+            skipped += read.Buffer.Length;
+            _body.AdvanceTo(read.Buffer.End);
+            if (read.IsCompleted && skipped <= HeaderBytesMax)
+            {
+                return;
+            }
+        }
+
+        throw new InvalidDataException($"More than {HeaderBytesMax} bytes follow its closing boundary");
+    }
+}

@@ -1,0 +1,214 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Net;
+using System.Text;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Settings;
+
+namespace JobNode.Api.Parsing;
+
+/// <summary>
+/// Reads what <c>curl -d "data=Hello"</c> sends. <c>curl --data-binary @file</c> sends the same Content-Type with any content,
+/// which is the data itself. What could be either is refused.
+/// </summary>
+internal static class UrlEncodedFields
+{
+    private const int NameBytesMax = 32;
+    private const int BytesMax = 1 << 20;
+
+    /// <summary>The usual name of the button that sends a web page's form. Other unknown fields may be a part of the data, after
+    /// an ampersand that was not encoded.</summary>
+    private const string Button = "submit";
+
+    private static readonly SearchValues<byte> InNames =
+        SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"u8);
+
+    /// <summary>Adds the other fields to those of the query.</summary>
+    /// <returns>The SHA-512 of the data, or null if the body has no fields. Then it can still be read.</returns>
+    /// <exception cref="ProblemException">It is not clear whether it has.</exception>
+    public static async Task<Digest512?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
+    {
+        PipeReader body = http.Request.BodyReader;
+        ReadResult start = await body.ReadAtLeastAsync(NameBytesMax + 1).OrCutAsync(http, options.SilenceMax);
+        bool mayBeFields = BeginsWithName(start.Buffer.Slice(0, Math.Min(start.Buffer.Length, NameBytesMax + 1)).ToArray());
+        body.AdvanceTo(start.Buffer.Start);
+        if (!mayBeFields)
+        {
+            return null;
+        }
+
+        ReadResult whole = await body.ReadAtLeastAsync(BytesMax).OrCutAsync(http, options.SilenceMax);
+        byte[] text = whole.Buffer.ToArray();
+        bool isWhole = whole.IsCompleted && text.Length < BytesMax;
+
+        // First of all, because Kestrel resets the connection if a refusal leaves the body in the middle of a read.
+        body.AdvanceTo(whole.Buffer.Start);
+        if (!isWhole && FindData(text) is > 0 and var at)
+        {
+            Read(text[..at], isWhole: true, fields);
+            body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(at));
+            return await HashLongAsync(http, fields, options);
+        }
+
+        return Read(text, isWhole, fields) is { } data ? BodyHasher.Hash(data) : null;
+    }
+
+    /// <returns>Where the data begins, or 0 if something else comes before it than settings.</returns>
+    private static int FindData(ReadOnlySpan<byte> body)
+    {
+        for (int start = 0, end; ; start += end + 1)
+        {
+            int equals = body[start..].IndexOf((byte)'=');
+            string? name = equals is > 0 and <= NameBytesMax
+                ? JobFields.InForms.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
+                : null;
+            end = body[start..].IndexOf((byte)'&');
+            if (name is not null && JobFields.IsData(name))
+            {
+                return start + equals + 1;
+            }
+
+            if (name is null || end < 0)
+            {
+                return 0;
+            }
+        }
+    }
+
+    /// <summary>Hashes data as it arrives, and reads the settings after it. Only programs send so much, and they encode spaces
+    /// and line ends; a file would have some.</summary>
+    private static async Task<Digest512> HashLongAsync(HttpContext http, JobFields fields, NodeOptions options)
+    {
+        PipeReader body = http.Request.BodyReader;
+        var hasher = new BodyHasher();
+        long left = options.BodyBytesMax;
+        for (bool isEnd = false; !isEnd;)
+        {
+            ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
+            byte[] piece = read.Buffer.ToArray();
+            int end = piece.AsSpan().IndexOf((byte)'&');
+            isEnd = end >= 0 || read.IsCompleted;
+            if (end < 0)
+            {
+                // The rest of a code may not have arrived.
+                int code = piece.AsSpan(Math.Max(0, piece.Length - 2)).IndexOf((byte)'%');
+                end = isEnd || code < 0 ? piece.Length : Math.Max(0, piece.Length - 2) + code;
+            }
+
+            body.AdvanceTo(read.Buffer.GetPosition(end), isEnd ? read.Buffer.GetPosition(end) : read.Buffer.End);
+            if (piece.AsSpan(0, end).ContainsAnyInRange((byte)0, (byte)' '))
+            {
+                throw Unclear("data");
+            }
+
+            left -= end;
+            if (left < 0)
+            {
+                throw new ProblemException(Problems.BodyTooLarge(options.BodyBytesMax));
+            }
+
+            hasher.Append(WebUtility.UrlDecodeToBytes(piece, 0, end));
+        }
+
+        ReadResult rest = await body.ReadAtLeastAsync(BytesMax).OrCutAsync(http, options.SilenceMax);
+        byte[] settings = [.. "data="u8, .. rest.Buffer.ToArray()];
+        body.AdvanceTo(rest.Buffer.End);
+        Read(settings, rest.IsCompleted && settings.Length < BytesMax, fields);
+        return hasher.Finish();
+    }
+
+    /// <summary>Reads a body, or its beginning, which only shows whether there are fields.</summary>
+    /// <returns>The data, or null if the body has no fields.</returns>
+    internal static byte[]? Read(byte[] body, bool isWhole, JobFields fields)
+    {
+        var pairs = new List<(string Name, Range Value)>();
+        bool hasData = false;
+        bool isForm = isWhole;
+        string first = "";
+        for (int start = 0, end; start < body.Length; start = end + 1)
+        {
+            int length = body.AsSpan(start).IndexOf((byte)'&');
+            end = length < 0 ? body.Length : start + length;
+            ReadOnlySpan<byte> pair = body.AsSpan(start..end);
+            int equals = pair.IndexOf((byte)'=');
+            string name = Encoding.UTF8.GetString(equals < 0 ? pair : pair[..equals]);
+            first = start == 0 ? name : first;
+            bool isData = JobFields.InForms.TryFind(name) is { } known && JobFields.IsData(known);
+            hasData |= isData;
+            isForm &= equals > 0 && !pair[..equals].ContainsAnyExcept(InNames) && IsTyped(pair[(equals + 1)..], isData);
+            if (isForm)
+            {
+                pairs.Add((name, (start + equals + 1)..end));
+            }
+        }
+
+        if (!isForm)
+        {
+            // Many files begin with a name and an equals sign, but hardly with this one.
+            return hasData ? throw Unclear(first) : null;
+        }
+
+        if (!hasData && JobFields.InForms.TryFind(first) is null)
+        {
+            // Base64 may end with equals signs.
+            return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw Unclear(first);
+        }
+
+        byte[]? data = null;
+        foreach ((string written, Range range) in pairs)
+        {
+            if (written.Equals(Button, StringComparison.OrdinalIgnoreCase))
+            {
+                continue;
+            }
+
+            string name = JobFields.InForms.Find(written, "field");
+            (int offset, int length) = range.GetOffsetAndLength(body.Length);
+
+            // Into bytes, because data need not be text. A percent sign without a code stands for itself.
+            byte[] value = WebUtility.UrlDecodeToBytes(body, offset, length) ?? [];
+            if (JobFields.IsData(name))
+            {
+                data = data is null ? value : throw new ProblemException(Problems.ParameterInvalid(
+                    "The body has the data twice: send each in a call of its own, and write %26 for an ampersand in the data."));
+            }
+            else if (value.Length > 0)
+            {
+                fields.Set(name, Encoding.UTF8.GetString(value));
+            }
+        }
+
+        return data ?? throw new ProblemException(Problems.BodyFieldMissing(
+            $"The body has no field named \"data\"; put the job's bytes there, {Problems.EnqueueExample}."));
+    }
+
+    /// <summary>Whether a value looks like one of a form. Text files end with a line end, and those with settings have a name on
+    /// each line.</summary>
+    private static bool IsTyped(ReadOnlySpan<byte> value, bool isData)
+    {
+        if (value.ContainsAnyInRange((byte)0, (byte)8) || value.ContainsAnyInRange((byte)14, (byte)31) || value.EndsWith("\n"u8))
+        {
+            return false;
+        }
+
+        for (int end; (end = value.IndexOf((byte)'\n')) >= 0;)
+        {
+            value = value[(end + 1)..];
+            if (!isData || BeginsWithName(value))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static bool BeginsWithName(ReadOnlySpan<byte> text) =>
+        text.IndexOfAnyExcept(InNames) is > 0 and var end && text[end] == '=' && char.IsAsciiLetter((char)text[0]);
+
+    private static ProblemException Unclear(string name) => new(Problems.RequestMalformed(
+        $"The body begins with \"{name}=\", so it could be a form or the data itself. To send a form, use the field \"data\", "
+        + "such as curl --data-urlencode \"data=Hello\". To send the data itself, use curl -T, or the header 'Content-Type: "
+        + "application/octet-stream'."));
+}

@@ -1,0 +1,151 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Transport;
+
+namespace JobNode.Forwarding;
+
+/// <summary>
+/// Sends commands to the leader, which may be this node. Every command may be proposed twice, so if a leader dies, its pending
+/// commands are simply sent to the next one.
+/// </summary>
+internal sealed class CommandRouter : IDisposable
+{
+    /// <summary>Long enough for two elections in a row.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+
+    private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(20);
+
+    private readonly IRaftCluster _raft;
+    private readonly LeaderFinder _leaders;
+    private readonly Proposer _proposer;
+    private readonly ClusterNetwork _network;
+    private readonly CommandConnector _connect;
+    private readonly NodeAddress _self;
+    private readonly NodeProgress _progress;
+    private readonly Deadlines _deadlines;
+    private readonly TimeProvider _time;
+    private readonly ConcurrentDictionary<string, LeaderStream> _streams = new();
+
+    /// <summary>Held while a stream is looked up or opened, so that callers share it.</summary>
+    private readonly Lock _gate = new();
+
+    public CommandRouter(
+        IRaftCluster raft,
+        LeaderFinder leaders,
+        Proposer proposer,
+        ClusterNetwork network,
+        CommandConnector connect,
+        NodeAddress self,
+        NodeProgress progress,
+        IHostApplicationLifetime node,
+        TimeProvider time)
+    {
+        (_raft, _leaders, _proposer, _network, _connect, _self, _time) = (raft, leaders, proposer, network, connect, self, time);
+        _progress = progress;
+        _deadlines = new Deadlines(Patience, time, node.ApplicationStopping);
+
+        // A machine that vanishes does not close its connections. So when there is a new leader, close them here, to send pending
+        // commands there at once.
+        raft.LeaderChanged += (_, leader) =>
+        {
+            if (leader is not null)
+            {
+                Dispose();
+            }
+        };
+    }
+
+    /// <exception cref="UndecidedException">No majority answered in time.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token)
+    {
+        CancellationToken deadline = _deadlines.For(_time.GetTimestamp());
+        string? leader = _leaders.Current;
+        bool isPull = (command.Pull ?? command.Lease?.Pull) is not null;
+
+        // A pull must end with its client, or it may take results. Other commands end soon anyway, if there is a leader.
+        using CancellationTokenSource? either = isPull || leader is null
+            ? CancellationTokenSource.CreateLinkedTokenSource(token, deadline)
+            : null;
+        CancellationToken end = either?.Token ?? deadline;
+        bool mayBeLogged = false;
+        bool isUnderWay = false;
+        _progress.BeginCommand();
+        try
+        {
+            for (bool isRetry = false; ; (leader, isRetry) = (null, true))
+            {
+                leader ??= await _leaders.FindAsync(end);
+                token.ThrowIfCancellationRequested();
+                Command sent = isPull ? CopyPull(command, isRetry) : command;
+                try
+                {
+                    isUnderWay = true;
+                    Outcome outcome = leader == _self.Cluster
+                        ? (await _proposer.ProposeAsync([sent], end))[0]
+                        : await StreamTo(leader).SendAsync(sent, end);
+                    _progress.NoteAnswer();
+                    return outcome;
+                }
+                catch (LeaderLostException lost)
+                {
+                    isUnderWay = false;
+                    mayBeLogged |= lost.MayBeLogged;
+                    _leaders.Forget(leader);
+                    await Task.Delay(PauseBetweenTries, _time, end);
+                }
+            }
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            throw new UndecidedException(mayBeLogged || isUnderWay);
+        }
+        finally
+        {
+            _progress.EndCommand();
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (LeaderStream stream in _streams.Values)
+        {
+            stream.Dispose();
+        }
+    }
+
+    /// <summary>The leader changes the keys of a pull, so each attempt gets a copy.</summary>
+    private static Command CopyPull(Command command, bool isRetry)
+    {
+        command = command.Clone();
+
+        // If the earlier attempt is executed later, it must find the answer to this one. A lease ends by itself.
+        if (isRetry && command.Pull is { } pull)
+        {
+            pull.MayForget = false;
+        }
+
+        return command;
+    }
+
+    private LeaderStream StreamTo(string leader)
+    {
+        using Lock.Scope gate = _gate.EnterScope();
+        return _streams.TryGetValue(leader, out LeaderStream? known) && !known.HasEnded ? known : _streams[leader] = Open(leader);
+    }
+
+    /// <summary>A plain connection is faster, but does not notice a leader that is frozen. So it is only for voters, which hear
+    /// of the next leader from raft.</summary>
+    private LeaderStream Open(string leader) =>
+        new(_network.ClientOf(leader), _raft.Leader is null ? null : token => _connect(leader, token));
+}
+
+/// <summary>No majority of the cluster answered in time.</summary>
+/// <param name="mayHaveHappened">False if the command was certainly not executed, so that it is safe to repeat.</param>
+internal sealed class UndecidedException(bool mayHaveHappened) : Exception("the cluster did not decide in time")
+{
+    public bool MayHaveHappened => mayHaveHappened;
+}

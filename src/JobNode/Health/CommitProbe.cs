@@ -1,0 +1,46 @@
+using JobNode.Raft;
+
+namespace JobNode.Health;
+
+/// <summary>
+/// Measures how long a node's commands have gone unanswered, and decides when it sends a probe: a command that changes nothing.
+/// Without probes, an idle node could not know whether it can commit. An idle cluster of any size writes one or two entries per
+/// <see cref="Interval"/>.
+/// </summary>
+internal sealed class CommitProbe
+{
+    public static readonly TimeSpan Interval = TimeSpan.FromSeconds(4);
+
+    /// <summary>Other nodes hear of a commit with the leader's next report.</summary>
+    private static readonly TimeSpan ReportDelay = TimeSpan.FromSeconds(2);
+
+    private Sample _last;
+    private TimeSpan _sinceAnswer;
+    private TimeSpan _sinceCommit;
+
+    /// <summary>Only an answer resets it: a command that times out or loses its client does not.</summary>
+    public TimeSpan Stall { get; private set; }
+
+    /// <returns>Whether to send a probe now.</returns>
+    public bool Advance(TimeSpan elapsed, Sample now)
+    {
+        bool isAnswered = now.Answers != _last.Answers;
+        _sinceAnswer = isAnswered ? TimeSpan.Zero : _sinceAnswer + elapsed;
+        _sinceCommit = now.Applied != _last.Applied ? TimeSpan.Zero : _sinceCommit + elapsed;
+        Stall = !isAnswered && (now.Waiting > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
+        _last = now;
+
+        // The commits of others say nothing about this node's own path to the leader.
+        bool isDue = _sinceCommit >= (now.IsLeader ? Interval : Interval + ReportDelay)
+            || (now.Waiting == 0 && (Stall > TimeSpan.Zero || _sinceAnswer >= Interval * Math.Max(1, now.Nodes)));
+        _sinceCommit = isDue ? TimeSpan.Zero : _sinceCommit;
+        return isDue;
+    }
+
+    /// <param name="Waiting">See <see cref="NodeProgress.Waiting"/>.</param>
+    /// <param name="Answers">See <see cref="NodeProgress.Answers"/>.</param>
+    /// <param name="Applied">The leader's applied index, as far as this node knows.</param>
+    /// <param name="IsLeader">Whether this node leads.</param>
+    /// <param name="Nodes">Number of nodes in the cluster.</param>
+    internal readonly record struct Sample(int Waiting, long Answers, long Applied, bool IsLeader, int Nodes);
+}

@@ -1,0 +1,173 @@
+using System.Numerics;
+using JobNode.Membership;
+
+namespace JobNode.Jobs.Collections;
+
+/// <summary>
+/// A hash table from 128-bit keys to slots, with open addressing and linear probing (Knuth, TAOCP 3, 6.4, algorithm L, and
+/// algorithm R for deletion without tombstones). Needs 5 to 11 bytes per key.
+/// </summary>
+/// <remarks>
+/// Divided into partitions that grow and shrink separately, so that even with ten million keys, only a few thousand are
+/// rehashed at a time. An entry is a slot plus 1, and above it some bits of the hash. So almost every other key is recognized
+/// without reading it, which would be a cache miss.
+/// </remarks>
+/// <param name="keyAt">Looks up the key of a slot, so that the index does not need to store keys.</param>
+internal sealed class SlotIndex(Func<int, UInt128> keyAt)
+{
+    private const int PartitionBits = 12;
+    private const int PartitionCapacityMin = 4;
+    private const int SlotBits = 25;
+    private const uint SlotMask = (1U << SlotBits) - 1;
+
+    private readonly uint[]?[] _partitions = new uint[1 << PartitionBits][];
+    private readonly int[] _counts = new int[1 << PartitionBits];
+
+    /// <summary>Number of places for entries, of four bytes each.</summary>
+    public int Capacity => _partitions.Sum(table => table?.Length ?? 0);
+
+    /// <summary>Returns the key's slot, or -1.</summary>
+    public int Find(UInt128 key)
+    {
+        ulong hash = StateHash.OfKey(key);
+        uint[]? table = _partitions[PartitionOf(hash)];
+        return table is null ? -1 : SlotOf(table[Probe(table, hash, key)]);
+    }
+
+    /// <summary>Adds the keys of a new table, whose slots are all in use.</summary>
+    public void Build(int slots)
+    {
+        // In the order of the hashes, one partition after the other is in the cache. That is many times faster.
+        const int SlotsAtOnce = 1 << 20;
+        uint capacity = BitOperations.RoundUpToPowerOf2((uint)(slots / _partitions.Length / 3 * 4));
+        for (int partition = 0; capacity > PartitionCapacityMin && partition < _partitions.Length; partition++)
+        {
+            _partitions[partition] = new uint[capacity];
+        }
+
+        ulong[] hashes = new ulong[Math.Min(slots, SlotsAtOnce)];
+        for (int first = 0; first < slots; first += hashes.Length)
+        {
+            Span<ulong> some = hashes.AsSpan(0, Math.Min(hashes.Length, slots - first));
+            for (int i = 0; i < some.Length; i++)
+            {
+                some[i] = (StateHash.OfKey(keyAt(first + i)) & ~(ulong)SlotMask) | (uint)(first + i);
+            }
+
+            some.Sort();
+            foreach (ulong hash in some)
+            {
+                Add(hash, (int)(hash & SlotMask));
+            }
+        }
+    }
+
+    /// <summary>Adds a new key, which the slot already contains.</summary>
+    public void Add(UInt128 key, int slot) => Add(StateHash.OfKey(key), slot);
+
+    private void Add(ulong hash, int slot)
+    {
+        Invariant.That((uint)slot < SlotMask, "an indexed slot exists");
+        int partition = PartitionOf(hash);
+        uint[] table = _partitions[partition] ??= new uint[PartitionCapacityMin];
+        if (4 * (_counts[partition] + 1) > 3 * table.Length)
+        {
+            table = _partitions[partition] = Resize(table, 2 * table.Length);
+        }
+
+        int mask = table.Length - 1;
+        int place = HomeOf(hash) & mask;
+        for (; table[place] != 0; place = (place + 1) & mask)
+        {
+            Invariant.That(
+                !HasTag(table[place], hash) || keyAt(SlotOf(table[place])) != keyAt(slot), "a key is indexed once");
+        }
+
+        table[place] = ((uint)hash & ~SlotMask) | ((uint)slot + 1);
+        _counts[partition]++;
+    }
+
+    /// <summary>Removes a key. Call this while the slot still contains it.</summary>
+    public void Remove(UInt128 key)
+    {
+        ulong hash = StateHash.OfKey(key);
+        int partition = PartitionOf(hash);
+        uint[]? table = _partitions[partition];
+        Invariant.That(table is not null, "a removed key has a partition");
+        int hole = Probe(table, hash, key);
+        Invariant.That(table[hole] != 0, "a removed key is in the index");
+        CloseHole(table, hole);
+        _counts[partition]--;
+        Invariant.That(_counts[partition] >= 0, "a partition's count is not negative");
+        if (table.Length > PartitionCapacityMin && 8 * _counts[partition] < table.Length)
+        {
+            _partitions[partition] = Resize(table, table.Length / 2);
+        }
+    }
+
+    /// <summary>Algorithm R: moves later entries of the run back, unless that would put them before their home.</summary>
+    private void CloseHole(uint[] table, int hole)
+    {
+        int mask = table.Length - 1;
+        int next = hole;
+        while (true)
+        {
+            next = (next + 1) & mask;
+            if (table[next] == 0)
+            {
+                table[hole] = 0;
+                return;
+            }
+
+            int home = HomeOf(StateHash.OfKey(keyAt(SlotOf(table[next])))) & mask;
+            if (((next - home) & mask) >= ((next - hole) & mask))
+            {
+                table[hole] = table[next];
+                hole = next;
+            }
+        }
+    }
+
+    private uint[] Resize(uint[] table, int capacity)
+    {
+        var resized = new uint[capacity];
+        int mask = capacity - 1;
+        foreach (uint entry in table)
+        {
+            if (entry != 0)
+            {
+                int place = HomeOf(StateHash.OfKey(keyAt(SlotOf(entry)))) & mask;
+                while (resized[place] != 0)
+                {
+                    place = (place + 1) & mask;
+                }
+
+                resized[place] = entry;
+            }
+        }
+
+        return resized;
+    }
+
+    /// <summary>Returns the place of the key, or the free place where it belongs.</summary>
+    private int Probe(uint[] table, ulong hash, UInt128 key)
+    {
+        int mask = table.Length - 1;
+        int place = HomeOf(hash) & mask;
+        while (table[place] != 0 && (!HasTag(table[place], hash) || keyAt(SlotOf(table[place])) != key))
+        {
+            place = (place + 1) & mask;
+        }
+
+        return place;
+    }
+
+    private static int SlotOf(uint entry) => (int)(entry & SlotMask) - 1;
+
+    private static bool HasTag(uint entry, ulong hash) => ((entry ^ (uint)hash) & ~SlotMask) == 0;
+
+    // From the top, a hash consists of the partition, the home in it, and the tag of the entry.
+    private static int PartitionOf(ulong hash) => (int)(hash >> (64 - PartitionBits));
+
+    private static int HomeOf(ulong hash) => (int)(hash >> 32);
+}

@@ -1,0 +1,270 @@
+using System.Runtime.CompilerServices;
+using DotNext.Net.Cluster.Consensus.Raft;
+using Google.Protobuf;
+using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft.DotNext;
+using JobNode.Storage;
+
+namespace JobNode.Raft;
+
+/// <summary>
+/// Writes commands to the leader's log. Commands that arrive while an entry is being replicated share the next one, so a hundred
+/// callers need only one message and one write.
+/// </summary>
+internal sealed class Proposer(
+    IRaftCluster raft,
+    Leadership leadership,
+    VoterLog log,
+    Replicator replicator,
+    ReplicatedJobs jobs,
+    Roster roster,
+    EntryClock clock,
+    TimeProvider time)
+{
+    private const int CommandsPerEntryMax = 4_096;
+
+    /// <summary>An entry costs the voters as much as ten commands. So while calls are waiting for a thread, the next entry goes
+    /// to the end of that queue a few times, and their commands join it.</summary>
+    private const int TurnsToJoinMax = 8;
+
+    private readonly Lock _gate = new();
+    private readonly Queue<Proposal> _waiting = new();
+
+    /// <summary>Those that share the entry that is being replicated.</summary>
+    private readonly List<Proposal> _underWay = [];
+    private bool _isBusy;
+
+    /// <summary>The last term in which this node, as the leader, had applied the entries of all earlier leaders.</summary>
+    private long _caughtUpTerm = -1;
+
+    private Func<JobTables, Entry>? _createEntry;
+
+    /// <summary>Number of calls that wait for their place in the log.</summary>
+    public int Waiting => _waiting.Count;
+
+    /// <returns>The outcome of each command, after a majority has it on disk and it was applied here.</returns>
+    /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
+    public Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
+        HasPulls(commands) ? WriteUnlessIdleAsync(commands, token) : WriteAsync(commands, token);
+
+    /// <summary>Keeps pulls that change nothing out of the log, because clients that wait for results would fill it.</summary>
+    private async Task<IReadOnlyList<Outcome>> WriteUnlessIdleAsync(IReadOnlyList<Command> commands, CancellationToken token)
+    {
+        await CatchUpAsync(raft.Term).AsTask().WaitAsync(token);
+        Outcome?[] idle = FindIdle(commands);
+        int count = idle.Count(outcome => outcome is not null);
+        if (count == 0 || count == commands.Count)
+        {
+            return await (count == 0 ? WriteAsync(commands, token) : AnswerAsync(commands, token));
+        }
+
+        Command[] pulls = [.. commands.Where((_, place) => idle[place] is not null)];
+        IReadOnlyList<Outcome>[] both = await Task.WhenAll(WriteRestAsync(commands, idle, token), AnswerAsync(pulls, token));
+        var answers = new Queue<Outcome>(both[1]);
+        return [.. both[0].Select((outcome, place) => idle[place] is null ? outcome : answers.Dequeue())];
+    }
+
+    private async Task<IReadOnlyList<Outcome>> AnswerAsync(IReadOnlyList<Command> pulls, CancellationToken token)
+    {
+        // The second look counts: it sees everything that was acknowledged before the call.
+        long asked = time.GetTimestamp();
+        bool isLeader = await leadership.ConfirmAsync(token);
+        for (int i = 0; i < pulls.Count; i++)
+        {
+            PullAge.Add(pulls[i], time.GetElapsedTime(asked));
+        }
+
+        Outcome?[] idle = isLeader ? FindIdle(pulls) : new Outcome?[pulls.Count];
+        return idle.Contains(null) ? await WriteRestAsync(pulls, idle, token) : idle!;
+    }
+
+    /// <summary>Writes the commands that have no outcome yet, and returns the outcomes of all.</summary>
+    private async Task<IReadOnlyList<Outcome>> WriteRestAsync(
+        IReadOnlyList<Command> commands, Outcome?[] known, CancellationToken token)
+    {
+        Command[] rest = [.. commands.Where((_, place) => known[place] is null)];
+        var written = new Queue<Outcome>(rest.Length == 0 ? [] : await WriteAsync(rest, token));
+        return [.. known.Select(outcome => outcome ?? written.Dequeue())];
+    }
+
+    /// <summary>Returns the outcomes of pulls that change nothing, and null for all other commands.</summary>
+    private Outcome?[] FindIdle(IReadOnlyList<Command> commands) => jobs.Read(tables =>
+    {
+        long now = clock.NowMs(tables);
+        var outcomes = new Outcome?[commands.Count];
+        for (int i = 0; i < outcomes.Length; i++)
+        {
+            outcomes[i] = tables.AnswerIdle(commands[i], now);
+        }
+
+        return outcomes;
+    });
+
+    private Task<IReadOnlyList<Outcome>> WriteAsync(IReadOnlyList<Command> commands, CancellationToken token)
+    {
+        var proposal = new Proposal(commands);
+        bool isFirst;
+        lock (_gate)
+        {
+            _waiting.Enqueue(proposal);
+            isFirst = !_isBusy;
+            _isBusy = true;
+        }
+
+        if (isFirst)
+        {
+            _ = ReplicateWaitingAsync();
+        }
+
+        return proposal.Task.WaitAsync(token);
+    }
+
+    /// <summary>Runs on whatever thread has something to do: that of the first caller, and later the one that applies the
+    /// entries.</summary>
+    private async Task ReplicateWaitingAsync()
+    {
+        while (TakeWaiting())
+        {
+            await ReplicateAsync();
+            for (int turn = 0; turn < TurnsToJoinMax && Waiting > 0 && ThreadPool.PendingWorkItemCount > 0; turn++)
+            {
+                await Task.Yield();
+            }
+        }
+    }
+
+    private bool TakeWaiting()
+    {
+        _underWay.Clear();
+        int commands = 0;
+        lock (_gate)
+        {
+            while (commands < CommandsPerEntryMax && _waiting.TryDequeue(out Proposal? next))
+            {
+                _underWay.Add(next);
+                commands += next.Commands.Count;
+            }
+
+            return _isBusy = _underWay.Count > 0;
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReplicateAsync()
+    {
+        long began = time.GetTimestamp();
+        bool mayBeLogged = false;
+        try
+        {
+            long term = raft.Term;
+            CancellationToken leading = leadership.Token;
+            await CatchUpAsync(term);
+            Entry entry = jobs.Read(_createEntry ??= CreateEntry);
+            byte[] content = entry.ToByteArray();
+            leading.ThrowIfCancellationRequested();
+            var proposed = new ProposedEntry();
+            using CancellationTokenRegistration end = leading.UnsafeRegister(
+                static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
+                proposed);
+            mayBeLogged = true;
+            if (replicator.ReachesMajority)
+            {
+                log.Append(term, content, proposed);
+                replicator.Send();
+            }
+            else
+            {
+                await raft.ReplicateAsync<BinaryLogEntry>(
+                    new() { Content = content, Term = term, Context = proposed }, leading);
+            }
+
+            Outcome[] outcomes = await proposed.Task;
+            LogMeters.Commit.Record(time.GetElapsedTime(began).TotalSeconds);
+            int next = entry.Commands is [{ HasJumpMs: true }, ..] ? 1 : 0;
+            foreach (Proposal proposal in _underWay)
+            {
+                proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
+                next += proposal.Commands.Count;
+            }
+        }
+        catch (Exception error)
+        {
+            var lost = error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
+            _underWay.ForEach(proposal => proposal.TrySetException(lost));
+        }
+    }
+
+    /// <summary>Waits until the entries of earlier leaders are applied. Until then, this node does not know which leases exist,
+    /// or what time it is.</summary>
+    /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
+    private async ValueTask CatchUpAsync(long term)
+    {
+        if (Volatile.Read(ref _caughtUpTerm) == term)
+        {
+            return;
+        }
+
+        CancellationToken leading = leadership.Token;
+        try
+        {
+            leading.ThrowIfCancellationRequested();
+            await raft.AuditTrail.WaitForApplyAsync(log.LastIndex, leading);
+            Volatile.Write(ref _caughtUpTerm, term);
+        }
+        catch (Exception error) when (error is OperationCanceledException or LogFailedException)
+        {
+            throw new LeaderLostException(mayBeLogged: false, error);
+        }
+    }
+
+    private Entry CreateEntry(JobTables tables)
+    {
+        var entry = new Entry();
+        foreach (Proposal proposal in _underWay)
+        {
+            for (int i = 0; i < proposal.Commands.Count; i++)
+            {
+                entry.Commands.Add(proposal.Commands[i]);
+                OldForms.Choose(tables, proposal.Commands[i]);
+            }
+        }
+
+        clock.Stamp(entry, tables, mayMoveLeases: roster.Allows(LogProtocol.TimeJumps));
+        return entry;
+    }
+
+    private static bool HasPulls(IReadOnlyList<Command> commands)
+    {
+        for (int i = 0; i < commands.Count; i++)
+        {
+            if (commands[i].KindCase is Command.KindOneofCase.Pull or Command.KindOneofCase.Lease)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Gets the outcomes of its commands.</summary>
+    private sealed class Proposal(IReadOnlyList<Command> commands)
+        : TaskCompletionSource<IReadOnlyList<Outcome>>(TaskCreationOptions.RunContinuationsAsynchronously)
+    {
+        public IReadOnlyList<Command> Commands => commands;
+    }
+}
+
+/// <summary>Gets the outcomes of an entry that this node wrote as the leader, once they are known. The thread that applies the
+/// entry then proposes the next one.</summary>
+internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>;
+
+/// <summary>The leader is gone, or this node is not the leader.</summary>
+internal sealed class LeaderLostException(bool mayBeLogged, Exception? cause = null)
+    : Exception("the leader is gone", cause)
+{
+    /// <summary>False if the commands were certainly not written, so that no other leader can have them.</summary>
+    public bool MayBeLogged => mayBeLogged;
+}

@@ -1,0 +1,258 @@
+using System.Runtime.CompilerServices;
+using DotNext.Net.Cluster.Consensus.Raft;
+using Google.Protobuf;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Runtime;
+using JobNode.Storage;
+
+namespace JobNode.Raft;
+
+/// <summary>
+/// Applies committed log entries to the job queue, and writes snapshots of its frozen state in the background.
+/// </summary>
+/// <param name="folder">The directory for snapshots.</param>
+/// <param name="failed">Called if a snapshot cannot be written, because the log would then grow for ever.</param>
+/// <param name="entriesPerSnapshot">A snapshot is written after this many log entries, however small they are.</param>
+internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, int entriesPerSnapshot)
+{
+    /// <summary>A snapshot is written after this many bytes of log entries, or as many as the last snapshot has.</summary>
+    private const long SnapshotBytesMin = 64 << 20;
+
+    private const int MarksMax = 8;
+
+    /// <summary>A state with fewer jobs is not worth a pause of the collector.</summary>
+    private const int JobsCollectedMin = 10_000;
+
+    private readonly Lock _gate = new();
+    private readonly JobStateMachine _machine = new();
+
+    /// <summary>The state after the first entry of each of the last seconds. As their times are those of the leader, all voters
+    /// choose the same entries.</summary>
+    private readonly Queue<(long Index, UInt128 Digest)> _marks = new();
+    private volatile SnapshotFile? _snapshot;
+    private volatile bool _isSnapshotNew = true;
+    private Task _writing = Task.CompletedTask;
+    private int _jobsInSnapshot;
+    private long _bytesSinceSnapshot;
+    private int _entriesSinceSnapshot;
+
+    /// <summary>Raised after an entry was applied, with its changes.</summary>
+    public event Action<IReadOnlyList<JobEvent>>? Changed;
+
+    public long AppliedIndex { get; private set; }
+
+    /// <summary>The newest snapshot on disk, or null.</summary>
+    public SnapshotFile? Snapshot => _snapshot;
+
+    /// <summary>A snapshot from the leader is here until it has been checked.</summary>
+    private string Received => Path.Combine(folder, "received");
+
+    /// <summary>Reads the newest snapshot.</summary>
+    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    public void Load()
+    {
+        Directory.CreateDirectory(folder);
+        File.Delete(Received);
+        if (SnapshotFile.FindNewest(folder) is { } snapshot)
+        {
+            JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
+            Replace(tables, snapshot.Index);
+            (_snapshot, _jobsInSnapshot) = (snapshot.Remember(), tables.Jobs.Count);
+        }
+    }
+
+    /// <summary>Runs a query on the state. The result must not keep references to it.</summary>
+    public T Read<T>(Func<JobTables, T> question)
+    {
+        lock (_gate)
+        {
+            return question(_machine.Tables);
+        }
+    }
+
+    /// <summary>Voters with the same index must have the same digest.</summary>
+    public (long Index, UInt128 Digest) Fingerprint()
+    {
+        lock (_gate)
+        {
+            return (AppliedIndex, _machine.Tables.Digest);
+        }
+    }
+
+    /// <summary>Recent states, to compare them with those of other voters. While nothing happens, all have the latest
+    /// one.</summary>
+    public Dictionary<long, ByteString> Marks()
+    {
+        lock (_gate)
+        {
+            return _marks.Where(mark => mark.Index < AppliedIndex).Append((AppliedIndex, _machine.Tables.Digest))
+                .ToDictionary(mark => mark.Item1, mark => mark.Item2.ToBytes());
+        }
+    }
+
+    /// <summary>Returns a frozen copy of the state, which the caller can write.</summary>
+    public (JobSnapshot State, long Index) Freeze()
+    {
+        lock (_gate)
+        {
+            return (new JobSnapshot(_machine.Tables), AppliedIndex);
+        }
+    }
+
+    public void Apply(JournalEntry entry)
+    {
+        Entry commands = entry.Commands;
+        Applied applied;
+        int jobs;
+        lock (_gate)
+        {
+            long secondBefore = _machine.Tables.LastTimeMs / 1_000;
+            applied = _machine.Apply(commands);
+            AppliedIndex = entry.Index;
+            jobs = _machine.Tables.Jobs.Count;
+            if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
+            {
+                _marks.Enqueue((AppliedIndex, _machine.Tables.Digest));
+                if (_marks.Count > MarksMax)
+                {
+                    _marks.Dequeue();
+                }
+            }
+        }
+
+        entry.Proposed?.TrySetResult(applied.Outcomes);
+        entry.Proposed = null;
+        if (applied.Events.Count > 0)
+        {
+            Changed?.Invoke(applied.Events);
+        }
+
+        _bytesSinceSnapshot += entry.Length;
+        bool isDue = ++_entriesSinceSnapshot >= entriesPerSnapshot
+            || _snapshot is { IsDamaged: true }
+            || _bytesSinceSnapshot >= Math.Max(SnapshotBytesMin, _snapshot?.File.Length ?? 0)
+            || (_snapshot?.File.Length >= SnapshotBytesMin && jobs < _jobsInSnapshot / 2);
+        if (isDue && _writing.IsCompleted)
+        {
+            BeginSnapshot(entry.Term, jobs);
+        }
+    }
+
+    /// <summary>Returns the newest snapshot if it is new since the last call, or else null.</summary>
+    public SnapshotFile? TakeNewSnapshot()
+    {
+        if (!_isSnapshotNew || _snapshot is not { } newest)
+        {
+            return null;
+        }
+
+        _isSnapshotNew = false;
+        return newest;
+    }
+
+    private void BeginSnapshot(long term, int jobs)
+    {
+        (JobSnapshot state, long index) = Freeze();
+        _bytesSinceSnapshot = 0;
+        _entriesSinceSnapshot = 0;
+        _jobsInSnapshot = jobs;
+
+        _writing = OwnThread.RunAsync(Write);
+
+        void Write()
+        {
+            try
+            {
+                _snapshot = SnapshotFile.Write(folder, index, term, state.Write);
+                _isSnapshotNew = true;
+            }
+            catch (Exception error)
+            {
+                failed(error);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Installs a snapshot from the leader. Two states may not fit into memory, so the old one is dropped once the new one is on
+    /// disk. The old snapshot and the log stay until the new one has been checked, and restore the old state if that fails.
+    /// </summary>
+    public async Task InstallAsync(IRaftLogEntry entry, long index, VoterLog log, CancellationToken token)
+    {
+        // Calls that still wait from this node's time as the leader must end now, or they could read the empty state.
+        Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
+        await _writing;
+        try
+        {
+            await SnapshotFile.ReceiveAsync(entry, Received, token);
+            await OwnThread.RunAsync(() => Install(index, entry.Term, log));
+        }
+        finally
+        {
+            await OwnThread.RunAsync(() => File.Delete(Received));
+        }
+
+        Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
+    }
+
+    private void Install(long index, long term, VoterLog log)
+    {
+        long applied = AppliedIndex;
+        bool isLarge = Read(tables => tables.Jobs.Count) >= JobsCollectedMin;
+        Replace(new JobTables(), index: 0);
+        if (isLarge)
+        {
+            Garbage.Collect(log);
+        }
+
+        try
+        {
+            Adopt(index, term, log.Progress);
+        }
+        catch
+        {
+            Restore(applied, log);
+            throw;
+        }
+    }
+
+    /// <summary>Not inlined, so that a state that it fails to adopt is garbage afterwards.</summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Adopt(long index, long term, Progress progress)
+    {
+        JobTables tables = SnapshotFile.Load(Received, progress);
+        SnapshotFile snapshot = SnapshotFile.Adopt(Received, folder, index, term);
+        Replace(tables, index);
+        (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
+    }
+
+    /// <summary>Builds the state up to this entry again, from this node's own snapshot and log.</summary>
+    private void Restore(long applied, VoterLog log)
+    {
+        try
+        {
+            var machine = new JobStateMachine { Tables = _snapshot is null ? new() : SnapshotFile.Load(_snapshot.File.FullName) };
+            for (long index = (_snapshot?.Index ?? 0) + 1; index <= applied; index++)
+            {
+                machine.Apply(log.Read(index, index)![0].Commands);
+            }
+
+            Replace(machine.Tables, applied);
+        }
+        catch (Exception error)
+        {
+            // No entry may be applied to the empty state.
+            throw log.Fail(error);
+        }
+    }
+
+    private void Replace(JobTables tables, long index)
+    {
+        lock (_gate)
+        {
+            (_machine.Tables, AppliedIndex) = (tables, index);
+            _marks.Clear();
+        }
+    }
+}

@@ -1,0 +1,19 @@
+using JobNode.Protocol;
+
+namespace JobNode.Scheduler;
+
+/// <summary>What the dispatcher has decided, for the caller to carry out.</summary>
+internal sealed class Decisions
+{
+    /// <summary>Commands to propose. If that fails, the next leader will make the same decisions.</summary>
+    public List<Command> Commands { get; } = [];
+
+    /// <summary>Results to propose and then to <see cref="Dispatcher.Settle"/>.</summary>
+    public List<(Job Message, WorkerHand By)> Results { get; } = [];
+
+    /// <summary>Pieces with different results, to compute and <see cref="Dispatcher.Judge"/>.</summary>
+    public List<Dispute> Disputes { get; } = [];
+
+    /// <summary>Workers that computed wrong results and get no more work.</summary>
+    public List<(WorkerHand Hand, string Reason)> Faulty { get; } = [];
+}

@@ -1,0 +1,44 @@
+using System.Threading.Channels;
+using Grpc.Core;
+
+namespace JobNode.Scheduler;
+
+/// <summary>Takes messages from one part of this node to another, in place of a stream of gRPC.</summary>
+internal sealed class LocalStream<T> : IClientStreamWriter<T>, IServerStreamWriter<T>, IAsyncStreamReader<T>
+{
+    /// <summary>The writer also does the reader's work, which saves a switch between threads.</summary>
+    private readonly Channel<T> _messages = Channel.CreateBounded<T>(
+        new BoundedChannelOptions(1) { AllowSynchronousContinuations = true });
+
+    public T Current { get; private set; } = default!;
+
+    public WriteOptions? WriteOptions { get; set; }
+
+    public Task WriteAsync(T message) => WriteAsync(message, CancellationToken.None);
+
+    public Task WriteAsync(T message, CancellationToken cancellationToken) =>
+        _messages.Writer.WriteAsync(message, cancellationToken).AsTask();
+
+    public Task CompleteAsync()
+    {
+        End(null);
+        return Task.CompletedTask;
+    }
+
+    /// <param name="error">What the reader gets after the last message, or null.</param>
+    public void End(Exception? error) => _messages.Writer.TryComplete(error);
+
+    public async Task<bool> MoveNext(CancellationToken cancellationToken)
+    {
+        while (await _messages.Reader.WaitToReadAsync(cancellationToken))
+        {
+            if (_messages.Reader.TryRead(out T? message))
+            {
+                Current = message;
+                return true;
+            }
+        }
+
+        return false;
+    }
+}

@@ -1,0 +1,82 @@
+using System.Numerics;
+using JobNode.Jobs;
+using JobNode.Jobs.Collections;
+
+namespace JobNode.Scheduler;
+
+/// <summary>
+/// Finds the smallest of millions of jobs in a replicated queue, with half a byte per job: a heap of blocks of 64 places, each
+/// keyed by its smallest job. Jobs that have ended or were paused drop out when their block is read.
+/// </summary>
+internal sealed class SizeIndex
+{
+    public const int BlockPlaces = 64;
+
+    private readonly PriorityQueue<Block, SortKey> _blocks = new();
+
+    /// <summary>Stays out of the heap, so that jobs that arrive one at a time share a block.</summary>
+    private Block _open;
+    private SortKey _openMin;
+
+    /// <summary>A lower bound for the keys of its jobs; null if there are none.</summary>
+    public SortKey? Min => IsOpenFirst ? _openMin : _blocks.TryPeek(out _, out SortKey min) ? min : null;
+
+    private bool IsOpenFirst => _open.Members != 0 && (!_blocks.TryPeek(out _, out SortKey min) || _openMin.CompareTo(min) < 0);
+
+    public void Add(SortKey job)
+    {
+        if (_open.Members != 0 && job.Place - _open.First >= BlockPlaces)
+        {
+            _blocks.Enqueue(_open, _openMin);
+            _open = default;
+        }
+
+        _openMin = _open.Members == 0 || job.CompareTo(_openMin) < 0 ? job : _openMin;
+        _open = (_open.Members == 0 ? new Block(job.Place, 0) : _open).With(job.Place);
+    }
+
+    /// <summary>Moves the smallest jobs of the first block to a list. There may be none, if they have ended.</summary>
+    public void TakeSmallest(JobTables tables, SequenceQueue pending, List<JobRecord> into)
+    {
+        ulong smallest = Min!.Value.Left;
+        bool isOpen = IsOpenFirst;
+        Block block = isOpen ? _open : _blocks.Dequeue();
+        Block rest = block with { Members = 0 };
+        SortKey restMin = default;
+        for (ulong members = block.Members; members != 0; members &= members - 1)
+        {
+            int slot = pending.SlotAt(block.First + (ulong)BitOperations.TrailingZeroCount(members));
+            if (slot < 0 || tables.Jobs[slot].IsPaused)
+            {
+                continue;
+            }
+
+            SortKey job = SortKey.Of(tables.Jobs[slot]);
+            if (job.Left <= smallest)
+            {
+                into.Add(tables.Jobs[slot]);
+            }
+            else
+            {
+                restMin = rest.Members == 0 || job.CompareTo(restMin) < 0 ? job : restMin;
+                rest = rest.With(job.Place);
+            }
+        }
+
+        if (isOpen)
+        {
+            (_open, _openMin) = (rest, restMin);
+        }
+        else if (rest.Members != 0)
+        {
+            _blocks.Enqueue(rest, restMin);
+        }
+    }
+
+    /// <param name="First">The place of bit 0.</param>
+    /// <param name="Members">A bit for each place that is in the index.</param>
+    private readonly record struct Block(ulong First, ulong Members)
+    {
+        public Block With(ulong place) => this with { Members = Members | (1UL << (int)(place - First)) };
+    }
+}

@@ -1,0 +1,54 @@
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Settings;
+
+namespace JobNode.Security;
+
+/// <summary>Says in good time that a certificate expires.</summary>
+internal static class CertificateExpiry
+{
+    private static readonly TimeSpan WarningTimeMax = TimeSpan.FromDays(30);
+
+    /// <summary>Says which file expires soon and what to do, or returns null. For the API, there are no authorities.</summary>
+    public static string? FindWarning(
+        X509Certificate2 own, X509Certificate2Collection authorities, TlsFiles files, DateTimeOffset now)
+    {
+        if (FindEarly([own], now) is { } early)
+        {
+            return $"The certificate {files.Certificate} {early}";
+        }
+
+        // A certificate of 'jobnode certs' expires with its CA at the latest, so a new one would not help.
+        X509Certificate2? ending = authorities.FirstOrDefault(
+            authority => authority.Subject == own.Issuer && authority.NotAfter <= own.NotAfter.AddDays(1));
+        return ending is not null && Describe(ending, now) is { } end
+            ? $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as docs/security.md "
+                + "describes."
+            : Describe(own, now) is { } ownEnd
+            ? $"The certificate {files.Certificate} {ownEnd}. Replace it and its key, for example with new ones from "
+                + "'jobnode certs node NAME --replace'. No restart is needed."
+            : null;
+    }
+
+    /// <summary>Returns a clause if one of these certificates is not valid yet. Mostly, a clock is behind.</summary>
+    public static string? FindEarly(IEnumerable<X509Certificate2> certificates, DateTimeOffset now) =>
+        certificates.FirstOrDefault(certificate => now.UtcDateTime < certificate.NotBefore.ToUniversalTime()) is not { } early
+            ? null
+            : $"is not valid before {early.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm} UTC, but the clock of "
+                + $"{Environment.MachineName} says {now.UtcDateTime:yyyy-MM-dd HH:mm}. Correct it, or that of the machine where "
+                + "the certificate was made.";
+
+    /// <summary>Returns null until a month is left, or a fifth of a shorter life. Programs that replace certificates do so
+    /// earlier.</summary>
+    private static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
+    {
+        var start = new DateTimeOffset(certificate.NotBefore);
+        var end = new DateTimeOffset(certificate.NotAfter);
+        TimeSpan left = end - now;
+        string date = $"{end.UtcDateTime:yyyy-MM-dd HH:mm} UTC";
+        return left < TimeSpan.Zero
+            ? $"expired on {date}, according to the clock here, so others refuse to connect to this node"
+            : left < WarningTimeMax && left < (end - start) / 5
+            ? $"expires in {Figures.Duration(left.TotalSeconds)}, on {date}"
+            : null;
+    }
+}

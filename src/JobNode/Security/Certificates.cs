@@ -1,0 +1,262 @@
+using System.IO.Pipelines;
+using System.Net;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Settings;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Https;
+
+namespace JobNode.Security;
+
+/// <summary>
+/// TLS for the API and between the nodes. New connections use changed files without a restart.
+/// </summary>
+/// <remarks>
+/// Any node with a certificate signed by the cluster's CA belongs to the cluster. Host names are not checked, because the
+/// addresses of nodes change and the CA signs for this cluster only. Nor are revocation lists: to shut a node out, replace
+/// the CA or the join token.
+/// </remarks>
+internal sealed class Certificates(
+    NodeOptions options, Refusals refusals, TimeProvider time, ILogger<Certificates> logger)
+{
+    private static readonly TimeSpan PauseBetweenChecks = TimeSpan.FromSeconds(2);
+
+    private readonly WatchedFiles<Material>? _api = Watch("API certificate", options.ApiTls, time, logger);
+    private readonly WatchedFiles<Material>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
+    private readonly RefusalLog _log = new(logger, time);
+
+    /// <summary>When the API's certificate expires; null without one.</summary>
+    public DateTime? ApiEnd => _api?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
+
+    /// <summary>When the certificate for the cluster port expires; null without one.</summary>
+    public DateTime? ClusterEnd => _cluster?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
+
+    /// <summary>The certificate of the cluster port, as in <see cref="TokenProof.BindingOf"/>.</summary>
+    public string Binding => TokenProof.BindingOf(_cluster?.Current.Own.TargetCertificate);
+
+    /// <summary>Which of this node's certificates expire soon, and what to do.</summary>
+    public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Material>>()
+        .Select(files => files.Current)
+        .Select(now => CertificateExpiry.FindWarning(now.Own.TargetCertificate, now.Trusted, now.Files, time.GetUtcNow()))
+        .OfType<string>()
+        .Distinct();
+
+    /// <summary>TLS options for calls to other nodes; null for plain HTTP.</summary>
+    public SslClientAuthenticationOptions? ForCallsToNodes => _cluster is null ? null : new()
+    {
+        AllowTlsResume = false,
+        // WhyRefused decides, based on the current files. This only keeps .NET from downloading certificates.
+        CertificateChainPolicy = Policy([], TlsFiles.ServerAuthentication),
+        LocalCertificateSelectionCallback = (_, _, _, _, _) => _cluster.Current.Own.TargetCertificate,
+        RemoteCertificateValidationCallback = (_, certificate, chain, _) => AdmitsServer(certificate, chain),
+    };
+
+    /// <summary>TLS options for calls from other nodes of this cluster; null for plain HTTP.</summary>
+    public SslServerAuthenticationOptions? ForCallsFrom(EndPoint? node) => _cluster is null ? null : new()
+    {
+        ServerCertificateContext = _cluster.Current.Own,
+        ClientCertificateRequired = true,
+        // A resumed session would not be checked again after the files have changed.
+        AllowTlsResume = false,
+        CertificateChainPolicy = Policy([], TlsFiles.ClientAuthentication),
+        RemoteCertificateValidationCallback = (_, certificate, chain, _) => Admits(certificate, chain, node),
+    };
+
+    /// <summary>Enables HTTPS if the API has a certificate.</summary>
+    public void UseOnApiPort(ListenOptions port)
+    {
+        if (_api is not null)
+        {
+            ConnectionDelegate? afterTls = null;
+            if (options.ApiAlsoPlain)
+            {
+                port.Use(next => async connection =>
+                {
+                    if (await StartsWithTlsAsync(connection) is { } isTls)
+                    {
+                        await (isTls ? next : afterTls!)(connection);
+                    }
+                });
+            }
+
+            port.UseHttps(new TlsHandshakeCallbackOptions
+            {
+                OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
+                {
+                    ServerCertificateContext = _api.Current.Own,
+                }),
+            });
+            port.Use(next => afterTls = next);
+        }
+    }
+
+    /// <summary>Enables HTTPS, only for nodes of this cluster, if they have certificates.</summary>
+    public void UseOnClusterPort(ListenOptions port)
+    {
+        if (_cluster is not null)
+        {
+            port.UseHttps(new TlsHandshakeCallbackOptions
+            {
+                OnConnection = context => ValueTask.FromResult(ForCallsFrom(context.Connection.RemoteEndPoint)!),
+            });
+            port.Use(next => async connection =>
+            {
+                await using ITimer? check = EndWith(
+                    connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate, connection.Abort);
+                await next(connection);
+            });
+        }
+    }
+
+    /// <summary>Ends the connection of a node soon after its CA was removed from the file, because it could last for months.
+    /// Dispose of the timer after the connection.</summary>
+    public ITimer? EndWith(X509Certificate? shown, Action abort, string usage = TlsFiles.ClientAuthentication)
+    {
+        if (_cluster is null)
+        {
+            return null;
+        }
+
+        Material checkedWith = _cluster.Current;
+        return time.CreateTimer(
+            _ =>
+            {
+                Material current = _cluster.Current;
+                if (current != checkedWith && WhyRefused(shown, sent: null, usage) is not null)
+                {
+                    // If the node has a new certificate by now, it connects again.
+                    abort();
+                }
+
+                checkedWith = current;
+            },
+            state: null,
+            PauseBetweenChecks,
+            PauseBetweenChecks);
+    }
+
+    /// <summary>Looks at the first byte, and leaves it to be read again. Returns null if none comes.</summary>
+    private async Task<bool?> StartsWithTlsAsync(ConnectionContext connection)
+    {
+        const byte Handshake = 22; // RFC 8446, section 5.1
+        using var timeout = new CancellationTokenSource(options.SilenceMax, time);
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(
+            connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default,
+            timeout.Token);
+        try
+        {
+            ReadResult begin = await connection.Transport.Input.ReadAsync(patience.Token);
+            bool? isTls = begin.Buffer.IsEmpty ? null : begin.Buffer.FirstSpan[0] == Handshake;
+            connection.Transport.Input.AdvanceTo(begin.Buffer.Start);
+            return isTls;
+        }
+        catch (Exception error) when (error is OperationCanceledException or IOException)
+        {
+            return null;
+        }
+    }
+
+    private static WatchedFiles<Material>? Watch(string subject, TlsFiles? files, TimeProvider time, ILogger logger)
+    {
+        string?[] paths = [files?.Certificate, files?.Key, files?.Ca];
+        return files is null ? null : new(subject, [.. paths.OfType<string>()], () => Read(files), time, logger);
+    }
+
+    /// <exception cref="IOException">A file cannot be used; the message says which and why.</exception>
+    private static Material Read(TlsFiles files)
+    {
+        (X509Certificate2 own, X509Certificate2Collection chain) = CertificateFile.ReadPair(files.Certificate, files.Key);
+        X509Certificate2Collection trusted = files.Ca is null ? [] : CertificateFile.Read(files.Ca);
+        string? refusal = files.Ca is not null
+            ? WhyRefused(own, chain, trusted, TlsFiles.ServerAuthentication)
+                ?? WhyRefused(own, chain, trusted, TlsFiles.ClientAuthentication)
+            : DateTime.Now > own.NotAfter
+            ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
+        return refusal is null
+            ? new Material(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
+            : throw new IOException($"{files.Certificate}: {refusal}");
+    }
+
+    /// <exception cref="PeerRefusedException">It is refused. Returning false would hide the reason from the
+    /// caller.</exception>
+    private bool AdmitsServer(X509Certificate? shown, X509Chain? sent)
+    {
+        if (WhyRefused(shown, sent, TlsFiles.ServerAuthentication) is { } refusal)
+        {
+            _log.Write("a node that was called", refusal);
+            throw new PeerRefusedException(refusal);
+        }
+
+        return true;
+    }
+
+    private bool Admits(X509Certificate? shown, X509Chain? sent, EndPoint? caller)
+    {
+        string? refusal = WhyRefused(shown, sent, TlsFiles.ClientAuthentication);
+        if (refusal is not null)
+        {
+            _log.Write(caller, refusal);
+            refusals.Note(Refusals.NameOf((caller as IPEndPoint)?.Address), refusal);
+        }
+
+        return refusal is null;
+    }
+
+    private string? WhyRefused(X509Certificate? shown, X509Chain? sent, string usage)
+    {
+        // .NET sends no intermediate certificates from a callback, but the nodes of a cluster usually have the same ones.
+        (SslStreamCertificateContext own, X509Certificate2Collection trusted, _) = _cluster!.Current;
+        X509Certificate2Collection others = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
+        return shown is X509Certificate2 certificate
+            ? WhyRefused(certificate, others, trusted, usage)
+            : "it shows no certificate.";
+    }
+
+    private static string? WhyRefused(
+        X509Certificate2 certificate,
+        X509Certificate2Collection others,
+        X509Certificate2Collection trusted,
+        string usage)
+    {
+        using var chain = new X509Chain { ChainPolicy = Policy(trusted, usage) };
+        chain.ChainPolicy.ExtraStore.AddRange(others);
+        if (chain.Build(certificate))
+        {
+            return null;
+        }
+
+        bool isOfAnotherAuthority = Array.Exists(chain.ChainStatus, static status => status.Status
+            is X509ChainStatusFlags.PartialChain
+            or X509ChainStatusFlags.UntrustedRoot
+            or X509ChainStatusFlags.NotSignatureValid);
+        string? early = CertificateExpiry.FindEarly(chain.ChainElements.Select(part => part.Certificate), DateTimeOffset.UtcNow);
+        string reason = isOfAnotherAuthority
+            ? "was not signed by the cluster's CA"
+            : early ?? $"is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: "
+                + string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
+        // The names come from a stranger, and must not forge lines in the log or send codes to a terminal.
+        string names = string.Concat(
+            $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
+        return $"its certificate ({names}) {reason}"
+            + (reason == early ? "" : ". 'jobnode certs node' makes new ones.");
+    }
+
+    private static X509ChainPolicy Policy(X509Certificate2Collection trusted, string usage)
+    {
+        var policy = new X509ChainPolicy
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        policy.CustomTrustStore.AddRange(trusted);
+        policy.ApplicationPolicy.Add(new Oid(usage));
+        return policy;
+    }
+
+    private sealed record Material(SslStreamCertificateContext Own, X509Certificate2Collection Trusted, TlsFiles Files);
+}

@@ -1,0 +1,216 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Hosting;
+using JobNode.Settings;
+using JobNode.Transport;
+
+namespace JobNode.Security;
+
+/// <summary>
+/// Guards the connections that this node opens to others. A node gets neither data nor the join token before it has proved that
+/// it knows the token (<see cref="TokenProof"/>), and its connections are closed once that token or its CA is withdrawn.
+/// </summary>
+internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certificates, TimeProvider time)
+{
+    private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";
+
+    private const string CannotProve = "it runs version 0.9 or older, which cannot prove that it has the new join token. "
+        + "Upgrade it. If it is known to have the token, restarting the nodes that refuse it also helps.";
+
+    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RetryAfterRefusal = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
+
+    private readonly ConcurrentDictionary<(string Host, int Port), Peer> _peers = new();
+
+    /// <summary>Creates a handler for calls to other nodes.</summary>
+    /// <param name="wrap">See <see cref="Wires.Calls"/>.</param>
+    public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap)
+    {
+        SocketsHttpHandler sockets = CreateSockets();
+        if (joinToken.IsRequired || certificates.ForCallsToNodes is not null)
+        {
+            sockets.PlaintextStreamFilter = (connection, _) =>
+                new(Watch(connection.InitialRequestMessage.RequestUri!, connection.PlaintextStream));
+        }
+
+        return joinToken.IsRequired ? new Handler(this, wrap(sockets)) : wrap(sockets);
+    }
+
+    /// <summary>Returns the join token to show to a node, after a handshake if one is needed; empty if there is none.</summary>
+    /// <exception cref="HttpRequestException">It cannot be reached, or does not know the token.</exception>
+    public async ValueTask<string> AuthenticateAsync(Uri node, CancellationToken token)
+    {
+        if (!joinToken.IsRequired)
+        {
+            return "";
+        }
+
+        Peer peer = PeerAt(node);
+        TokenFile tokens = joinToken.Tokens;
+        Task<Handshake> handshake;
+        lock (peer.Gate)
+        {
+            if (peer.Handshake is not { } last || (last.IsCompleted && !(last.IsCompletedSuccessfully && IsValid(last.Result))))
+            {
+                // Callers share it, and it outlasts those whose timeout is short.
+                peer.Handshake = ShakeHandsAsync(node, peer, tokens);
+            }
+
+            handshake = peer.Handshake;
+        }
+
+        Handshake result = await handshake.WaitAsync(token);
+        return result.Refusal is { } reason
+            ? throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRefusedException(reason))
+            : result.Token;
+
+        bool IsValid(Handshake last) =>
+            last.Tokens == tokens && (last.Refusal is null || time.GetElapsedTime(last.At) < RetryAfterRefusal);
+    }
+
+    /// <summary>Returns a new connection to a node as one that is closed when that node is shut out.</summary>
+    /// <exception cref="IOException">Another node has answered than the one that has proved the token.</exception>
+    public Stream Watch(Uri node, Stream connection)
+    {
+        X509Certificate? shown = (connection as SslStream)?.RemoteCertificate;
+        Peer? peer = joinToken.IsRequired ? PeerAt(node) : null;
+        if (peer is null && shown is null)
+        {
+            return connection;
+        }
+
+        if (peer is not null && peer.Accepted?.Binding != TokenProof.BindingOf(shown))
+        {
+            peer.Forget();
+            connection.Dispose();
+            throw new IOException($"{node.Authority} has changed its certificate since it proved the join token.");
+        }
+
+        ITimer? certificateCheck = certificates.EndWith(shown, connection.Dispose, TlsFiles.ServerAuthentication);
+        ITimer? tokenCheck = peer is null ? null : time.CreateTimer(_ => CheckToken(), state: null, CheckInterval, CheckInterval);
+        return new WatchedStream(connection, () =>
+        {
+            certificateCheck?.Dispose();
+            tokenCheck?.Dispose();
+            if (shown is null)
+            {
+                // Without a certificate, nothing shows that the next connection reaches the same node.
+                peer?.Forget();
+            }
+        });
+
+        void CheckToken()
+        {
+            if (!joinToken.Admits(peer.Accepted!.Token))
+            {
+                connection.Dispose();
+            }
+        }
+    }
+
+    private Peer PeerAt(Uri node) => _peers.GetOrAdd((node.Host, node.Port), _ => new Peer());
+
+    private SocketsHttpHandler CreateSockets()
+    {
+        SocketsHttpHandler sockets = ClusterNetwork.CreateHandler();
+        sockets.SslOptions = certificates.ForCallsToNodes ?? sockets.SslOptions;
+        return sockets;
+    }
+
+    private async Task<Handshake> ShakeHandsAsync(Uri node, Peer peer, TokenFile tokens)
+    {
+        string nonce = RandomNumberGenerator.GetHexString(32);
+        string binding = "";
+        using SocketsHttpHandler sockets = CreateSockets();
+        sockets.PlaintextStreamFilter = (connection, _) =>
+        {
+            // The request is written after this, and to this connection only.
+            binding = TokenProof.BindingOf((connection.PlaintextStream as SslStream)?.RemoteCertificate);
+            connection.InitialRequestMessage.Headers.Add(TokenProof.Header, TokenProof.OfCaller(tokens.First, binding, nonce));
+            return new(connection.PlaintextStream);
+        };
+        using var client = new HttpMessageInvoker(sockets, disposeHandler: false);
+        using var request = new HttpRequestMessage(HttpMethod.Get, new Uri(node, TokenProof.Path))
+        {
+            Version = HttpVersion.Version20,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            Headers = { { TokenProof.NonceHeader, nonce } },
+        };
+        using var timeout = new CancellationTokenSource(HandshakeTimeout, time);
+        try
+        {
+            using HttpResponseMessage answer = await client.SendAsync(request, timeout.Token);
+            bool isProved = answer.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
+                && TokenProof.Matches(TokenProof.OfCalled(tokens.First, binding, nonce), proofs.First());
+            bool isEarlier = answer.StatusCode == HttpStatusCode.BadRequest;
+            string? token = isProved ? tokens.First : isEarlier ? joinToken.ForEarlierNodes : null;
+            string? refusal = token is not null ? null : isEarlier ? CannotProve : DifferentToken;
+            var result = new Handshake(tokens, token ?? "", binding, refusal, time.GetTimestamp());
+            peer.Accepted = refusal is null ? result : peer.Accepted;
+            return result;
+        }
+        catch (OperationCanceledException error)
+        {
+            throw new HttpRequestException($"{node.Authority} does not answer.", error);
+        }
+    }
+
+    /// <param name="Tokens">This node's tokens at that time.</param>
+    /// <param name="Token">The one to show.</param>
+    /// <param name="Binding">See <see cref="TokenProof.BindingOf"/>.</param>
+    /// <param name="Refusal">Why the other node gets nothing, or null.</param>
+    /// <param name="At">Timestamp of its end.</param>
+    private sealed record Handshake(TokenFile Tokens, string Token, string Binding, string? Refusal, long At);
+
+    /// <summary>What is known about the node at an address.</summary>
+    private sealed class Peer
+    {
+        /// <summary>Guards <see cref="Handshake"/>.</summary>
+        public Lock Gate { get; } = new();
+
+        /// <summary>The last one, which may be under way.</summary>
+        public Task<Handshake>? Handshake { get; set; }
+
+        /// <summary>The last one that succeeded. Open connections last as long as its token is in the file.</summary>
+        public volatile Handshake? Accepted;
+
+        /// <summary>Makes the next call begin with a handshake.</summary>
+        public void Forget()
+        {
+            lock (Gate)
+            {
+                Handshake = Handshake is { IsCompleted: false } ? Handshake : null;
+            }
+        }
+    }
+
+    private sealed class Handler(PeerAuthenticator peers, HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            Uri node = request.RequestUri!;
+            if (node.AbsolutePath == "/livez")
+            {
+                // It only asks whether this is an API port (ClusterNetwork.IsApiPortAsync), which could prove nothing.
+                using var anonymous = new HttpMessageInvoker(peers.CreateSockets());
+                return await anonymous.SendAsync(request, cancellationToken);
+            }
+
+            JoinToken.AddTo(request, await peers.AuthenticateAsync(node, cancellationToken));
+            try
+            {
+                return await base.SendAsync(request, cancellationToken);
+            }
+            catch (HttpRequestException)
+            {
+                peers.PeerAt(node).Forget();
+                throw;
+            }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using DotNext.IO.Log;
+
+namespace JobNode.Storage;
+
+/// <summary>What a record of the journal contains. The numbers are part of the format.</summary>
+internal enum RecordKind : byte
+{
+    Entry = 1,
+    Configuration = 2,
+
+    /// <summary>The term and the vote.</summary>
+    Vote = 3,
+
+    /// <summary>Whose journal it is (<see cref="Protocol.JournalOwner"/>).</summary>
+    Owner = 4,
+
+    /// <summary>From here on, a build ignores records that it does not know. It refuses a journal with any other unknown
+    /// record.</summary>
+    FirstOptional = 128,
+
+    /// <summary>The index up to which the log is committed. Always in a block of its own, which also confirms the one before it:
+    /// if that is invalid, it is damaged, and not just incomplete.</summary>
+    Committed = 129,
+
+    /// <summary>The journal goes on in the next file.</summary>
+    Continuation = 130,
+}
+
+/// <summary>A record whose content is in the buffer that was read, and at this position of the file. Only log entries have an
+/// index.</summary>
+internal readonly record struct JournalRecord(
+    RecordKind Kind, long Index, long Term, ReadOnlyMemory<byte> Content, int Position);
+
+/// <summary>Records that are written to the journal together. This class knows their format. Numbers are little-endian.</summary>
+/// <remarks>
+/// A block starts with a checksum of the rest (8 bytes), the size of its records (4), the format (4), the number of the file (8)
+/// and the block's position in it (8). A record starts with the size of its content (4), its kind (1), index (8) and term (8).
+/// </remarks>
+internal sealed class JournalBlock
+{
+    private const int Format = 2;
+    private const int HeaderSize = 32;
+    private const int RecordHeaderSize = 21;
+    private const int BytesKept = 4 << 20;
+
+    private ArrayBufferWriter<byte> _bytes = new();
+
+    /// <summary>Its log entries, and where the content of each is in the block.</summary>
+    public List<(JournalEntry Entry, int Offset)> Entries { get; } = [];
+
+    public bool IsEmpty => _bytes.WrittenCount == 0;
+
+    /// <summary>Returns a block with a single record.</summary>
+    public static JournalBlock Of(RecordKind kind, ReadOnlySpan<byte> content = default)
+    {
+        var block = new JournalBlock();
+        block.Add(kind, 0, 0, content);
+        return block;
+    }
+
+    /// <returns>The size of the record.</returns>
+    public int Add(RecordKind kind, long index, long term, ReadOnlySpan<byte> content)
+    {
+        if (IsEmpty)
+        {
+            _bytes.Write(stackalloc byte[HeaderSize]);
+        }
+
+        Span<byte> record = _bytes.GetSpan(RecordHeaderSize + content.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(record, content.Length);
+        record[4] = (byte)kind;
+        BinaryPrimitives.WriteInt64LittleEndian(record[5..], index);
+        BinaryPrimitives.WriteInt64LittleEndian(record[13..], term);
+        content.CopyTo(record[RecordHeaderSize..]);
+        _bytes.Advance(RecordHeaderSize + content.Length);
+        return RecordHeaderSize + content.Length;
+    }
+
+    /// <returns>The size of the record.</returns>
+    public int Add(JournalEntry entry)
+    {
+        RecordKind kind = entry.IsConfiguration ? RecordKind.Configuration : RecordKind.Entry;
+        int size = Add(kind, entry.Index, entry.Term, entry.Content.Span);
+        Entries.Add((entry, _bytes.WrittenCount - entry.Length));
+        return size;
+    }
+
+    /// <summary>Returns the block as it must be written at this position of a file.</summary>
+    public ReadOnlySpan<byte> Seal(long file, long position)
+    {
+        Span<byte> bytes = MemoryMarshal.AsMemory(_bytes.WrittenMemory).Span;
+        BinaryPrimitives.WriteInt32LittleEndian(bytes[8..], bytes.Length - HeaderSize);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes[12..], Format);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[16..], file);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[24..], position);
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes, XxHash3.HashToUInt64(bytes[8..]));
+        return bytes;
+    }
+
+    public void Clear()
+    {
+        Entries.Clear();
+        if (_bytes.Capacity > BytesKept)
+        {
+            _bytes = new();
+        }
+
+        _bytes.ResetWrittenCount();
+    }
+
+    /// <summary>Returns the size of the complete block at this position of a file, or 0 if there is none.</summary>
+    /// <exception cref="IntegrityException">It has a newer format.</exception>
+    public static int SizeAt(ReadOnlySpan<byte> bytes, int position, long file)
+    {
+        ReadOnlySpan<byte> block = bytes[position..];
+        if (block.Length < HeaderSize || BinaryPrimitives.ReadInt64LittleEndian(block[24..]) != position)
+        {
+            return 0;
+        }
+
+        long size = HeaderSize + (long)BinaryPrimitives.ReadUInt32LittleEndian(block[8..]);
+        if (size > block.Length
+            || BinaryPrimitives.ReadInt64LittleEndian(block[16..]) != file
+            || BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..(int)size]))
+        {
+            return 0;
+        }
+
+        RequireKnown(BinaryPrimitives.ReadInt32LittleEndian(block[12..]) == Format);
+        return (int)size;
+    }
+
+    /// <summary>Reads the records of a complete block.</summary>
+    /// <exception cref="IntegrityException">It has a newer format.</exception>
+    public static IEnumerable<JournalRecord> Read(ReadOnlyMemory<byte> bytes, int position, int size)
+    {
+        for (int at = position + HeaderSize; at < position + size;)
+        {
+            ReadOnlySpan<byte> header = bytes.Span[at..];
+            var kind = (RecordKind)header[4];
+            RequireKnown(kind is (>= RecordKind.Entry and <= RecordKind.Owner) or >= RecordKind.FirstOptional);
+            long index = BinaryPrimitives.ReadInt64LittleEndian(header[5..]);
+            long term = BinaryPrimitives.ReadInt64LittleEndian(header[13..]);
+            int length = BinaryPrimitives.ReadInt32LittleEndian(header);
+            at += RecordHeaderSize;
+            yield return new JournalRecord(kind, index, term, bytes.Slice(at, length), at);
+            at += length;
+        }
+    }
+
+    private static void RequireKnown(bool isKnown)
+    {
+        if (!isKnown)
+        {
+            throw new IntegrityException("it was written by a newer jobnode, so this one must be updated");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+using System.IO.Hashing;
+using DotNext.IO;
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Protocol;
+using JobNode.Raft;
+using Microsoft.Win32.SafeHandles;
+
+namespace JobNode.Storage;
+
+/// <summary>An entry of the log. At first, its content is in memory, and later only on disk.</summary>
+internal sealed class JournalEntry(long index, long term, bool isConfiguration, byte[] content) : IRaftLogEntry
+{
+    private volatile byte[]? _content = content;
+    private volatile SafeFileHandle? _file; // set after the position, because other threads read both
+    private long _position;
+    private ulong _sum;
+
+    public long Index => index;
+
+    public long Term => term;
+
+    public bool IsConfiguration => isConfiguration;
+
+    public int Length { get; } = content.Length;
+
+    /// <summary>Its place in the journal. See <see cref="Journal.SyncAsync"/>.</summary>
+    public long Place { get; set; }
+
+    /// <summary>What its proposer waits for, on the node that led when it was written. Null once it was applied, because the
+    /// outcomes may be much larger than the entry.</summary>
+    public ProposedEntry? Proposed { get; set; }
+
+    public ReadOnlyMemory<byte> Content => _content ?? ReadContent();
+
+    /// <summary>The commands in it. A change of the voters has none.</summary>
+    public Entry Commands => isConfiguration ? new() : Entry.Parser.ParseFrom(Content.Span);
+
+    long? IDataTransferObject.Length => Length;
+
+    bool IDataTransferObject.IsReusable => true;
+
+    bool ILogEntry.IsSnapshot => false;
+
+    bool IDataTransferObject.TryGetMemory(out ReadOnlyMemory<byte> memory)
+    {
+        memory = Content;
+        return true;
+    }
+
+    ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) =>
+        writer.Invoke(Content, token);
+
+    /// <summary>Returns the same entry with its content in memory.</summary>
+    /// <exception cref="IntegrityException">The disk has changed it.</exception>
+    public JournalEntry Load() => new(index, term, isConfiguration, _content ?? ReadContent());
+
+    public void StoredAt(SafeFileHandle file, long position) => (_position, _file) = (position, file);
+
+    /// <summary>Keeps the content only on disk, if it is already there.</summary>
+    public bool TryForgetContent()
+    {
+        if (_file is null)
+        {
+            return false;
+        }
+
+        if (_content is { } known)
+        {
+            _sum = XxHash3.HashToUInt64(known);
+            _content = null;
+        }
+
+        return true;
+    }
+
+    private byte[] ReadContent()
+    {
+        byte[] bytes = new byte[Length];
+        return RandomAccess.Read(_file!, bytes, _position) == Length && XxHash3.HashToUInt64(bytes) == _sum
+            ? bytes
+            : throw new IntegrityException($"log entry {index} has changed on the disk");
+    }
+}

@@ -1,0 +1,162 @@
+using System.IO.Hashing;
+using System.IO.Pipelines;
+using DotNext.IO;
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using JobNode.Jobs;
+using JobNode.Runtime;
+
+namespace JobNode.Storage;
+
+/// <summary>A snapshot on disk. Its name contains the index and term of the last entry in it.</summary>
+internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnapshot
+{
+    private const int BytesAtOnce = 1 << 20;
+    private const string Prefix = "snapshot-";
+
+    private ulong _sum;
+
+    public FileInfo File => file;
+
+    public long Index => index;
+
+    public long Term => term;
+
+    /// <summary>Whether it has changed since it was checked. Another node would refuse it.</summary>
+    public bool IsDamaged { get; private set; }
+
+    long? IDataTransferObject.Length => file.Length;
+
+    bool IDataTransferObject.IsReusable => true;
+
+    public static SnapshotFile Write(string folder, long index, long term, Action<Stream> write)
+    {
+        string path = Path.Combine(folder, $"{Prefix}{index}-{term}");
+        DurableFile.Write(path, write);
+        return new SnapshotFile(new FileInfo(path), index, term).Remember();
+    }
+
+    /// <summary>Makes a complete and synced file in the directory a snapshot.</summary>
+    public static SnapshotFile Adopt(string file, string folder, long index, long term)
+    {
+        string path = Path.Combine(folder, $"{Prefix}{index}-{term}");
+        System.IO.File.Move(file, path, overwrite: true);
+        DurableFile.SyncFolder(folder);
+        return new SnapshotFile(new FileInfo(path), index, term).Remember();
+    }
+
+    public static SnapshotFile? FindNewest(string folder) => Find(folder).MaxBy(snapshot => snapshot.Index);
+
+    public void DeleteOlder()
+    {
+        foreach (SnapshotFile old in Find(file.DirectoryName!).Where(snapshot => snapshot.Index < index))
+        {
+            old.File.Delete();
+        }
+    }
+
+    /// <summary>Writes a snapshot from the leader to a file, and syncs it.</summary>
+    public static async Task ReceiveAsync(IDataTransferObject snapshot, string path, CancellationToken token)
+    {
+        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: BytesAtOnce, resumeWriterThreshold: BytesAtOnce / 2));
+        Task writing = OwnThread.RunAsync(() =>
+        {
+            try
+            {
+                using FileStream stream = DurableFile.Create(path);
+                pipe.Reader.AsStream().CopyTo(stream);
+                DurableFile.Sync(stream);
+                pipe.Reader.Complete();
+            }
+            catch (Exception error)
+            {
+                pipe.Reader.Complete(error);
+                throw;
+            }
+        });
+        try
+        {
+            await snapshot.WriteToAsync(IAsyncBinaryWriter.Create(pipe.Writer.AsStream(), new byte[1 << 16]), token);
+            await pipe.Writer.CompleteAsync();
+        }
+        catch (Exception error)
+        {
+            await pipe.Writer.CompleteAsync(error);
+        }
+
+        // Throws the error of either side.
+        await writing;
+    }
+
+    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
+    public static JobTables Load(string path, Progress? progress = null)
+    {
+        using FileStream stream = new CountedFile(path, progress);
+        try
+        {
+            return JobSnapshot.Read(stream);
+        }
+        catch (InvalidDataException error)
+        {
+            throw new InvalidDataException($"{path} is damaged: {error.Message}", error);
+        }
+    }
+
+    /// <summary>Remembers the content, which was just checked.</summary>
+    public SnapshotFile Remember()
+    {
+        using FileStream stream = file.OpenRead();
+        var sum = new XxHash3();
+        sum.Append(stream);
+        _sum = sum.GetCurrentHashAsUInt64();
+        return this;
+    }
+
+    public async ValueTask WriteToAsync<TWriter>(TWriter writer, CancellationToken token)
+        where TWriter : IAsyncBinaryWriter
+    {
+        await using FileStream stream = file.OpenRead();
+        var sum = new XxHash3();
+        byte[] bytes = new byte[BytesAtOnce];
+        for (long left = file.Length; left > 0;)
+        {
+            int count = await OwnThread.RunAsync(() => stream.Read(bytes));
+            sum.Append(bytes.AsSpan(0, count));
+            left -= count;
+
+            // Without the last part, the receiver does not give up its state for a damaged one.
+            if (count == 0 || (left <= 0 && sum.GetCurrentHashAsUInt64() != _sum))
+            {
+                IsDamaged = true;
+                throw new IntegrityException($"{file} has changed on the disk");
+            }
+
+            await writer.Invoke(bytes.AsMemory(0, count), token);
+        }
+    }
+
+    private static List<SnapshotFile> Find(string folder)
+    {
+        var found = new List<SnapshotFile>();
+        foreach (FileInfo file in new DirectoryInfo(folder).EnumerateFiles(Prefix + "*"))
+        {
+            string[] parts = file.Name.Split('-');
+            if (parts.Length == 3 && long.TryParse(parts[1], out long index) && long.TryParse(parts[2], out long term))
+            {
+                found.Add(new SnapshotFile(file, index, term));
+            }
+        }
+
+        return found;
+    }
+
+    private sealed class CountedFile(string path, Progress? progress) : FileStream(path, FileMode.Open, FileAccess.Read)
+    {
+        /// <summary>In a derived class, the other synchronous overload ends here, too.</summary>
+        public override int Read(byte[] buffer, int offset, int count)
+        {
+            progress?.Step();
+            return base.Read(buffer, offset, count);
+        }
+    }
+}

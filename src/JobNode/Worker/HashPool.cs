@@ -1,0 +1,154 @@
+using System.Diagnostics;
+using JobNode.Hashing;
+
+namespace JobNode.Worker;
+
+/// <summary>The hash threads, one per core, and the jobs assigned to this node.</summary>
+internal sealed partial class HashPool : JobsInHand, IDisposable
+{
+    /// <summary>Target duration of a kernel call, and so the time that a thread takes to notice changes.</summary>
+    private static readonly TimeSpan Quantum = TimeSpan.FromMilliseconds(3);
+
+    /// <summary>A kernel call that takes longer is waiting for a core.</summary>
+    private static readonly TimeSpan StallMin = TimeSpan.FromMilliseconds(100);
+
+    private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>When each thread began its current kernel call; 0 between calls.</summary>
+    private readonly long[] _calledAt;
+
+    private readonly ChainKernel _kernel;
+    private readonly ILogger _logger;
+    private readonly Thread[] _threads;
+    private volatile bool _isStopping;
+
+    public HashPool(int threads, ChainKernel kernel, ILogger<HashPool> logger)
+        : base(threads)
+    {
+        _calledAt = new long[threads];
+        _kernel = kernel;
+        _logger = logger;
+        _threads =
+        [
+            .. Enumerable.Range(0, threads).Select(
+                number => new Thread(() => Run(number)) { Name = "hash", IsBackground = true }),
+        ];
+        Array.ForEach(_threads, thread => thread.Start());
+    }
+
+    /// <summary>Whether threads without jobs keep measuring their speed. A starved node gets no jobs, and could otherwise not
+    /// notice that it has recovered.</summary>
+    public bool IsProbing
+    {
+        get;
+        set
+        {
+            bool begins = value && !field;
+            field = value;
+            if (begins)
+            {
+                Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
+            }
+        }
+    }
+
+    /// <summary>The time so far of kernel calls that are stalled. On a starved node, one call can take many seconds.</summary>
+    public TimeSpan Stalled => _calledAt
+        .Select(at => at == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(at))
+        .Aggregate(TimeSpan.Zero, (sum, time) => time > StallMin ? sum + time : sum);
+
+    /// <summary>Stops all threads. Their jobs keep their progress.</summary>
+    public void Stop()
+    {
+        _isStopping = true;
+        Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
+        Array.ForEach(_threads, thread => thread.Join());
+    }
+
+    public void Dispose() => Stop();
+
+    private void Run(int thread)
+    {
+        try
+        {
+            ChainLanes kernel = _kernel.CreateLanes();
+            Run(thread, kernel, new Lanes(kernel));
+        }
+        catch (Exception error)
+        {
+            LogFailed(_logger, error);
+            throw;
+        }
+    }
+
+    private void Run(int thread, ChainLanes kernel, Lanes lanes)
+    {
+        long turnAt = 0;
+        using var idle = new IdleThread();
+        if (idle.Error != 0)
+        {
+            LogNotIdle(_logger, idle.Error);
+        }
+
+        while (true)
+        {
+            if (lanes.Active == 0
+                || lanes.Ended.Count > 0
+                || (lanes.Free > 0 && HasWaiting)
+                || Stopwatch.GetElapsedTime(turnAt) >= Quantum)
+            {
+                Exchange(thread, lanes);
+                turnAt = Stopwatch.GetTimestamp();
+                if (_isStopping)
+                {
+                    return;
+                }
+
+                if (lanes.Active == 0)
+                {
+                    if (!WakeUps[thread].WaitOne(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
+                    {
+                        Probe(thread, kernel, lanes, idle);
+                    }
+
+                    continue;
+                }
+            }
+
+            ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
+            lanes.Advanced(steps, Call(thread, kernel, lanes.Active, steps, idle));
+        }
+    }
+
+    private TimeSpan Call(int thread, ChainLanes kernel, int chains, ulong steps, IdleThread idle)
+    {
+        long before = _calledAt[thread] = Stopwatch.GetTimestamp();
+        kernel.Advance(chains, steps, idle);
+        _calledAt[thread] = 0;
+        return Stopwatch.GetElapsedTime(before);
+    }
+
+    /// <summary>Hashes in an empty lane for longer than the head start that Linux gives a thread that wakes up. The result also
+    /// stands for the pause before it.</summary>
+    private void Probe(int thread, ChainLanes kernel, Lanes lanes, IdleThread idle)
+    {
+        const int Calls = 10;
+        ulong steps = (ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(1, 1));
+        (TimeSpan taken, double expected) = (TimeSpan.Zero, 0);
+        for (int call = 0; call < Calls && taken < ProbeInterval && (call == 0 || !HasWaiting); call++)
+        {
+            taken += Call(thread, kernel, 1, steps, idle);
+            expected += kernel.ExpectedSeconds(1, steps);
+        }
+
+        lanes.Work = (0, taken + ProbeInterval, expected * ((taken + ProbeInterval) / taken));
+    }
+
+    [LoggerMessage(1, LogLevel.Warning,
+        "Hash threads run at normal priority (error {Error}): the API may be slow while all cores hash",
+        EventName = "LogNotIdle")]
+    private static partial void LogNotIdle(ILogger logger, int error);
+
+    [LoggerMessage(2, LogLevel.Critical, "A hash thread failed", EventName = "LogFailed")]
+    private static partial void LogFailed(ILogger logger, Exception error);
+}
