@@ -10,19 +10,19 @@ internal sealed class Cluster
 {
     private static readonly HttpClient Http = new() { Timeout = TimeSpan.FromSeconds(5) };
     private readonly string _binary;
-    private readonly string _folder;
+    private readonly string _directory;
     private readonly IReadOnlyDictionary<string, string>? _variables;
     private readonly int[] _ports;
-    private readonly Server?[] _servers;
+    private readonly ServerProcess?[] _servers;
     private readonly List<Uri> _workers = [];
 
-    private Cluster(string binary, string folder, int nodes, IReadOnlyDictionary<string, string>? variables)
+    private Cluster(string binary, string directory, int nodes, IReadOnlyDictionary<string, string>? variables)
     {
         _binary = binary;
-        _folder = folder;
+        _directory = directory;
         _variables = variables;
-        _ports = Server.TakePorts(2 * nodes);
-        _servers = new Server?[nodes];
+        _ports = ServerProcess.FindFreePorts(2 * nodes);
+        _servers = new ServerProcess?[nodes];
         Nodes = [.. _ports[..nodes].Select(port => new Uri($"http://127.0.0.1:{port}"))];
         ClusterAddresses = [.. _ports[nodes..].Select(port => $"127.0.0.1:{port}")];
     }
@@ -32,7 +32,7 @@ internal sealed class Cluster
 
     public IReadOnlyList<string> ClusterAddresses { get; }
 
-    /// <summary>Index of the leader, as of the last <see cref="UntilReadyAsync"/>.</summary>
+    /// <summary>Index of the leader, as of the last <see cref="WaitUntilReadyAsync"/>.</summary>
     public int Leader { get; private set; }
 
     public int Follower => (Leader + 1) % Nodes.Count;
@@ -40,18 +40,18 @@ internal sealed class Cluster
     public double ResidentMegabytes => _servers.Average(server => server!.ResidentBytes) / 1e6;
 
     /// <summary>Total processor time of all nodes.</summary>
-    public double ProcessorMicroseconds => _servers.Sum(server => server!.ProcessorTime.TotalMicroseconds);
+    public double CpuMicroseconds => _servers.Sum(server => server!.CpuTime.TotalMicroseconds);
 
     public static async Task<Cluster> StartAsync(
-        string binary, string folder, int nodes, IReadOnlyDictionary<string, string>? variables = null)
+        string binary, string directory, int nodes, IReadOnlyDictionary<string, string>? variables = null)
     {
-        var cluster = new Cluster(binary, folder, nodes, variables);
+        var cluster = new Cluster(binary, directory, nodes, variables);
         for (int node = 0; node < nodes; node++)
         {
             cluster.Start(node);
         }
 
-        await cluster.UntilReadyAsync();
+        await cluster.WaitUntilReadyAsync();
         return cluster;
     }
 
@@ -59,14 +59,14 @@ internal sealed class Cluster
     public void Start(int node)
     {
         int nodes = Nodes.Count;
-        string folder = Path.Combine(_folder, $"node{node}");
+        string directory = Path.Combine(_directory, $"node{node}");
         string[] peers = nodes == 1
             ? []
             : ["--peers", string.Join(',', ClusterAddresses)];
-        _servers[node] = new Server(
-            folder,
+        _servers[node] = new ServerProcess(
+            directory,
             [
-                _binary, "serve", "--data-dir", Path.Combine(folder, "data"),
+                _binary, "serve", "--data-dir", Path.Combine(directory, "data"),
                 "--listen", $"127.0.0.1:{_ports[node]}", "--cluster-listen", $"127.0.0.1:{_ports[nodes + node]}",
                 .. peers,
             ],
@@ -80,13 +80,13 @@ internal sealed class Cluster
     /// <summary>Starts another node, which only computes.</summary>
     public void AddWorker()
     {
-        int[] ports = Server.TakePorts(2);
-        string folder = Path.Combine(_folder, $"worker{_workers.Count}");
+        int[] ports = ServerProcess.FindFreePorts(2);
+        string directory = Path.Combine(_directory, $"worker{_workers.Count}");
         _workers.Add(new Uri($"http://127.0.0.1:{ports[0]}"));
-        _ = new Server(
-            folder,
+        _ = new ServerProcess(
+            directory,
             [
-                _binary, "serve", "--data-dir", Path.Combine(folder, "data"), "--compute-only",
+                _binary, "serve", "--data-dir", Path.Combine(directory, "data"), "--compute-only",
                 "--listen", $"127.0.0.1:{ports[0]}", "--cluster-listen", $"127.0.0.1:{ports[1]}",
                 "--peers", string.Join(',', ClusterAddresses),
             ],
@@ -100,10 +100,10 @@ internal sealed class Cluster
         double sum = 0;
         foreach (Uri node in Nodes.Concat(_workers))
         {
-            string page = "";
-            await _servers[0]!.UntilAsync(async () => page = await Http.GetStringAsync(new Uri(node, "/metrics")));
+            string metrics = "";
+            await _servers[0]!.RetryAsync(async () => metrics = await Http.GetStringAsync(new Uri(node, "/metrics")));
             sum += double.Parse(
-                page.Split('\n').Single(line => line.StartsWith(Name, StringComparison.Ordinal)).Split(' ')[1],
+                metrics.Split('\n').Single(line => line.StartsWith(Name, StringComparison.Ordinal)).Split(' ')[1],
                 CultureInfo.InvariantCulture);
         }
 
@@ -115,15 +115,15 @@ internal sealed class Cluster
         (await Http.GetFromJsonAsync(new Uri(Nodes[Leader], "/status"), ApiJson.Default.ClusterStatus))!;
 
     /// <summary>Waits until every node is ready and a voter, and one of them is the leader.</summary>
-    public async Task UntilReadyAsync()
+    public async Task WaitUntilReadyAsync()
     {
         for (int node = 0; node < Nodes.Count; node++)
         {
-            await _servers[node]!.UntilAsync(async () =>
+            await _servers[node]!.RetryAsync(async () =>
                 (await Http.GetAsync(new Uri(Nodes[node], "/readyz"))).EnsureSuccessStatusCode());
         }
 
-        await _servers[0]!.UntilAsync(async () =>
+        await _servers[0]!.RetryAsync(async () =>
         {
             string[] roles = [.. (await ReadStatusAsync()).Select(status => status.Node.Role)];
             Leader = Array.IndexOf(roles, "leader");
@@ -138,7 +138,7 @@ internal sealed class Cluster
     public async Task<long> ReadTermAsync()
     {
         long term = 0;
-        await _servers[0]!.UntilAsync(async () => term = (await ReadStatusAsync()).Max(status => status.Term));
+        await _servers[0]!.RetryAsync(async () => term = (await ReadStatusAsync()).Max(status => status.Term));
         return term;
     }
 

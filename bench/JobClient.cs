@@ -28,10 +28,10 @@ internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
             string.Concat(iterations.Select((count, job) => $"{{\"text\":\"{job}\",\"iterations\":{count}}}\n")),
             new MediaTypeHeaderValue("application/x-ndjson"));
         using HttpResponseMessage response = await _http.PostAsync(UriOf(0, "/jobs"), content);
-        string answer = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
-        if (answer.AsSpan().Count("{\"id\":") != iterations.Count)
+        string text = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+        if (text.AsSpan().Count("{\"id\":") != iterations.Count)
         {
-            throw new HttpRequestException($"Not all jobs were accepted: {answer[..Math.Min(500, answer.Length)]}");
+            throw new HttpRequestException($"Not all jobs were accepted: {text[..Math.Min(500, text.Length)]}");
         }
     }
 
@@ -54,7 +54,7 @@ internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
     /// <summary>
     /// Lets each caller send a job and wait for its result. Another connection pulls the results for all of them.
     /// </summary>
-    public async Task<LoadReport> RunWholeJobsAsync(int callers, TimeSpan time, byte[] body, ulong iterations)
+    public async Task<LoadReport> RunEndToEndAsync(int callers, TimeSpan duration, byte[] body, ulong iterations)
     {
         // A result may be pulled before the answer to its enqueue is read, so either of them may create the entry.
         var results = new ConcurrentDictionary<string, TaskCompletionSource>();
@@ -72,7 +72,7 @@ internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
                 }
             }
         });
-        LoadReport report = await Load.RunAsync(callers, time, async caller =>
+        LoadReport report = await LoadDriver.RunAsync(callers, duration, async caller =>
         {
             string id = await EnqueueAsync(caller, body, iterations);
             await await Task.WhenAny(ResultOf(id).Task, pulling);

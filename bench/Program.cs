@@ -12,14 +12,14 @@ if (args is not ["run" or "load", ..])
     return 0;
 }
 
-var root = new RootCommand("Benchmarks of jobnode.") { Compare(), LoadNodes() };
+var root = new RootCommand("Benchmarks of jobnode.") { CreateRunCommand(), CreateLoadCommand() };
 
 // Exit normally, so that the servers are stopped, too.
 using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => Environment.Exit(130));
 using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Environment.Exit(143));
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
 
-static Command Compare()
+static Command CreateRunCommand()
 {
     var binary = Option("--binary", "artifacts/jobnode", "The binary to measure.");
     var versus = new Option<string?>("--versus") { Description = "Another binary to compare it with." };
@@ -40,7 +40,7 @@ static Command Compare()
     {
         binary, versus, peer, quick, only, kills, rounds, page,
     };
-    command.SetAction(parsed => Results.WriteAsync(
+    command.SetAction(parsed => BenchmarkSuite.RunAsync(
         Path.GetFullPath(parsed.GetRequiredValue(binary)),
         parsed.GetValue(versus) is { } other ? Path.GetFullPath(other) : null,
         parsed.GetValue(peer),
@@ -52,7 +52,7 @@ static Command Compare()
     return command;
 }
 
-static Command LoadNodes()
+static Command CreateLoadCommand()
 {
     var nodes = Option<string[]>("--nodes", ["http://127.0.0.1:5000"], "API addresses.");
     nodes.AllowMultipleArgumentsPerToken = true;
@@ -68,14 +68,14 @@ static Command LoadNodes()
     command.SetAction(async parsed =>
     {
         using var client = new JobClient([.. parsed.GetRequiredValue(nodes).Select(node => new Uri(node))]);
-        var time = TimeSpan.FromSeconds(parsed.GetValue(seconds));
+        var duration = TimeSpan.FromSeconds(parsed.GetValue(seconds));
         int count = parsed.GetValue(callers);
-        ulong steps = parsed.GetValue(iterations);
+        ulong jobIterations = parsed.GetValue(iterations);
         LoadReport report = parsed.GetValue(mode) switch
         {
-            "jobs" => await client.RunWholeJobsAsync(count, time, new byte[1000], steps),
-            "idle" => await Load.RunAsync(1, time, _ => client.RunOneJobAsync(new byte[1000], steps)),
-            _ => await Load.RunAsync(count, time, caller => client.EnqueueAsync(caller, new byte[100], 1)),
+            "jobs" => await client.RunEndToEndAsync(count, duration, new byte[1000], jobIterations),
+            "idle" => await LoadDriver.RunAsync(1, duration, _ => client.RunOneJobAsync(new byte[1000], jobIterations)),
+            _ => await LoadDriver.RunAsync(count, duration, caller => client.EnqueueAsync(caller, new byte[100], 1)),
         };
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
@@ -84,5 +84,5 @@ static Command LoadNodes()
     return command;
 }
 
-static Option<T> Option<T>(string name, T usual, string description) =>
-    new(name) { Description = description, DefaultValueFactory = _ => usual };
+static Option<T> Option<T>(string name, T defaultValue, string description) =>
+    new(name) { Description = description, DefaultValueFactory = _ => defaultValue };

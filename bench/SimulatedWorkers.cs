@@ -19,11 +19,11 @@ namespace JobNode.Bench;
 internal sealed class SimulatedWorkers : IAsyncDisposable
 {
     /// <summary>As real workers do while nothing changes.</summary>
-    private static readonly TimeSpan ReportEvery = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly IReadOnlyList<string> _nodes;
     private readonly CancellationTokenSource _stop = new();
-    private readonly ConcurrentDictionary<int, string> _leaders = new();
+    private readonly ConcurrentDictionary<int, string> _discovery = new();
     private readonly Task[] _running;
     private long _jobsDone;
 
@@ -39,14 +39,14 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
     public long JobsDone => Volatile.Read(ref _jobsDone);
 
     /// <summary>Waits until each worker has had a message from a leader other than this one.</summary>
-    public async Task UntilAllWorkAsync(string exceptFor = "")
+    public async Task WaitUntilConnectedAsync(string oldLeader = "")
     {
         long begin = Stopwatch.GetTimestamp();
-        while (_leaders.Count < _running.Length || _leaders.Values.Contains(exceptFor))
+        while (_discovery.Count < _running.Length || _discovery.Values.Contains(oldLeader))
         {
             if (Stopwatch.GetElapsedTime(begin) > TimeSpan.FromMinutes(2))
             {
-                throw new TimeoutException($"Only {_leaders.Values.Count(leader => leader != exceptFor)} workers have a leader.");
+                throw new TimeoutException($"Only {_discovery.Values.Count(leader => leader != oldLeader)} workers have a leader.");
             }
 
             await Task.Delay(10);
@@ -62,7 +62,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
 
     private async Task RunAsync(int number)
     {
-        var me = new Member
+        var self = new Member
         {
             Id = $"{number:x16}",
             Address = $"worker{number}:5001",
@@ -76,21 +76,21 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
             Protocol = 1,
         };
         var held = new Dictionary<ByteString, Job>();
-        using SocketsHttpHandler network = CreateNetwork(number);
+        using SocketsHttpHandler handler = CreateHandler(number);
         for (int attempt = number; !_stop.IsCancellationRequested; attempt++)
         {
             try
             {
-                using GrpcChannel channel = Connect(_nodes[attempt % _nodes.Count], network);
-                GreetingReply reply = await new Nodes.NodesClient(channel).GreetAsync(
-                    new Greeting(), deadline: DateTime.UtcNow.AddSeconds(1), cancellationToken: _stop.Token);
+                using GrpcChannel channel = Connect(_nodes[attempt % _nodes.Count], handler);
+                GreetReply reply = await new Nodes.NodesClient(channel).GreetAsync(
+                    new GreetRequest(), deadline: DateTime.UtcNow.AddSeconds(1), cancellationToken: _stop.Token);
                 if (reply.Leader.Length > 0)
                 {
-                    using GrpcChannel toLeader = Connect(reply.Leader, network);
-                    await WorkAsync(number, me, held, reply.Leader, new Nodes.NodesClient(toLeader));
+                    using GrpcChannel leaderChannel = Connect(reply.Leader, handler);
+                    await WorkAsync(number, self, held, reply.Leader, new Nodes.NodesClient(leaderChannel));
                 }
             }
-            catch (Exception error) when (ClusterNetwork.EndsCall(error))
+            catch (Exception error) when (ClusterNetwork.IsTransportError(error))
             {
                 // It asks another node.
             }
@@ -99,19 +99,19 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         }
     }
 
-    private static GrpcChannel Connect(string node, SocketsHttpHandler network) =>
-        GrpcChannel.ForAddress($"http://{node}", new GrpcChannelOptions { HttpHandler = network });
+    private static GrpcChannel Connect(string node, SocketsHttpHandler handler) =>
+        GrpcChannel.ForAddress($"http://{node}", new GrpcChannelOptions { HttpHandler = handler });
 
     /// <summary>Gives each worker an address of its own, because a node accepts only some connections from each.</summary>
-    private static SocketsHttpHandler CreateNetwork(int number) => new()
+    private static SocketsHttpHandler CreateHandler(int number) => new()
     {
-        ConnectCallback = async (call, token) =>
+        ConnectCallback = async (context, token) =>
         {
             var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
             try
             {
                 socket.Bind(new IPEndPoint(new IPAddress([127, 1, (byte)(number / 250), (byte)(1 + (number % 250))]), 0));
-                await socket.ConnectAsync(call.DnsEndPoint, token);
+                await socket.ConnectAsync(context.DnsEndPoint, token);
                 return new NetworkStream(socket, ownsSocket: true);
             }
             catch
@@ -123,19 +123,19 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
     };
 
     private async Task WorkAsync(
-        int number, Member me, Dictionary<ByteString, Job> held, string leader, Nodes.NodesClient client)
+        int number, Member self, Dictionary<ByteString, Job> held, string leader, Nodes.NodesClient client)
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+        using var session = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         using AsyncDuplexStreamingCall<FromWorker, FromLeader> call =
-            client.Work(cancellationToken: ended.Token);
-        using var writing = new SemaphoreSlim(1);
-        await SendAsync(new FromWorker { Me = me, Held = { held.Values } });
+            client.Work(cancellationToken: session.Token);
+        using var writeLock = new SemaphoreSlim(1);
+        await SendAsync(new FromWorker { Node = self, Held = { held.Values } });
         Task reporting = ReportAsync();
         try
         {
-            await foreach (FromLeader message in call.ResponseStream.ReadAllAsync(ended.Token))
+            await foreach (FromLeader message in call.ResponseStream.ReadAllAsync(session.Token))
             {
-                _leaders[number] = leader;
+                _discovery[number] = leader;
                 foreach (ByteString id in message.Dropped)
                 {
                     held.Remove(id);
@@ -144,7 +144,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
                 var finished = new FromWorker();
                 foreach (Job job in message.Assigned)
                 {
-                    if (job.Iterations <= WorkRules.ShortIterationsMax)
+                    if (job.Iterations <= SchedulingPolicy.MaxShortIterations)
                     {
                         finished.Finished.Add(new Job(job) { Done = job.Iterations });
                     }
@@ -163,7 +163,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         }
         finally
         {
-            await ended.CancelAsync();
+            await session.CancelAsync();
             await reporting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
@@ -171,21 +171,21 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         {
             while (true)
             {
-                await Task.Delay(ReportEvery, ended.Token);
-                await SendAsync(new FromWorker { Me = me });
+                await Task.Delay(ReportInterval, session.Token);
+                await SendAsync(new FromWorker { Node = self });
             }
         }
 
         async Task SendAsync(FromWorker message)
         {
-            await writing.WaitAsync(ended.Token);
+            await writeLock.WaitAsync(session.Token);
             try
             {
-                await call.RequestStream.WriteAsync(message, ended.Token);
+                await call.RequestStream.WriteAsync(message, session.Token);
             }
             finally
             {
-                writing.Release();
+                writeLock.Release();
             }
         }
     }

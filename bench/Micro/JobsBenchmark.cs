@@ -9,10 +9,10 @@ namespace JobNode.Bench.Micro;
 [MemoryDiagnoser]
 public class JobsBenchmark
 {
-    private const int Passing = 1000;
+    private const int JobsPerEntry = 1000;
 
     private readonly JobStateMachine _machine = new();
-    private Entry _wholeWay = new();
+    private Entry _lifecycle = new();
     private byte[] _snapshot = [];
 
     [Params(1_000, 1_000_000)]
@@ -27,16 +27,16 @@ public class JobsBenchmark
         }
 
         // Restores the original state, so that the same commands can be applied again.
-        Job[] jobs = [.. Enumerable.Range(Held + 1, Passing).Select(NewJob)];
-        _wholeWay = new Entry
+        Job[] jobs = [.. Enumerable.Range(Held + 1, JobsPerEntry).Select(NewJob)];
+        _lifecycle = new Entry
         {
             TimeMs = 1,
             Commands =
             {
                 jobs.Select(job => new Command { Enqueue = job }),
                 jobs.Select(job => new Command { Complete = job }),
-                new Command { Pull = new Pull { Key = IdOf(1), Top = Passing } },
-                new Command { Expire = new Expire { FinishedBeforeMs = 2, Max = Passing + 1 } },
+                new Command { Pull = new Pull { Key = IdOf(1), Top = JobsPerEntry } },
+                new Command { Expire = new Expire { FinishedBeforeMs = 2, Max = JobsPerEntry + 1 } },
             },
         };
         using var snapshot = new MemoryStream();
@@ -44,8 +44,8 @@ public class JobsBenchmark
         _snapshot = snapshot.ToArray();
     }
 
-    [Benchmark(OperationsPerInvoke = Passing)]
-    public void EnqueueCompletePullExpire() => _machine.Apply(_wholeWay);
+    [Benchmark(OperationsPerInvoke = JobsPerEntry)]
+    public void EnqueueCompletePullExpire() => _machine.Apply(_lifecycle);
 
     [Benchmark]
     public void WriteSnapshot() => new JobSnapshot(_machine.Tables).Write(Stream.Null);

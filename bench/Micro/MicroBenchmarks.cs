@@ -13,22 +13,22 @@ namespace JobNode.Bench.Micro;
 internal static class MicroBenchmarks
 {
     /// <returns>The results as tables in Markdown.</returns>
-    public static string Run(bool isQuick, string folder)
+    public static string Run(bool isQuick, string directory)
     {
         IConfig config = ManualConfig.CreateEmpty()
             .AddJob((isQuick ? Job.Dry : Job.ShortRun).WithToolchain(InProcessEmitToolchain.Instance))
             .AddColumnProvider(DefaultColumnProviders.Instance)
             .AddLogger(ConsoleLogger.Default)
-            .WithArtifactsPath(folder);
+            .WithArtifactsPath(directory);
         Type[] benchmarks = [typeof(KernelBenchmark), typeof(BodyHasherBenchmark), typeof(JobsBenchmark)];
         return string.Join('\n', benchmarks.Select(type => TableOf(BenchmarkRunner.Run(type, config))));
     }
 
     private static string TableOf(Summary summary)
     {
-        var page = new AccumulationLogger();
-        MarkdownExporter.GitHub.ExportToLog(summary, page);
-        return string.Concat(page.GetLog().Replace("**", "").Split('\n')
+        var logger = new AccumulationLogger();
+        MarkdownExporter.GitHub.ExportToLog(summary, logger);
+        return string.Concat(logger.GetLog().Replace("**", "").Split('\n')
             .Where(line => line.StartsWith('|'))
             .Select(line => line + "\n"));
     }

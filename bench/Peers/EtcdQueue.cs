@@ -4,21 +4,21 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class EtcdQueue(EtcdClient client) : IQueue
 {
-    public const string Setting = "three servers; it syncs before it answers";
+    public const string Description = "three servers; it syncs before it answers";
 
     private static readonly string Text = new('m', IQueue.Message.Length);
 
     private int _next;
 
-    public static async Task<IQueue> StartAsync(string folder)
+    public static async Task<IQueue> StartAsync(string directory)
     {
-        int[] ports = Server.TakePorts(6);
+        int[] ports = ServerProcess.FindFreePorts(6);
         string[] clients = [.. ports[..3].Select(port => $"http://127.0.0.1:{port}")];
         string[] peers = [.. ports[3..].Select(port => $"http://127.0.0.1:{port}")];
-        Server[] servers =
+        ServerProcess[] servers =
         [
-            .. Enumerable.Range(0, 3).Select(i => new Server(
-                Path.Combine(folder, $"etcd{i}"),
+            .. Enumerable.Range(0, 3).Select(i => new ServerProcess(
+                Path.Combine(directory, $"etcd{i}"),
                 [
                     "etcd", "--name", $"e{i}", "--data-dir", "data",
                     "--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
@@ -27,7 +27,7 @@ internal sealed class EtcdQueue(EtcdClient client) : IQueue
                 ])),
         ];
         var queue = new EtcdQueue(new EtcdClient(string.Join(',', clients)));
-        await servers[0].UntilAsync(() => queue.PushAsync(0));
+        await servers[0].RetryAsync(() => queue.PushAsync(0));
         return queue;
     }
 

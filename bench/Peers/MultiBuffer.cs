@@ -15,20 +15,20 @@ internal static class MultiBuffer
     private const string Chains = "chains in iterations per second";
     private const string Uploads = "uploads in GB/s";
 
-    public static async Task<string> RunAsync(string binary, Pace pace, string folder)
+    public static async Task<string> RunAsync(string binary, BenchProfile profile, string directory)
     {
         bool hasLibrary = File.Exists(Driver);
-        var contest = new Contest(pace.Rounds, folder, hasLibrary ? [JobNode, OpenSsl, IpsecMb] : [JobNode, OpenSsl]);
+        var experiment = new Experiment(profile.Rounds, directory, hasLibrary ? [JobNode, OpenSsl, IpsecMb] : [JobNode, OpenSsl]);
         HashBenchmarkReport? shared = null;
         DriverReport? library = null;
-        await contest.AskAsync(async (side, _, note) =>
+        await experiment.RunAsync(async (target, _, emit) =>
         {
-            if (side == IpsecMb)
+            if (target == IpsecMb)
             {
-                string seconds = (pace.Count.TotalSeconds / 4).ToString(CultureInfo.InvariantCulture);
+                string seconds = (profile.LoadTime.TotalSeconds / 4).ToString(CultureInfo.InvariantCulture);
                 library = await ReadAsync<DriverReport>(Driver, seconds);
-                note(Chains, library.IterationsPerSecond);
-                note(Uploads, library.BytesPerSecond / 1e9);
+                emit(Chains, library.IterationsPerSecond);
+                emit(Uploads, library.BytesPerSecond / 1e9);
                 return;
             }
 
@@ -36,11 +36,11 @@ internal static class MultiBuffer
             HashBenchmarkReport report = shared ?? await ReadAsync<HashBenchmarkReport>(binary, "bench", "hash", "--json");
             shared = shared is null ? report : null;
             HashBenchmarkRow[] rows =
-                [.. report.Rows.Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (side == OpenSsl))];
-            note(Chains, rows.Max(row => row.IterationsPerSecond) ?? double.NaN);
-            note(Uploads, rows.Max(row => row.BytesPerSecond) / 1e9 ?? double.NaN);
+                [.. report.Rows.Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (target == OpenSsl))];
+            emit(Chains, rows.Max(row => row.IterationsPerSecond) ?? double.NaN);
+            emit(Uploads, rows.Max(row => row.BytesPerSecond) / 1e9 ?? double.NaN);
         });
-        string aboutLibrary = library is null
+        string libraryNote = library is null
             ? $"{IpsecMb}: **not measured**, because " + (hasLibrary
                 ? "its driver failed."
                 : "the library (Debian's `libipsec-mb-dev`) is not installed. It exists only for x86-64.")
@@ -51,11 +51,11 @@ internal static class MultiBuffer
                   job at a time. It has no function for chains, so each iteration is a job. For 100 KB, the job API of
                   version 1.3 returns wrong digests.
                 """);
-        return contest.ToTable() + $"""
+        return experiment.ToTable() + $"""
 
             - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
             - {OpenSsl}: from the same command, one message at a time. It has no multi-buffer SHA-512.
-            - {aboutLibrary}
+            - {libraryNote}
             """;
     }
 

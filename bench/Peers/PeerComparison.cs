@@ -3,39 +3,39 @@ namespace JobNode.Bench.Peers;
 /// <summary>Compares how many small durable messages per second different servers accept, using their own clients.</summary>
 internal static class PeerComparison
 {
-    public static async Task<string> RunAsync(string binary, Pace pace, string folder)
+    public static async Task<string> RunAsync(string binary, BenchProfile profile, string directory)
     {
-        var sides = new Dictionary<string, (string Setting, Func<string, Task<IQueue>> Start)>
+        var targets = new Dictionary<string, (string Description, Func<string, Task<IQueue>> Start)>
         {
             ["jobnode"] = (
                 "three nodes with default settings; it syncs before it answers",
-                async own => new JobNodeQueue(await Cluster.StartAsync(binary, own, 3))),
-            ["Redis"] = (RedisQueue.Setting, RedisQueue.StartAsync),
-            ["NATS"] = (NatsQueue.Setting, own => NatsQueue.StartAsync(own, isSynced: false)),
-            ["RabbitMQ"] = (RabbitQueue.Setting, RabbitQueue.StartAsync),
-            ["etcd"] = (EtcdQueue.Setting, EtcdQueue.StartAsync),
+                async runDir => new JobNodeQueue(await Cluster.StartAsync(binary, runDir, 3))),
+            ["Redis"] = (RedisQueue.Description, RedisQueue.StartAsync),
+            ["NATS"] = (NatsQueue.Description, runDir => NatsQueue.StartAsync(runDir, isSynced: false)),
+            ["RabbitMQ"] = (RabbitQueue.Description, RabbitQueue.StartAsync),
+            ["etcd"] = (EtcdQueue.Description, EtcdQueue.StartAsync),
         };
         if (await NatsQueue.CanSyncAsync())
         {
-            sides["NATS, synced"] = (NatsQueue.SyncedSetting, own => NatsQueue.StartAsync(own, isSynced: true));
+            targets["NATS, synced"] = (NatsQueue.SyncedDescription, runDir => NatsQueue.StartAsync(runDir, isSynced: true));
         }
 
-        var contest = new Contest(pace.Rounds, folder, [.. sides.Keys]);
-        await contest.AskAsync(async (side, own, note) =>
+        var experiment = new Experiment(profile.Rounds, directory, [.. targets.Keys]);
+        await experiment.RunAsync(async (target, runDir, emit) =>
         {
-            await using IQueue queue = await sides[side].Start(own);
+            await using IQueue queue = await targets[target].Start(runDir);
             foreach (int callers in (int[])[1, 16, 256])
             {
-                LoadReport report = await Load.RunAsync(callers, pace.Count, queue.PushAsync);
-                note($"messages per second, {Load.Name(callers)}", report.Rate);
-                note($"p99 in ms, {Load.Name(callers)}", report.P99Ms);
+                LoadReport report = await LoadDriver.RunAsync(callers, profile.LoadTime, queue.PushAsync);
+                emit($"messages per second, {LoadDriver.Label(callers)}", report.Rate);
+                emit($"p99 in ms, {LoadDriver.Label(callers)}", report.P99Ms);
             }
         });
-        return contest.ToTable() + """
+        return experiment.ToTable() + """
 
             In the lower half, jobnode's figure is divided by that of each other column, round by round. Above 1, jobnode accepts
             more messages per second, or has the longer p99.
 
-            """ + string.Concat(sides.Select(side => $"\n- {side.Key}: {side.Value.Setting}."));
+            """ + string.Concat(targets.Select(target => $"\n- {target.Key}: {target.Value.Description}."));
     }
 }

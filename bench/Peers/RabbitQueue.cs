@@ -5,24 +5,24 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQueue
 {
-    public const string Setting = "three nodes, a quorum queue, persistent messages, publisher confirms";
+    public const string Description = "three nodes, a quorum queue, persistent messages, publisher confirms";
 
     // A channel serves one caller at a time.
     private readonly ConcurrentDictionary<int, Task<IChannel>> _channels = new();
 
-    public static async Task<IQueue> StartAsync(string folder)
+    public static async Task<IQueue> StartAsync(string directory)
     {
-        int[] ports = Server.TakePorts(7);
+        int[] ports = ServerProcess.FindFreePorts(7);
 
         // Otherwise, Erlang starts its port mapper daemon by itself, and leaves it running.
-        _ = new Server(Path.Combine(folder, "epmd"), ["epmd", "-port", $"{ports[6]}", "-address", "127.0.0.1"]);
+        _ = new ServerProcess(Path.Combine(directory, "epmd"), ["epmd", "-port", $"{ports[6]}", "-address", "127.0.0.1"]);
         var connections = new List<IConnection>();
         for (int i = 0; i < 3; i++)
         {
             // One by one. The first node forms the cluster, and the others have joined it once they accept connections.
-            Server node = StartNode(Path.Combine(folder, $"rabbit{i}"), i, ports);
+            ServerProcess node = StartNode(Path.Combine(directory, $"rabbit{i}"), i, ports);
             var factory = new ConnectionFactory { HostName = "127.0.0.1", Port = ports[i] };
-            await node.UntilAsync(async () => connections.Add(await factory.CreateConnectionAsync()));
+            await node.RetryAsync(async () => connections.Add(await factory.CreateConnectionAsync()));
         }
 
         await using IChannel channel = await connections[0].CreateChannelAsync();
@@ -51,10 +51,10 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
         }
     }
 
-    private static Server StartNode(string folder, int i, int[] ports)
+    private static ServerProcess StartNode(string directory, int i, int[] ports)
     {
-        Directory.CreateDirectory(folder);
-        string configuration = Path.Combine(folder, "rabbitmq.conf");
+        Directory.CreateDirectory(directory);
+        string configuration = Path.Combine(directory, "rabbitmq.conf");
         File.WriteAllText(
             configuration,
             $"""
@@ -68,22 +68,22 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
             log.console.level = warning
 
             """);
-        return new Server(
-            folder,
+        return new ServerProcess(
+            directory,
             ["/usr/lib/rabbitmq/bin/rabbitmq-server"],
             new Dictionary<string, string>
             {
-                ["HOME"] = folder,
+                ["HOME"] = directory,
                 ["ERL_EPMD_PORT"] = $"{ports[6]}",
                 ["ERL_EPMD_ADDRESS"] = "127.0.0.1",
                 ["RABBITMQ_NODENAME"] = $"bench{i}@localhost",
                 ["RABBITMQ_DIST_PORT"] = $"{ports[3 + i]}",
                 ["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-setcookie bench",
                 ["RABBITMQ_CONFIG_FILE"] = configuration,
-                ["RABBITMQ_MNESIA_BASE"] = Path.Combine(folder, "data"),
-                ["RABBITMQ_LOG_BASE"] = Path.Combine(folder, "log"),
-                ["RABBITMQ_ENABLED_PLUGINS_FILE"] = Path.Combine(folder, "plugins"),
-                ["RABBITMQ_PID_FILE"] = Path.Combine(folder, "pid"),
+                ["RABBITMQ_MNESIA_BASE"] = Path.Combine(directory, "data"),
+                ["RABBITMQ_LOG_BASE"] = Path.Combine(directory, "log"),
+                ["RABBITMQ_ENABLED_PLUGINS_FILE"] = Path.Combine(directory, "plugins"),
+                ["RABBITMQ_PID_FILE"] = Path.Combine(directory, "pid"),
             });
     }
 }

@@ -4,19 +4,19 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class RedisQueue(ConnectionMultiplexer client) : IQueue
 {
-    public const string Setting = "one server, not replicated; `appendonly yes`, `appendfsync always`";
+    public const string Description = "one server, not replicated; `appendonly yes`, `appendfsync always`";
 
-    public static async Task<IQueue> StartAsync(string folder)
+    public static async Task<IQueue> StartAsync(string directory)
     {
-        int port = Server.TakePorts(1)[0];
-        var server = new Server(
-            folder,
+        int port = ServerProcess.FindFreePorts(1)[0];
+        var server = new ServerProcess(
+            directory,
             [
                 "redis-server", "--port", $"{port}", "--bind", "127.0.0.1", "--save", "",
                 "--appendonly", "yes", "--appendfsync", "always",
             ]);
         ConnectionMultiplexer? client = null;
-        await server.UntilAsync(async () => client = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{port}"));
+        await server.RetryAsync(async () => client = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{port}"));
         return new RedisQueue(client!);
     }
 

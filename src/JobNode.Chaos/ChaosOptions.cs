@@ -3,21 +3,21 @@ namespace JobNode.Chaos;
 /// <summary>The settings of <c>make chaos</c>.</summary>
 /// <param name="Binary">The jobnode binary to test.</param>
 /// <param name="Shim">A library that is preloaded into it, to inject faults of the disk and the clock.</param>
-/// <param name="Results">Parent directory for the results of this run.</param>
-/// <param name="Time">How long to inject faults.</param>
+/// <param name="ResultsDir">Parent directory for the results of this run.</param>
+/// <param name="Duration">How long to inject faults.</param>
 /// <param name="Seed">Determines the faults.</param>
 /// <param name="Nodes">Number of nodes.</param>
 /// <param name="Voters">How many of them the cluster lets vote.</param>
 /// <param name="Faults">Names of the faults to use; empty for all.</param>
-/// <param name="Earlier">The binary from which to upgrade instead of injecting faults, or null.</param>
+/// <param name="UpgradeFrom">The binary from which to upgrade instead of injecting faults, or null.</param>
 internal sealed record ChaosOptions(
-    string Binary, string Shim, string Results, TimeSpan Time, int Seed, int Nodes, int Voters,
-    IReadOnlyList<string> Faults, string? Earlier)
+    string Binary, string Shim, string ResultsDir, TimeSpan Duration, int Seed, int Nodes, int Voters,
+    IReadOnlyList<string> Faults, string? UpgradeFrom)
 {
     /// <exception cref="FormatException">The arguments are invalid; the message says why.</exception>
-    public static ChaosOptions Parse(string[] arguments)
+    public static ChaosOptions Parse(string[] args)
     {
-        if (arguments is not [var binary, var shim, var results, var time, var seed, var nodes, var voters, var faults, ..])
+        if (args is not [var binary, var shim, var results, var seconds, var seed, var nodes, var voters, var faults, ..])
         {
             throw new FormatException(
                 "usage: jobnode-chaos BINARY SHIM RESULTS SECONDS SEED NODES VOTERS FAULTS [EARLIER] (see scripts/chaos.sh)");
@@ -34,11 +34,11 @@ internal sealed record ChaosOptions(
             Path.GetFullPath(binary),
             Path.GetFullPath(shim),
             Path.GetFullPath(results),
-            TimeSpan.FromSeconds(int.Parse(time)),
+            TimeSpan.FromSeconds(int.Parse(seconds)),
             int.Parse(seed),
             int.Parse(nodes) is >= 3 and <= 9 and var count ? count : throw new FormatException("NODES must be from 3 to 9."),
             int.Parse(voters),
             names,
-            arguments[8..] is [var earlier] ? Path.GetFullPath(earlier) : null);
+            args[8..] is [var upgradeFrom] ? Path.GetFullPath(upgradeFrom) : null);
     }
 }

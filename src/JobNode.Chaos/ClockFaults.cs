@@ -6,23 +6,23 @@ namespace JobNode.Chaos;
 internal static class ClockFaults
 {
     /// <summary>Sets clocks wrong by more than a minute, because nodes take smaller steps for corrections.</summary>
-    public static async Task SetAsync(FaultScene scene)
+    public static async Task SkewAsync(FaultContext context)
     {
-        Host[] hosts = await scene.ChooseAsync(scene.Random.Next(1, 4));
-        TimeSpan error = TimeSpan.FromSeconds(scene.Random.Next(70, 7_200)) * (scene.Random.Next(2) == 0 ? 1 : -1);
-        scene.Say($"the clock is wrong by {error} at", hosts);
-        Array.ForEach(hosts, host => host.Disk.SetFaults(clockOffset: error));
-        await scene.LastAsync();
+        Host[] hosts = await context.ChooseAsync(context.Random.Next(1, 4));
+        TimeSpan skew = TimeSpan.FromSeconds(context.Random.Next(70, 7_200)) * (context.Random.Next(2) == 0 ? 1 : -1);
+        context.Log($"the clock is wrong by {skew} at", hosts);
+        Array.ForEach(hosts, host => host.Disk.SetFaults(clockOffset: skew));
+        await context.WaitAsync();
         Array.ForEach(hosts, host => host.Disk.Heal());
     }
 
     /// <summary>Lets clocks jump, and jump back. Meanwhile, the leader is restarted, and every second time again
     /// afterwards.</summary>
-    public static async Task JumpAndRestartAsync(FaultScene scene)
+    public static async Task JumpAndRestartAsync(FaultContext context)
     {
-        Random random = scene.Random;
-        Host leader = await scene.LeaderAsync();
-        Host[] others = [.. scene.Hosts.Where(host => host != leader)];
+        Random random = context.Random;
+        Host leader = await context.GetLeaderAsync();
+        Host[] others = [.. context.Hosts.Where(host => host != leader)];
         random.Shuffle(others);
         Host[] hosts = random.Next(5) switch
         {
@@ -34,42 +34,42 @@ internal static class ClockFaults
         };
 
         // Nodes believe a jump that has lasted for ten seconds.
-        int lastsMs = random.Next(4) == 0 ? random.Next(11_000, 15_000) : random.Next(300, 4_000);
-        TimeSpan common = AnyJump(random);
-        bool isCommon = random.Next(3) > 0;
+        int durationMs = random.Next(4) == 0 ? random.Next(11_000, 15_000) : random.Next(300, 4_000);
+        TimeSpan sharedJump = RandomJump(random);
+        bool isShared = random.Next(3) > 0;
         foreach (Host host in hosts)
         {
-            TimeSpan jump = isCommon ? common : AnyJump(random);
-            scene.Report.Say($"  the clock of {host.Name} jumps by {jump} for {lastsMs / 1000.0:F1} s");
+            TimeSpan jump = isShared ? sharedJump : RandomJump(random);
+            context.Report.Log($"  the clock of {host.Name} jumps by {jump} for {durationMs / 1000.0:F1} s");
             host.Disk.SetFaults(clockOffset: jump);
         }
 
         Task jumpedBack = JumpBackAsync();
-        await Task.Delay(random.Next(lastsMs));
-        Host[] also = random.Next(4) switch
+        await Task.Delay(random.Next(durationMs));
+        Host[] alsoRestarted = random.Next(4) switch
         {
             0 => others,
             1 => [.. hosts.Where(host => host != leader).Take(1)],
             _ => [],
         };
         await Task.WhenAll(
-            also.Prepend(leader).Select(host => scene.RestartAsync(host, host == leader ? "the leader" : "a node")));
+            alsoRestarted.Prepend(leader).Select(host => context.RestartAsync(host, host == leader ? "the leader" : "a node")));
         await jumpedBack;
         if (random.Next(2) == 0)
         {
             await Task.Delay(random.Next(2_000));
-            await scene.RestartAsync(await scene.LeaderAsync(), "the leader");
+            await context.RestartAsync(await context.GetLeaderAsync(), "the leader");
         }
 
         async Task JumpBackAsync()
         {
-            await Task.Delay(lastsMs);
+            await Task.Delay(durationMs);
             Array.ForEach(hosts, host => host.Disk.Heal());
         }
     }
 
     /// <summary>Seconds, less than a minute, or up to two hours. More go forward, which is what can shorten a lease.</summary>
-    private static TimeSpan AnyJump(Random random) => (random.Next(3) == 0 ? -1 : 1) * TimeSpan.FromSeconds(random.Next(3) switch
+    private static TimeSpan RandomJump(Random random) => (random.Next(3) == 0 ? -1 : 1) * TimeSpan.FromSeconds(random.Next(3) switch
     {
         0 => random.Next(1, 10),
         1 => random.Next(10, 60),

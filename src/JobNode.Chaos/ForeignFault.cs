@@ -8,31 +8,31 @@ namespace JobNode.Chaos;
 /// </summary>
 internal static class ForeignFault
 {
-    public static async Task RunAsync(FaultScene scene)
+    public static async Task RunAsync(FaultContext context)
     {
-        Host host = (await scene.ChooseAsync(1))[0];
-        Host[] others = [.. scene.Hosts.Where(other => other != host)];
-        (bool takesAddress, bool knowsUs, int nodes) = scene.Random.Next(4) switch
+        Host host = (await context.ChooseAsync(1))[0];
+        Host[] others = [.. context.Hosts.Where(other => other != host)];
+        (bool takesAddress, bool hasOurPeers, int nodes) = context.Random.Next(4) switch
         {
             0 => (false, true, 1),
             1 => (true, true, 1),
             2 => (true, false, 1),
             _ => (true, false, 3),
         };
-        bool isRestored = scene.Random.Next(2) == 0;
-        await using var foreign = new ForeignCluster(host, scene.Report.Folder);
+        bool isRestored = context.Random.Next(2) == 0;
+        await using var foreign = new ForeignCluster(host, context.Report.OutputDir);
         await foreign.PrepareAsync(isRestored);
-        string[] before = FindSetAside();
+        string[] before = FindArchives();
         string[] addresses = [.. Enumerable.Range(0, nodes).Select(foreign.PrivateAddress)];
         if (takesAddress)
         {
-            await host.HoldAsync();
+            await host.StopAsync();
             addresses[0] = host.ClusterAddress;
         }
 
-        scene.Say($"a foreign cluster of {nodes}, {(isRestored ? "restored" : "with its own data")}, "
-            + $"{(knowsUs ? "with our --peers, " : "")}{(takesAddress ? "at the address of" : "beside")}", host);
-        string? peers = knowsUs ? scene.Cluster.FindPeers() : nodes > 1 ? string.Join(',', addresses) : null;
+        context.Log($"a foreign cluster of {nodes}, {(isRestored ? "restored" : "with its own data")}, "
+            + $"{(hasOurPeers ? "with our --peers, " : "")}{(takesAddress ? "at the address of" : "beside")}", host);
+        string? peers = hasOurPeers ? context.Cluster.FormatPeers() : nodes > 1 ? string.Join(',', addresses) : null;
         for (int node = 0; node < nodes; node++)
         {
             foreign.Start(node, addresses[node], peers);
@@ -40,22 +40,22 @@ internal static class ForeignFault
 
         // A node without a leader asks all addresses that it knows. Only a voter can tell which cluster is its own.
         await Task.Delay(2_000);
-        if (scene.Random.Next(2) == 0)
+        if (context.Random.Next(2) == 0)
         {
-            await scene.RestartAsync((await scene.ChooseAsync(2)).First(others.Contains), "a voter");
+            await context.RestartAsync((await context.ChooseAsync(2)).First(others.Contains), "a voter");
         }
 
-        await scene.LastAsync();
-        if (await foreign.FindDamageAsync() is { } damage)
+        await context.WaitAsync();
+        if (await foreign.FindProblemAsync() is { } problem)
         {
-            scene.Report.Find(Finding.Lost, $"the foreign cluster {damage}");
+            context.Report.Fail(Anomaly.Lost, $"the foreign cluster {problem}");
         }
 
-        foreach (string folder in FindSetAside().Except(before))
+        foreach (string archive in FindArchives().Except(before))
         {
-            scene.Report.Find(Finding.Lost, $"a node has set its data aside while there was a foreign cluster: {folder}");
+            context.Report.Fail(Anomaly.Lost, $"a node has set its data aside while there was a foreign cluster: {archive}");
         }
 
-        string[] FindSetAside() => [.. scene.Hosts.SelectMany(own => Disk.FindSetAside(own.Disk.DataFolder))];
+        string[] FindArchives() => [.. context.Hosts.SelectMany(member => Disk.FindArchives(member.Disk.DataDir))];
     }
 }

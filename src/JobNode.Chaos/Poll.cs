@@ -5,9 +5,9 @@ namespace JobNode.Chaos;
 internal static class Poll
 {
     /// <returns>False if the condition did not come true in time.</returns>
-    public static async Task<bool> UntilAsync(TimeSpan timeout, Func<Task<bool>> condition, int pauseMs = 100)
+    public static async Task<bool> UntilAsync(TimeSpan timeout, Func<Task<bool>> condition, int intervalMs = 100)
     {
-        for (long begin = Stopwatch.GetTimestamp(); !await condition(); await Task.Delay(pauseMs))
+        for (long begin = Stopwatch.GetTimestamp(); !await condition(); await Task.Delay(intervalMs))
         {
             if (Stopwatch.GetElapsedTime(begin) > timeout)
             {

@@ -5,19 +5,19 @@ namespace JobNode.Chaos;
 internal static class Program
 {
     private const int Failed = 1;
-    private const int WrongUsage = 2;
+    private const int UsageError = 2;
 
-    private static async Task<int> Main(string[] arguments)
+    private static async Task<int> Main(string[] args)
     {
         ChaosOptions options;
         try
         {
-            options = ChaosOptions.Parse(arguments);
+            options = ChaosOptions.Parse(args);
         }
         catch (FormatException error)
         {
             await Console.Error.WriteLineAsync($"chaos: {error.Message}");
-            return WrongUsage;
+            return UsageError;
         }
 
         // The first signal ends the run gracefully, the second at once.
@@ -25,7 +25,7 @@ internal static class Program
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         using var report = new Report(
-            Path.Join(options.Results, $"{(options.Earlier is null ? "" : "upgrade-")}seed-{options.Seed}-nodes-{options.Nodes}"),
+            Path.Join(options.ResultsDir, $"{(options.UpgradeFrom is null ? "" : "upgrade-")}seed-{options.Seed}-nodes-{options.Nodes}"),
             $"seed {options.Seed}, {options.Nodes} nodes");
         await new ChaosRun(options, report).RunAsync(stop.Token);
         report.Summarize();

@@ -4,7 +4,7 @@ using System.Text;
 namespace JobNode.Chaos;
 
 /// <summary>Kinds of failures.</summary>
-internal enum Finding
+internal enum Anomaly
 {
     /// <summary>An acknowledged job is gone, or was never finished.</summary>
     Lost = 0,
@@ -22,66 +22,66 @@ internal enum Finding
 /// <summary>Reports the events of a run on the screen and in run.log, and figures at the end.</summary>
 internal sealed class Report : IDisposable
 {
-    private const int FindingsShown = 20;
+    private const int MaxLoggedAnomalies = 20;
 
     private readonly string _title;
     private readonly StreamWriter _log;
-    private readonly Lock _gate = new();
-    private readonly long _begin = Stopwatch.GetTimestamp();
-    private readonly int[] _found = new int[Enum.GetValues<Finding>().Length];
+    private readonly Lock _lock = new();
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
+    private readonly int[] _anomalies = new int[Enum.GetValues<Anomaly>().Length];
     private readonly SortedDictionary<string, int> _counts = new(StringComparer.Ordinal);
 
-    /// <param name="folder">The directory for the results of this run, which is emptied.</param>
+    /// <param name="outputDir">The directory for the results of this run, which is emptied.</param>
     /// <param name="title">The first line of the figures.</param>
-    public Report(string folder, string title)
+    public Report(string outputDir, string title)
     {
-        (Folder, _title) = (folder, title);
-        if (Directory.Exists(Folder))
+        (OutputDir, _title) = (outputDir, title);
+        if (Directory.Exists(OutputDir))
         {
-            Directory.Delete(Folder, recursive: true);
+            Directory.Delete(OutputDir, recursive: true);
         }
 
-        Directory.CreateDirectory(Folder);
-        _log = new StreamWriter(Path.Join(Folder, "run.log")) { AutoFlush = true };
+        Directory.CreateDirectory(OutputDir);
+        _log = new StreamWriter(Path.Join(OutputDir, "run.log")) { AutoFlush = true };
     }
 
-    public string Folder { get; }
+    public string OutputDir { get; }
 
-    public bool IsClean => _found.Sum() == 0;
+    public bool IsClean => _anomalies.Sum() == 0;
 
     /// <summary>How often the states of all voters were compared and equal.</summary>
     public int StatesCompared { get; set; }
 
     /// <summary>Times from killing a leader to the next accepted job.</summary>
-    public List<TimeSpan> Takeovers { get; } = [];
+    public List<TimeSpan> Failovers { get; } = [];
 
-    public void Say(string sentence)
+    public void Log(string message)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            string line = $"chaos {Stopwatch.GetElapsedTime(_begin).TotalSeconds,7:F1} s  {sentence}";
+            string line = $"chaos {Stopwatch.GetElapsedTime(_startedAt).TotalSeconds,7:F1} s  {message}";
             Console.WriteLine(line);
             _log.WriteLine(line);
         }
     }
 
     /// <summary>Reports a failure. Shows only the first ones, because a single bug can cause a million of them.</summary>
-    public void Find(Finding kind, string sentence)
+    public void Fail(Anomaly kind, string message)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (++_found[(int)kind] <= FindingsShown)
+            if (++_anomalies[(int)kind] <= MaxLoggedAnomalies)
             {
-                Say($"FOUND ({kind}): {sentence}");
+                Log($"FOUND ({kind}): {message}");
             }
         }
     }
 
-    public void Count(string what, int times = 1)
+    public void Count(string name, int delta = 1)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _counts[what] = _counts.GetValueOrDefault(what) + times;
+            _counts[name] = _counts.GetValueOrDefault(name) + delta;
         }
     }
 
@@ -89,31 +89,31 @@ internal sealed class Report : IDisposable
     public void Summarize()
     {
         var text = new StringBuilder();
-        text.AppendLine($"{_title}, {Stopwatch.GetElapsedTime(_begin).TotalMinutes:F1} minutes");
-        lock (_gate)
+        text.AppendLine($"{_title}, {Stopwatch.GetElapsedTime(_startedAt).TotalMinutes:F1} minutes");
+        lock (_lock)
         {
             // Clients may still be counting.
-            foreach ((string what, int count) in _counts)
+            foreach ((string name, int count) in _counts)
             {
-                text.AppendLine($"  {what}: {count}");
+                text.AppendLine($"  {name}: {count}");
             }
         }
 
         text.AppendLine($"  states of all voters compared: {StatesCompared}");
-        TimeSpan[] times = [.. Takeovers.Order()];
+        TimeSpan[] times = [.. Failovers.Order()];
         if (times.Length > 0)
         {
             text.AppendLine($"leader killed {times.Length} times; next job accepted after (ms): "
-                + $"p50 {At(0.5)}, p99 {At(0.99)}, max {At(1)}");
+                + $"p50 {Quantile(0.5)}, p99 {Quantile(0.99)}, max {Quantile(1)}");
         }
 
-        text.AppendLine($"acknowledged jobs lost {_found[0]}, doubled {_found[1]}, wrong {_found[2]}; "
-            + $"other findings {_found[3]}");
-        File.WriteAllText(Path.Join(Folder, "summary.txt"), text.ToString());
+        text.AppendLine($"acknowledged jobs lost {_anomalies[0]}, doubled {_anomalies[1]}, wrong {_anomalies[2]}; "
+            + $"other findings {_anomalies[3]}");
+        File.WriteAllText(Path.Join(OutputDir, "summary.txt"), text.ToString());
         Console.WriteLine();
         Console.Write(text);
 
-        string At(double share) => $"{times[(int)Math.Ceiling(share * times.Length) - 1].TotalMilliseconds:F0}";
+        string Quantile(double fraction) => $"{times[(int)Math.Ceiling(fraction * times.Length) - 1].TotalMilliseconds:F0}";
     }
 
     public void Dispose() => _log.Dispose();

@@ -1,6 +1,6 @@
 using JobNode.Cli;
 using JobNode.Hosting;
 
-Inheritance.Mend();
-StandardOutput.Install(mayFail: args is not ["serve", ..]);
+ProcessEnvironment.Normalize();
+StandardOutput.Install(throwOnError: args is not ["serve", ..]);
 return await new CommandLine(NodeHost.RunAsync).RunAsync(args);

@@ -7,68 +7,68 @@ internal static class KernelFiles
 {
     public static IReadOnlyList<GeneratedFile> All() =>
     [
-        WithLimit("Avx512Kernels", "AVX-512 F and VL",
-            new KernelWriter("Advance4", new KernelSet(new Avx512Backend(4), KernelOrder.Plain)),
-            new KernelWriter("Advance8", new KernelSet(new Avx512Backend(8), KernelOrder.Plain)),
+        ChainFile("Avx512Kernels", "AVX-512 F and VL",
+            new KernelWriter("Advance4", new KernelSet(new Avx512Backend(4), KernelOrder.SingleSet)),
+            new KernelWriter("Advance8", new KernelSet(new Avx512Backend(8), KernelOrder.SingleSet)),
             new KernelWriter(
                 "Advance16",
                 new KernelSet(new Avx512Backend(8), KernelOrder.Interleaved),
                 new KernelSet(new Avx512Backend(8), KernelOrder.Interleaved)),
             new KernelWriter(
                 "Advance17",
-                new KernelSet(new Avx512Backend(8), KernelOrder.InterleavedBesideRegisters),
-                new KernelSet(new Avx512Backend(8), KernelOrder.InterleavedBesideRegisters),
-                new KernelSet(new ScalarBackend(), KernelOrder.BesideTwoVectors))),
-        WithLimit("Avx2Kernels", "AVX2",
-            new KernelWriter("Advance4", new KernelSet(new Avx2Backend(), KernelOrder.Plain)),
+                new KernelSet(new Avx512Backend(8), KernelOrder.InterleavedWithScalar),
+                new KernelSet(new Avx512Backend(8), KernelOrder.InterleavedWithScalar),
+                new KernelSet(new ScalarBackend(), KernelOrder.ScalarWithTwoVectors))),
+        ChainFile("Avx2Kernels", "AVX2",
+            new KernelWriter("Advance4", new KernelSet(new Avx2Backend(), KernelOrder.SingleSet)),
             new KernelWriter(
                 "Advance5Short",
-                new KernelSet(new Avx2Backend(), KernelOrder.ShortBesideRegisters),
-                new KernelSet(new ScalarBackend(), KernelOrder.ShortBesideVectors))
+                new KernelSet(new Avx2Backend(), KernelOrder.ShortVectorWithScalar),
+                new KernelSet(new ScalarBackend(), KernelOrder.ShortScalarWithVector))
             {
                 IsShort = true,
             },
             new KernelWriter(
                 "Advance5",
-                new KernelSet(new Avx2Backend(), KernelOrder.BesideRegisters),
-                new KernelSet(new ScalarBackend(), KernelOrder.BesideVectors))),
-        File("ArmKernels", "Hash chains on 64-bit Arm; the one for one chain needs no special instructions.", string.Join('\n',
-            new KernelWriter("Advance1", new KernelSet(new ScalarBackend(), KernelOrder.Plain)).WriteAdvance(),
-            new KernelWriter("Advance2", new KernelSet(new AdvSimdBackend(), KernelOrder.Plain)).WriteAdvance(),
+                new KernelSet(new Avx2Backend(), KernelOrder.VectorWithScalar),
+                new KernelSet(new ScalarBackend(), KernelOrder.ScalarWithVector))),
+        CreateFile("ArmKernels", "Hash chains on 64-bit Arm; the one for one chain needs no special instructions.", string.Join('\n',
+            new KernelWriter("Advance1", new KernelSet(new ScalarBackend(), KernelOrder.SingleSet)).WriteAdvance(),
+            new KernelWriter("Advance2", new KernelSet(new AdvSimdBackend(), KernelOrder.SingleSet)).WriteAdvance(),
             new KernelWriter(
                 "Advance4",
                 new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved),
                 new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved)).WriteAdvance())),
-        Messages("Avx512MessageKernels", "AVX-512 F, BW and VL",
-            new KernelWriter("Absorb4", new KernelSet(new Avx512Backend(4), KernelOrder.Plain)),
-            new KernelWriter("Absorb8", new KernelSet(new Avx512Backend(8), KernelOrder.Plain)),
+        MessageFile("Avx512MessageKernels", "AVX-512 F, BW and VL",
+            new KernelWriter("Absorb4", new KernelSet(new Avx512Backend(4), KernelOrder.SingleSet)),
+            new KernelWriter("Absorb8", new KernelSet(new Avx512Backend(8), KernelOrder.SingleSet)),
             new KernelWriter(
                 "Absorb16",
                 new KernelSet(new Avx512Backend(8), KernelOrder.Interleaved),
                 new KernelSet(new Avx512Backend(8), KernelOrder.Interleaved))),
-        Messages("Avx2MessageKernels", "AVX2",
-            new KernelWriter("Absorb4", new KernelSet(new Avx2Backend(), KernelOrder.Plain)),
+        MessageFile("Avx2MessageKernels", "AVX2",
+            new KernelWriter("Absorb4", new KernelSet(new Avx2Backend(), KernelOrder.SingleSet)),
             new KernelWriter(
                 "Absorb5",
-                new KernelSet(new Avx2Backend(), KernelOrder.ShortBesideRegisters),
-                new KernelSet(new ScalarBackend(), KernelOrder.ShortBesideVectors))),
-        Messages("ArmMessageKernels", "NEON, except for a single message",
-            new KernelWriter("Absorb1", new KernelSet(new ScalarBackend(), KernelOrder.Plain)),
-            new KernelWriter("Absorb2", new KernelSet(new AdvSimdBackend(), KernelOrder.Plain)),
+                new KernelSet(new Avx2Backend(), KernelOrder.ShortVectorWithScalar),
+                new KernelSet(new ScalarBackend(), KernelOrder.ShortScalarWithVector))),
+        MessageFile("ArmMessageKernels", "NEON, except for a single message",
+            new KernelWriter("Absorb1", new KernelSet(new ScalarBackend(), KernelOrder.SingleSet)),
+            new KernelWriter("Absorb2", new KernelSet(new AdvSimdBackend(), KernelOrder.SingleSet)),
             new KernelWriter(
                 "Absorb4",
                 new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved),
                 new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved))),
-        File("StreamKernels", "One message, or one chain; needs AVX2 and BMI2.", string.Join('\n',
-            new StreamWriter(new Avx2Backend()).WriteAbsorb(),
-            new StreamWriter(new Avx2Backend(lanes: 2)).WriteAdvance())),
+        CreateFile("StreamKernels", "One message, or one chain; needs AVX2 and BMI2.", string.Join('\n',
+            new StreamKernelWriter(new Avx2Backend()).WriteAbsorb(),
+            new StreamKernelWriter(new Avx2Backend(lanes: 2)).WriteAdvance())),
     ];
 
     /// <summary>
     /// The start of every kernel. With 0 steps, a kernel does nothing, so that a call without buffers can make the JIT
     /// compile it.
     /// </summary>
-    public static string Head(string method, string summary, bool hasBlocks = false)
+    public static string Header(string method, string summary, bool hasBlocks = false)
     {
         string blocks = hasBlocks ? "ulong** blocks, " : "";
         return $$"""
@@ -85,10 +85,10 @@ internal static class KernelFiles
         """;
     }
 
-    private static GeneratedFile Messages(string type, string needs, params KernelWriter[] kernels) => File(
-        type, $"Messages in vector lanes; needs {needs}.", string.Join('\n', kernels.Select(kernel => kernel.WriteAbsorb())));
+    private static GeneratedFile MessageFile(string type, string features, params KernelWriter[] kernels) => CreateFile(
+        type, $"Messages in vector lanes; needs {features}.", string.Join('\n', kernels.Select(kernel => kernel.WriteAbsorb())));
 
-    private static GeneratedFile WithLimit(string type, string needs, params KernelWriter[] kernels)
+    private static GeneratedFile ChainFile(string type, string features, params KernelWriter[] kernels)
     {
         string[] methods = [.. kernels.Select(kernel => kernel.WriteAdvance())];
 
@@ -96,10 +96,10 @@ internal static class KernelFiles
         var counted = new KernelWriter("", kernels[^1].Widest);
         counted.WriteAdvance();
         string limit = new LimitWriter(counted.Widest.Backend, counted.Step).Write();
-        return File(type, $"Hash chains in vector lanes; needs {needs}.", string.Join("\n", [.. methods, limit]));
+        return CreateFile(type, $"Hash chains in vector lanes; needs {features}.", string.Join("\n", [.. methods, limit]));
     }
 
-    private static GeneratedFile File(string type, string summary, string methods) => new(
+    private static GeneratedFile CreateFile(string type, string summary, string methods) => new(
         $"{type}.g.cs",
         $$"""
         // <auto-generated>Written by tools/KernelGenerator: change that, then run "make kernels".</auto-generated>

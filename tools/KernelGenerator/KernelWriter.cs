@@ -13,7 +13,7 @@ internal sealed record KernelSet(VectorBackend Backend, KernelOrder Order);
 internal sealed class KernelWriter(string method, params KernelSet[] sets)
 {
     /// <summary>How many rounds ahead the message schedule is computed.</summary>
-    private const int Ahead = 5;
+    private const int Lookahead = 5;
 
     /// <summary>
     /// The first rounds are unrolled, with constants folded. Then there is a loop of eight rounds, then the rest. With sixteen
@@ -23,7 +23,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     private const int LoopEnd = 75;
 
     /// <summary>The loop begins with the first round that extends the schedule, or after the last constant is folded.</summary>
-    private const int PeeledMin = 11;
+    private const int MinPeeled = 11;
     private const int PeeledForFolding = 27;
 
     private readonly ScheduleRows _rows = new(Lanes(sets));
@@ -31,7 +31,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     private readonly LaneSet[] _sets =
     [
         .. sets.Select((set, index) =>
-            new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), new ScheduleRows(Lanes(sets)), Ahead)),
+            new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), new ScheduleRows(Lanes(sets)), Lookahead)),
     ];
 
     /// <summary>Whether the loop begins while constants could still be folded: half the code, for a little more work.</summary>
@@ -48,8 +48,8 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
 
     /// <summary>Writes a kernel that replaces each lane's digest with its hash, again and again.</summary>
     public string WriteAdvance() => Write(
-        KernelFiles.Head(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", in short code" : "")}."),
-        IsShort ? PeeledMin : PeeledForFolding,
+        KernelFiles.Header(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", in short code" : "")}."),
+        IsShort ? MinPeeled : PeeledForFolding,
         enter: [.. _sets.SelectMany(set => set.Enter()), .. IsShort ? _sets.SelectMany(set => set.StorePadding()) : []],
         beginStep: [],
         finishStep: () => _sets.SelectMany(set => set.FinishStep()),
@@ -57,33 +57,33 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
 
     /// <summary>Writes a kernel that absorbs consecutive blocks of a different message in each lane.</summary>
     public string WriteAbsorb() => Write(
-        KernelFiles.Head(method, $"{Lanes(sets)} messages: {Widths}.", hasBlocks: true),
-        PeeledMin,
+        KernelFiles.Header(method, $"{Lanes(sets)} messages: {Widths}.", hasBlocks: true),
+        MinPeeled,
         enter: ["nuint offset = 0;", .. _sets.SelectMany(set => set.EnterMessages())],
         beginStep: [.. _sets.SelectMany(set => set.BeginBlock()), "offset += 16;"],
         finishStep: () => _sets.SelectMany(set => set.FinishBlock()),
         leave: []);
 
     private string Write(
-        string head, int peeled, string[] enter, string[] beginStep, Func<IEnumerable<string>> finishStep,
+        string header, int peeled, string[] enter, string[] beginStep, Func<IEnumerable<string>> finishStep,
         IEnumerable<string> leave)
     {
-        int loopTurns = (LoopEnd - peeled) / ScheduleRows.Rounds;
+        int tripCount = (LoopEnd - peeled) / ScheduleRows.Rounds;
         List<string> before = [.. beginStep, .. Rounds(0, peeled)];
         Array.ForEach(_sets, set => set.IsInLoop = true);
-        List<string> inside = Rounds(peeled, peeled + ScheduleRows.Rounds);
+        List<string> loopBody = Rounds(peeled, peeled + ScheduleRows.Rounds);
         Array.ForEach(_sets, set => set.LeaveLoop());
-        List<string> behind = [.. Rounds(LoopEnd, Sha512Numbers.Rounds), .. finishStep()];
-        Step = [.. before, .. Enumerable.Repeat(inside, loopTurns).SelectMany(turn => turn), .. behind];
+        List<string> after = [.. Rounds(LoopEnd, Sha512Spec.Rounds), .. finishStep()];
+        Step = [.. before, .. Enumerable.Repeat(loopBody, tripCount).SelectMany(trip => trip), .. after];
 
-        StringBuilder text = new(head);
+        StringBuilder text = new(header);
         AppendPrologue(text);
         Append(text, 2, [.. enter, "do", "{"]);
         Append(text, 3, before);
-        Append(text, 3, [$"for (int turn = 0; turn < {loopTurns}; turn++)", "{"]);
-        Append(text, 4, [.. inside, $"scratch += {_rows.Length};"]);
-        Append(text, 3, ["}", "", $"scratch -= {loopTurns * _rows.Length};"]);
-        Append(text, 3, behind);
+        Append(text, 3, [$"for (int turn = 0; turn < {tripCount}; turn++)", "{"]);
+        Append(text, 4, [.. loopBody, $"scratch += {_rows.Stride};"]);
+        Append(text, 3, ["}", "", $"scratch -= {tripCount * _rows.Stride};"]);
+        Append(text, 3, after);
         Append(text, 2, ["}", "while (--steps != 0);", "", .. leave]);
         Append(text, 1, ["}"]);
         return text.ToString();
@@ -91,18 +91,18 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
 
     private void AppendPrologue(StringBuilder text)
     {
-        foreach (IGrouping<string, LaneSet> alike in _sets.GroupBy(set => set.Type))
+        foreach (IGrouping<string, LaneSet> group in _sets.GroupBy(set => set.Type))
         {
-            foreach (string[] names in alike.SelectMany(set => set.Locals).Order(StringComparer.Ordinal).Chunk(16))
+            foreach (string[] names in group.SelectMany(set => set.Locals).Order(StringComparer.Ordinal).Chunk(16))
             {
-                Append(text, 2, [$"{alike.Key} {string.Join(", ", names)};"]);
+                Append(text, 2, [$"{group.Key} {string.Join(", ", names)};"]);
             }
         }
 
         Append(text, 2, sets.Select(set => set.Backend.Prologue).Where(prologue => prologue.Length > 0).Distinct());
-        string row = $"(t / {ScheduleRows.Rounds} * {_rows.Length})";
-        string constant = $"scratch[{row} + {_rows.Constant(0)} + (t % {ScheduleRows.Rounds})]";
-        Append(text, 2, [$"for (int t = 0; t < {Sha512Numbers.Rounds}; t++)", "{"]);
+        string row = $"(t / {ScheduleRows.Rounds} * {_rows.Stride})";
+        string constant = $"scratch[{row} + {_rows.ConstantIndex(0)} + (t % {ScheduleRows.Rounds})]";
+        Append(text, 2, [$"for (int t = 0; t < {Sha512Spec.Rounds}; t++)", "{"]);
         Append(text, 3, [$"{constant} = constants[t];"]);
         Append(text, 2, ["}", ""]);
     }
@@ -117,8 +117,8 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
         {
             statements.AddRange(_sets
                 .SelectMany((set, index) => set.Round(t)
-                    .Select(statement => statement with { Place = statement.Place + (sets[index].Order.Skew * index) }))
-                .OrderBy(statement => statement.Place)
+                    .Select(statement => statement with { Position = statement.Position + (sets[index].Order.Skew * index) }))
+                .OrderBy(statement => statement.Position)
                 .Select(statement => statement.Text));
         }
 

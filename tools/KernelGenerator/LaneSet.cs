@@ -1,11 +1,11 @@
-using static JobNode.KernelGenerator.Sha512Numbers;
+using static JobNode.KernelGenerator.Sha512Spec;
 
 namespace JobNode.KernelGenerator;
 
 /// <summary>
 /// A statement and its position within a round, by which the statements of several sets are merged.
 /// </summary>
-internal readonly record struct PlacedStatement(double Place, string Text);
+internal readonly record struct OrderedStatement(double Position, string Text);
 
 /// <summary>
 /// Writes the rounds for one vector of chains or messages. Tracks which words are constants at each point of the code, and which
@@ -16,14 +16,14 @@ internal readonly record struct PlacedStatement(double Place, string Text);
 /// <param name="order">The order of the statements in a round.</param>
 /// <param name="firstLane">How many lanes the sets before it have.</param>
 /// <param name="rows">Where the message schedule is.</param>
-/// <param name="ahead">How many rounds ahead the message schedule is computed.</param>
+/// <param name="lookahead">How many rounds ahead the message schedule is computed.</param>
 internal sealed class LaneSet(
-    int index, VectorBackend backend, KernelOrder order, int firstLane, ScheduleRows rows, int ahead)
+    int index, VectorBackend backend, KernelOrder order, int firstLane, ScheduleRows rows, int lookahead)
 {
     private readonly string[] _slots = [.. "abcdefgh".Select(letter => $"{letter}{index}")];
     private readonly Operand[] _state = [.. InitialState.Select(word => (Operand)word)];
     private readonly Operand?[] _knownWords = FirstBlock();
-    private readonly Dictionary<int, Operand> _halfWords = [];
+    private readonly Dictionary<int, Operand> _partialWords = [];
 
     /// <summary>
     /// Whether the body of the loop is being written. Its constants are read from the rows.
@@ -37,18 +37,18 @@ internal sealed class LaneSet(
     public string Type => backend.Type;
 
     /// <summary>Where the first of its words lies among the chain values, in registers.</summary>
-    private int First => 8 * firstLane / backend.Lanes;
+    private int StateOffset => 8 * firstLane / backend.Lanes;
 
     /// <summary>Forgets values computed for the next iteration of the loop, for which no more code is written.</summary>
     public void LeaveLoop()
     {
         IsInLoop = false;
-        _halfWords.Clear();
+        _partialWords.Clear();
     }
 
     /// <summary>Copies the chain values into the schedule, where a step expects them.</summary>
     public IEnumerable<string> Enter() => Enumerable.Range(0, 8)
-        .Select(word => Store(word, backend.Load("state", First + word)) + ";");
+        .Select(word => Store(word, backend.Load("state", StateOffset + word)) + ";");
 
     /// <summary>Puts the constant words of the message into the schedule, for a loop that begins before their last use.</summary>
     public IEnumerable<string> StorePadding() => Enumerable.Range(8, 8)
@@ -56,7 +56,7 @@ internal sealed class LaneSet(
 
     /// <summary>Copies the chain values back from the schedule.</summary>
     public IEnumerable<string> Leave() => Enumerable.Range(0, 8)
-        .Select(word => backend.Store("state", First + word, Load(word)) + ";");
+        .Select(word => backend.Store("state", StateOffset + word, Load(word)) + ";");
 
     /// <summary>
     /// Adds the initial state (FIPS 180-4 section 6.4.2, step 4): the digest is the next step's message.
@@ -73,7 +73,7 @@ internal sealed class LaneSet(
             _state[word] = _slots[word];
         }
 
-        return [.. _slots.Select((slot, word) => $"{slot} = {backend.Load("state", First + word)};")];
+        return [.. _slots.Select((slot, word) => $"{slot} = {backend.Load("state", StateOffset + word)};")];
     }
 
     /// <summary>Puts the next block of each message into the schedule (section 6.4.2, step 1).</summary>
@@ -87,51 +87,51 @@ internal sealed class LaneSet(
             statements.AddRange([.. loads, $"{Store(word, first)};", $"{Store(word + 1, second)};"]);
         }
 
-        statements.Add($"{Use($"k{index}")} = {backend.Value(SumForNext(0))};");
+        statements.Add($"{UseLocal($"k{index}")} = {backend.Value(RoundInput(0))};");
         return statements;
     }
 
     /// <summary>Adds the previous hash values (step 4). The sums stay in the working variables for the next block.</summary>
     public IEnumerable<string> FinishBlock() => _slots.SelectMany((slot, word) => (string[])
     [
-        $"{slot} = {backend.Add(slot, backend.Load("state", First + word))};",
-        $"{backend.Store("state", First + word, slot)};",
+        $"{slot} = {backend.Add(slot, backend.Load("state", StateOffset + word))};",
+        $"{backend.Store("state", StateOffset + word, slot)};",
     ]);
 
     /// <summary>Round <paramref name="t"/>, with the schedule of later rounds.</summary>
-    public List<PlacedStatement> Round(int t)
+    public List<OrderedStatement> Round(int t)
     {
-        List<PlacedStatement> statements = [];
-        void Place(double place, IEnumerable<string> texts) =>
-            statements.AddRange(texts.Select(text => new PlacedStatement(place, text)));
+        List<OrderedStatement> statements = [];
+        void Emit(double position, IEnumerable<string> texts) =>
+            statements.AddRange(texts.Select(text => new OrderedStatement(position, text)));
 
-        if (t + ahead is >= 16 and < Rounds)
+        if (t + lookahead is >= 16 and < Rounds)
         {
-            Place(order.FinishWord, FinishWord(t + ahead));
+            Emit(order.FinishWord, FinishWord(t + lookahead));
         }
 
         (string newA, string newE) = (_slots[7], _slots[3]);
         if (_state[0].IsConstant)
         {
-            Place(order.First, FirstRound(newA, newE));
+            Emit(order.T1, FirstRound(newA, newE));
         }
         else
         {
             MiddleRound(t, newA, newE, statements);
         }
 
-        Use(newA);
-        Use(newE);
+        UseLocal(newA);
+        UseLocal(newE);
         Rotate(_slots, newA, newE);
         Rotate(_state, newA, newE);
-        if (t + ahead + 1 is >= 16 and < Rounds)
+        if (t + lookahead + 1 is >= 16 and < Rounds)
         {
-            Place(order.BeginWord, BeginWord(t + ahead + 1));
+            Emit(order.BeginWord, BeginWord(t + lookahead + 1));
         }
 
         if (t + 1 < Rounds)
         {
-            Place(order.Next, [$"{Use($"k{index}")} = {backend.Value(SumForNext(t + 1))};"]);
+            Emit(order.NextInput, [$"{UseLocal($"k{index}")} = {backend.Value(RoundInput(t + 1))};"]);
         }
 
         return statements;
@@ -154,7 +154,7 @@ internal sealed class LaneSet(
         variables[4] = newE;
     }
 
-    private string Use(string local)
+    private string UseLocal(string local)
     {
         Locals.Add(local);
         return local;
@@ -162,10 +162,10 @@ internal sealed class LaneSet(
 
     private Operand Word(int t) => (IsInLoop ? null : _knownWords[t]) ?? Load(t);
 
-    private string Load(int word) => backend.Load("scratch", rows.Register(word, firstLane, backend.Lanes));
+    private string Load(int word) => backend.Load("scratch", rows.VectorIndex(word, firstLane, backend.Lanes));
 
     private string Store(int word, string value) =>
-        backend.Store("scratch", rows.Register(word, firstLane, backend.Lanes), value);
+        backend.Store("scratch", rows.VectorIndex(word, firstLane, backend.Lanes), value);
 
     /// <summary>Writes round 0 of a chain, in which only W[0] is not a constant.</summary>
     private string[] FirstRound(string newA, string newE)
@@ -173,7 +173,7 @@ internal sealed class LaneSet(
         ulong[] s = [.. _state.Select(word => word.Constant)];
         ulong t1 = s[7] + BigSigma1(s[4]) + Choose(s[4], s[5], s[6]) + RoundConstants[0];
         ulong t2 = BigSigma0(s[0]) + Majority(s[0], s[1], s[2]);
-        string word = Use($"x{index}");
+        string word = UseLocal($"x{index}");
         return
         [
             $"{word} = {Word(0).Text};",
@@ -182,20 +182,20 @@ internal sealed class LaneSet(
         ];
     }
 
-    private void MiddleRound(int t, string newA, string newE, List<PlacedStatement> statements)
+    private void MiddleRound(int t, string newA, string newE, List<OrderedStatement> statements)
     {
         string[] s = [.. _state.Select(backend.Value)];
-        (string choose, string sigma1) = (Use($"ch{index}"), Use($"s{index}"));
-        (string t1, string sigma0, string majority) = (Use($"t{index}"), Use($"u{index}"), Use($"m{index}"));
+        (string choose, string sigma1) = (UseLocal($"ch{index}"), UseLocal($"s{index}"));
+        (string t1, string sigma0, string majority) = (UseLocal($"t{index}"), UseLocal($"u{index}"), UseLocal($"m{index}"));
         statements.Add(new(order.Choose, $"{choose} = {backend.Choose(s[4], s[5], s[6])};"));
         statements.Add(new(order.Sigma1, $"{sigma1} = {backend.BigSigma(s[4], 14, 18, 41)};"));
-        statements.Add(new(order.First, $"{t1} = {backend.Add(backend.Add($"k{index}", choose), sigma1)};"));
+        statements.Add(new(order.T1, $"{t1} = {backend.Add(backend.Add($"k{index}", choose), sigma1)};"));
         statements.Add(new(order.NewE, $"{newE} = {backend.Value(backend.Sum(t1, _state[3]))};"));
         statements.Add(new(order.Sigma0, $"{sigma0} = {backend.BigSigma(s[0], 28, 34, 39)};"));
-        if (backend.KeepsDifferences)
+        if (backend.ReusesXor)
         {
             // Maj(a, b, c) = ((a ^ b) & (b ^ c)) ^ b, and this round's a ^ b is the next one's b ^ c.
-            (string now, string before) = (Use($"p{index}{t % 2}"), $"p{index}{(t + 1) % 2}");
+            (string now, string before) = (UseLocal($"p{index}{t % 2}"), $"p{index}{(t + 1) % 2}");
             before = t == 0 || _state[1].IsConstant ? backend.Xor(s[1], s[2]) : before;
             statements.Add(new(order.Majority, $"{now} = {backend.Xor(s[0], s[1])};"));
             statements.Add(new(order.Majority, $"{majority} = {backend.Xor(backend.And(now, before), s[1])};"));
@@ -209,7 +209,7 @@ internal sealed class LaneSet(
     }
 
     /// <summary>h + K + W for a round, computed in the previous one.</summary>
-    private Operand SumForNext(int t)
+    private Operand RoundInput(int t)
     {
         Operand h = _state[7];
         Operand word = Word(t);
@@ -220,7 +220,7 @@ internal sealed class LaneSet(
                 : backend.Sum(h, word, RoundConstants[t]);
         }
 
-        return backend.Add(backend.Value(h), backend.Add(backend.Value(word), backend.Broadcast($"scratch[{rows.Constant(t)}]")));
+        return backend.Add(backend.Value(h), backend.Add(backend.Value(word), backend.Broadcast($"scratch[{rows.ConstantIndex(t)}]")));
     }
 
     /// <summary>First half of a word of the schedule: W[t-16] + sigma0(W[t-15]) + W[t-7].</summary>
@@ -230,11 +230,11 @@ internal sealed class LaneSet(
         string local = $"x{index}";
         Operand sigma = source.IsConstant ? SmallSigma0(source.Constant) : backend.SmallSigma(local, 1, 8, 7);
         Operand half = backend.Sum(Word(t - 16), sigma, Word(t - 7));
-        _halfWords[t] = half.IsConstant ? half : $"q{index}{t % 2}";
+        _partialWords[t] = half.IsConstant ? half : $"q{index}{t % 2}";
         return half.IsConstant ? [] :
         [
-            .. source.IsConstant ? Array.Empty<string>() : [$"{Use(local)} = {source.Text};"],
-            $"{Use($"q{index}{t % 2}")} = {half.Text};",
+            .. source.IsConstant ? Array.Empty<string>() : [$"{UseLocal(local)} = {source.Text};"],
+            $"{UseLocal($"q{index}{t % 2}")} = {half.Text};",
         ];
     }
 
@@ -243,14 +243,14 @@ internal sealed class LaneSet(
     {
         Operand source = Word(t - 2);
         // The half that is finished here was started before the loop or in its previous iteration, in the same local.
-        Operand half = _halfWords.Remove(t, out Operand begun) ? begun : $"q{index}{t % 2}";
+        Operand half = _partialWords.Remove(t, out Operand partialWord) ? partialWord : $"q{index}{t % 2}";
         string local = $"y{index}";
         Operand sigma = source.IsConstant ? SmallSigma1(source.Constant) : backend.SmallSigma(local, 19, 61, 6);
         Operand word = backend.Sum(half, sigma);
         _knownWords[t] = word.IsConstant ? word : (Operand?)null;
         return word.IsConstant ? [] :
         [
-            .. source.IsConstant ? Array.Empty<string>() : [$"{Use(local)} = {source.Text};"],
+            .. source.IsConstant ? Array.Empty<string>() : [$"{UseLocal(local)} = {source.Text};"],
             $"{Store(t, word.Text!)};",
         ];
     }

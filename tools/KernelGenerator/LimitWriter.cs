@@ -12,10 +12,10 @@ namespace JobNode.KernelGenerator;
 internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<string> step)
 {
     /// <summary>Iterations of the loop per step, which keep its code as small as the kernel's loop.</summary>
-    private const int Turns = 8;
+    private const int TripCount = 8;
 
     /// <summary>Registers that are only read.</summary>
-    private const int Fixed = 2;
+    private const int ReadOnlyRegisters = 2;
 
     /// <summary>Counts each kind of instruction, and writes a method that distributes them evenly.</summary>
     public string Write()
@@ -23,24 +23,24 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
         Dictionary<string, int> counts = step
             .SelectMany(statement => Instruction().Matches(statement))
             .GroupBy(match => match.Groups["name"].Value, StringComparer.Ordinal)
-            .ToDictionary(group => group.Key, group => (group.Count() + (Turns / 2)) / Turns, StringComparer.Ordinal);
+            .ToDictionary(group => group.Key, group => (group.Count() + (TripCount / 2)) / TripCount, StringComparer.Ordinal);
         int loads = counts.Where(count => IsLoad(count.Key)).Sum(count => count.Value);
-        List<string> kinds = Spread(counts.Where(count => !IsLoad(count.Key)));
+        List<string> kinds = Interleave(counts.Where(count => !IsLoad(count.Key)));
         int adds = 0;
         StringBuilder text = new();
-        text.Append(KernelFiles.Head("Limit", $"The instructions of {backend.Lanes} chains, without dependencies."));
+        text.Append(KernelFiles.Header("Limit", $"The instructions of {backend.Lanes} chains, without dependencies."));
         for (int i = 0; i < backend.Accumulators; i++)
         {
             text.Append($"        {backend.Vector}<ulong> v{i} = {backend.Load("state", i % 8)};\n");
         }
 
-        for (int i = 0; i < Fixed; i++)
+        for (int i = 0; i < ReadOnlyRegisters; i++)
         {
             text.Append($"        {backend.Vector}<ulong> c{i} = {backend.Load("scratch", i)};\n");
         }
 
         text.Append(backend.Prologue.Length > 0 ? $"        {backend.Prologue}\n" : "");
-        text.Append($"        for (ulong turn = 0; turn != {Turns} * steps; turn++)\n        {{\n");
+        text.Append($"        for (ulong turn = 0; turn != {TripCount} * steps; turn++)\n        {{\n");
         for (int i = 0; i < kinds.Count; i++)
         {
             // Every add that has a load folded into it is one of those that come first; the loads go round the words.
@@ -60,7 +60,7 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
     private static bool IsLoad(string name) => name.StartsWith("Load", StringComparison.Ordinal) || name == "Create";
 
     /// <summary>Distributes the kinds evenly, by always choosing the one that is furthest behind its share.</summary>
-    private static List<string> Spread(IEnumerable<KeyValuePair<string, int>> counts)
+    private static List<string> Interleave(IEnumerable<KeyValuePair<string, int>> counts)
     {
         KeyValuePair<string, int>[] kinds = [.. counts.OrderBy(count => count.Key, StringComparer.Ordinal)];
         int total = kinds.Sum(kind => kind.Value);
@@ -80,12 +80,12 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
     private string Statement(string kind, int index, bool foldsLoad)
     {
         int count = backend.Accumulators;
-        string own = $"v{index % count}";
-        string second = foldsLoad ? backend.Load("scratch", index % 16) : $"c{index % Fixed}";
-        string third = $"c{(index + 1) % Fixed}";
+        string target = $"v{index % count}";
+        string second = foldsLoad ? backend.Load("scratch", index % 16) : $"c{index % ReadOnlyRegisters}";
+        string third = $"c{(index + 1) % ReadOnlyRegisters}";
         return kind == "StoreAligned"
-            ? backend.Store("scratch", index % 16, own)
-            : $"{own} = {backend.Instruction(kind, own, second, third)}";
+            ? backend.Store("scratch", index % 16, target)
+            : $"{target} = {backend.Instruction(kind, target, second, third)}";
     }
 
     [GeneratedRegex(

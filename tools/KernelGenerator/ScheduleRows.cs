@@ -11,15 +11,15 @@ internal sealed class ScheduleRows(int lanes)
     public const int Rounds = 8;
 
     /// <summary>How far it is from one row to the next.</summary>
-    public int Length => Rounds * (lanes + 1);
+    public int Stride => Rounds * (lanes + 1);
 
     /// <summary>Where a word of a set is, counted in its registers.</summary>
     /// <param name="t">The round.</param>
     /// <param name="firstLane">How many lanes the sets before it have.</param>
     /// <param name="width">How many lanes the set has.</param>
-    public int Register(int t, int firstLane, int width) =>
-        (((t / Rounds * Length) + (Rounds * firstLane)) / width) + (t % Rounds);
+    public int VectorIndex(int t, int firstLane, int width) =>
+        (((t / Rounds * Stride) + (Rounds * firstLane)) / width) + (t % Rounds);
 
     /// <summary>Where the constant of a round is.</summary>
-    public int Constant(int t) => (t / Rounds * Length) + (Rounds * lanes) + (t % Rounds);
+    public int ConstantIndex(int t) => (t / Rounds * Stride) + (Rounds * lanes) + (t % Rounds);
 }

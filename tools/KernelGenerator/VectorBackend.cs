@@ -15,7 +15,7 @@ internal abstract class VectorBackend
     /// <summary>
     /// Whether to compute Maj from differences that the next round can reuse, because there is no ternary logic.
     /// </summary>
-    public virtual bool KeepsDifferences => false;
+    public virtual bool ReusesXor => false;
 
     /// <summary>Number of registers that the limit writes to in turn: most of those available.</summary>
     public abstract int Accumulators { get; }
@@ -121,7 +121,7 @@ internal abstract class VectorBackend
     }
 
     /// <summary>The control of a byte shuffle that reverses each word.</summary>
-    protected string SwapControl =>
+    protected string ByteSwapMask =>
         $"{Vector}.Create({string.Join(", ", Enumerable.Repeat("0x0001020304050607UL, 0x08090a0b0c0d0e0fUL", Lanes / 2))})";
 
     /// <summary>Reverses the bytes of each word.</summary>
@@ -139,8 +139,8 @@ internal abstract class VectorBackend
 /// <summary>AVX-512F on whole registers, or its 256-bit forms (VL): both rotate and have ternary logic.</summary>
 internal sealed class Avx512Backend(int lanes) : VectorBackend
 {
-    private readonly string _ternary = lanes == 8 ? "Avx512F" : "Avx512F.VL";
-    private readonly string _plain = lanes == 8 ? "Avx512F" : "Avx2";
+    private readonly string _ternaryIsa = lanes == 8 ? "Avx512F" : "Avx512F.VL";
+    private readonly string _baseIsa = lanes == 8 ? "Avx512F" : "Avx2";
 
     public override int Lanes => lanes;
 
@@ -148,17 +148,17 @@ internal sealed class Avx512Backend(int lanes) : VectorBackend
 
     public override string Vector => lanes == 8 ? "Vector512" : "Vector256";
 
-    public override string Add(string left, string right) => $"{_plain}.Add({left}, {right})";
+    public override string Add(string left, string right) => $"{_baseIsa}.Add({left}, {right})";
 
-    public override string RotateRight(string x, int bits) => $"{_ternary}.RotateRight({x}, {bits})";
+    public override string RotateRight(string x, int bits) => $"{_ternaryIsa}.RotateRight({x}, {bits})";
 
-    public override string ShiftRight(string x, int bits) => $"{_plain}.ShiftRightLogical({x}, {bits})";
+    public override string ShiftRight(string x, int bits) => $"{_baseIsa}.ShiftRightLogical({x}, {bits})";
 
-    public override string Xor3(string x, string y, string z) => $"{_ternary}.TernaryLogic({x}, {y}, {z}, 0x96)";
+    public override string Xor3(string x, string y, string z) => $"{_ternaryIsa}.TernaryLogic({x}, {y}, {z}, 0x96)";
 
-    public override string Choose(string x, string y, string z) => $"{_ternary}.TernaryLogic({x}, {y}, {z}, 0xCA)";
+    public override string Choose(string x, string y, string z) => $"{_ternaryIsa}.TernaryLogic({x}, {y}, {z}, 0xCA)";
 
-    public override string Majority(string x, string y, string z) => $"{_ternary}.TernaryLogic({x}, {y}, {z}, 0xE8)";
+    public override string Majority(string x, string y, string z) => $"{_ternaryIsa}.TernaryLogic({x}, {y}, {z}, 0xE8)";
 
     public override string Load(string pointer, int vectorIndex) => lanes == 8
         ? $"Avx512F.LoadAlignedVector512({pointer} + {vectorIndex * lanes})"
@@ -168,18 +168,18 @@ internal sealed class Avx512Backend(int lanes) : VectorBackend
         $"{(lanes == 8 ? "Avx512F" : "Avx")}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
 
     protected override string SwapBytes(string x) =>
-        $"{(lanes == 8 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {SwapControl}.AsByte()).AsUInt64()";
+        $"{(lanes == 8 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
 
-    protected override string Interleave(string half, string x, string y) => $"{_plain}.Unpack{half}({x}, {y})";
+    protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
 /// <summary>AVX2: rotations are two shifts and an or, except by 8, which is a byte shuffle.</summary>
 /// <param name="lanes">4 or 2.</param>
 internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
 {
-    private readonly string _plain = lanes == 4 ? "Avx2" : "Sse2";
-    private readonly string _shuffle = lanes == 4 ? "Avx2" : "Ssse3";
-    private readonly string _memory = lanes == 4 ? "Avx" : "Sse2";
+    private readonly string _baseIsa = lanes == 4 ? "Avx2" : "Sse2";
+    private readonly string _shuffleIsa = lanes == 4 ? "Avx2" : "Ssse3";
+    private readonly string _memoryIsa = lanes == 4 ? "Avx" : "Sse2";
 
     public override int Lanes => lanes;
 
@@ -187,7 +187,7 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
 
     public override string Vector => $"Vector{64 * lanes}";
 
-    public override bool KeepsDifferences => true;
+    public override bool ReusesXor => true;
 
     public override string Prologue
     {
@@ -198,35 +198,35 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
         }
     }
 
-    public override string Add(string left, string right) => $"{_plain}.Add({left}, {right})";
+    public override string Add(string left, string right) => $"{_baseIsa}.Add({left}, {right})";
 
     public override string RotateRight(string x, int bits) => bits == 8
-        ? $"{_shuffle}.Shuffle({x}.AsByte(), rotate8).AsUInt64()"
+        ? $"{_shuffleIsa}.Shuffle({x}.AsByte(), rotate8).AsUInt64()"
         : Xor(ShiftRight(x, bits), ShiftLeft(x, 64 - bits));
 
-    public override string ShiftLeft(string x, int bits) => $"{_plain}.ShiftLeftLogical({x}, {bits})";
+    public override string ShiftLeft(string x, int bits) => $"{_baseIsa}.ShiftLeftLogical({x}, {bits})";
 
-    public override string ShiftRight(string x, int bits) => $"{_plain}.ShiftRightLogical({x}, {bits})";
+    public override string ShiftRight(string x, int bits) => $"{_baseIsa}.ShiftRightLogical({x}, {bits})";
 
     public override string Xor3(string x, string y, string z) => Xor(Xor(x, y), z);
 
     public override string Choose(string x, string y, string z) => Xor(And(Xor(y, z), x), z);
 
-    public override string Xor(string x, string y) => $"{_plain}.Xor({x}, {y})";
+    public override string Xor(string x, string y) => $"{_baseIsa}.Xor({x}, {y})";
 
-    public override string And(string x, string y) => $"{_plain}.And({x}, {y})";
+    public override string And(string x, string y) => $"{_baseIsa}.And({x}, {y})";
 
-    public override string AlignRight(string high, string low) => $"{_shuffle}.AlignRight({high}, {low}, 8)";
+    public override string AlignRight(string high, string low) => $"{_shuffleIsa}.AlignRight({high}, {low}, 8)";
 
     public override string Load(string pointer, int vectorIndex) =>
-        $"{_memory}.LoadAligned{Vector}({pointer} + {vectorIndex * lanes})";
+        $"{_memoryIsa}.LoadAligned{Vector}({pointer} + {vectorIndex * lanes})";
 
     public override string Store(string pointer, int vectorIndex, string value) =>
-        $"{_memory}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
+        $"{_memoryIsa}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
 
-    protected override string SwapBytes(string x) => $"{_shuffle}.Shuffle({x}.AsByte(), {SwapControl}.AsByte()).AsUInt64()";
+    protected override string SwapBytes(string x) => $"{_shuffleIsa}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
 
-    protected override string Interleave(string half, string x, string y) => $"{_plain}.Unpack{half}({x}, {y})";
+    protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
 /// <summary>NEON: a rotation is a shift, and another that is inserted into its result.</summary>
@@ -278,7 +278,7 @@ internal sealed class ScalarBackend : VectorBackend
 
     public override string Type => Vector;
 
-    public override bool KeepsDifferences => true;
+    public override bool ReusesXor => true;
 
     public override string Constant(ulong value) => $"0x{value:x16}UL";
 

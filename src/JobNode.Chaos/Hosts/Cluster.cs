@@ -8,7 +8,7 @@ namespace JobNode.Chaos.Hosts;
 /// down.</summary>
 internal sealed class Cluster
 {
-    private const int PauseMs = 200;
+    private const int PollIntervalMs = 200;
 
     private readonly Report _report;
     private readonly int _voters;
@@ -18,7 +18,7 @@ internal sealed class Cluster
         _report = report;
         _voters = options.Voters;
         Hosts = [.. Enumerable.Range(1, options.Nodes).Select(
-            number => new Host(number, options.Earlier ?? options.Binary, options.Shim, FindPeers, report.Folder))];
+            number => new Host(number, options.UpgradeFrom ?? options.Binary, options.Shim, FormatPeers, report.OutputDir))];
         foreach (Host host in Hosts)
         {
             Network.Add(host.Number, host.Name);
@@ -30,13 +30,13 @@ internal sealed class Cluster
     public Network Network { get; } = new();
 
     /// <summary>Whether results can be leased. Earlier versions only deliver them for good.</summary>
-    public bool HasLeases { get; private set; }
+    public bool SupportsLeases { get; private set; }
 
     /// <summary>Whether jobs can be paused, which is newer.</summary>
-    public bool HasPauses { get; private set; }
+    public bool SupportsPause { get; private set; }
 
     /// <summary>How many voters may fail without stopping the cluster.</summary>
-    public int Expendable => (_voters - 1) / 2;
+    public int MaxFailures => (_voters - 1) / 2;
 
     /// <summary>
     /// Starts all nodes, the first one from a backup. So the log begins with a snapshot, which the leader sends to every new or
@@ -45,7 +45,7 @@ internal sealed class Cluster
     public async Task StartAsync()
     {
         string binary = Hosts[0].Binary;
-        const int Jobs = 20_000;
+        const int JobCount = 20_000;
         const string Backup = "/run/backup";
         string label = new('x', 100);
         string line = $"{{\"text\":\"\",\"iterations\":2,\"name\":\"{label}\",\"batch\":\"{label}\"}}\n";
@@ -54,18 +54,18 @@ internal sealed class Cluster
             "/bin/sh", ["-c", $"exec '{binary}' serve --data-dir /run/original --threads 0 >/run/original.log 2>&1"]);
         while (!await IsReadyAsync())
         {
-            await Task.Delay(PauseMs);
+            await Task.Delay(PollIntervalMs);
         }
 
-        using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, Jobs)));
+        using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, JobCount)));
         using HttpResponseMessage sent = await http.PostAsync("jobs", jobs);
         using HttpResponseMessage cancelled = await http.DeleteAsync($"batches/{label}");
         cancelled.EnsureSuccessStatusCode();
-        using var nothing = new StringContent("[]", Encoding.UTF8, "application/json");
-        using HttpResponseMessage acknowledged = await http.PostAsync("ack", nothing);
-        HasLeases = acknowledged.StatusCode != HttpStatusCode.NotFound;
+        using var noIds = new StringContent("[]", Encoding.UTF8, "application/json");
+        using HttpResponseMessage acknowledged = await http.PostAsync("ack", noIds);
+        SupportsLeases = acknowledged.StatusCode != HttpStatusCode.NotFound;
         using HttpResponseMessage paused = await http.PostAsync("jobs/pause?state=running&dryRun=true", null);
-        HasPauses = paused.IsSuccessStatusCode;
+        SupportsPause = paused.IsSuccessStatusCode;
         Posix.Run(binary, "backup", Backup);
         Posix.Signal(node, Posix.Kill);
         Hosts[0].Restore(Backup);
@@ -75,8 +75,8 @@ internal sealed class Cluster
         {
             try
             {
-                using HttpResponseMessage answer = await http.GetAsync("readyz");
-                return answer.IsSuccessStatusCode;
+                using HttpResponseMessage response = await http.GetAsync("readyz");
+                return response.IsSuccessStatusCode;
             }
             catch (HttpRequestException) when (!node.HasExited)
             {
@@ -85,24 +85,24 @@ internal sealed class Cluster
         }
     }
 
-    public string FindPeers() => string.Join(',', Hosts.Select(host => host.ClusterAddress));
+    public string FormatPeers() => string.Join(',', Hosts.Select(host => host.ClusterAddress));
 
     public async Task<Host?> FindLeaderAsync() =>
-        (await AskAllAsync()).FirstOrDefault(answer => answer.Status is { Role: "leader", State: "ready" }).Host;
+        (await GetStatusesAsync()).FirstOrDefault(response => response.Status is { Role: "leader", State: "ready" }).Host;
 
     /// <summary>Returns the current voters, or all hosts if none answers.</summary>
     public async Task<IReadOnlyList<Host>> FindVotersAsync()
     {
-        IReadOnlyList<string>? voters = (await AskAllAsync())
-            .Select(answer => answer.Status)
+        IReadOnlyList<string>? voters = (await GetStatusesAsync())
+            .Select(response => response.Status)
             .Where(status => status is { Voters.Count: > 0 })
             .MaxBy(status => status!.AppliedIndex)?.Voters;
         return voters is null ? Hosts : [.. Hosts.Where(host => voters.Contains(host.ClusterAddress))];
     }
 
     /// <summary>Whether a node sees as many voters as there should be, without this host.</summary>
-    public bool HasAllVoters(NodeStatus status, Host but) =>
-        status.Voters.Count == _voters && !status.Voters.Contains(but.ClusterAddress);
+    public bool HasAllVoters(NodeStatus status, Host except) =>
+        status.Voters.Count == _voters && !status.Voters.Contains(except.ClusterAddress);
 
     /// <summary>Ends all faults.</summary>
     public void Heal()
@@ -116,19 +116,19 @@ internal sealed class Cluster
     }
 
     /// <summary>Copies the nodes' data to the results, to be inspected after the run.</summary>
-    public void KeepData()
+    public void SaveData()
     {
-        foreach (Host host in Hosts.Where(host => Directory.Exists(host.Disk.DataFolder)))
+        foreach (Host host in Hosts.Where(host => Directory.Exists(host.Disk.DataDir)))
         {
-            Posix.Run("cp", "-r", "--sparse=always", host.Disk.DataFolder, Path.Join(_report.Folder, $"{host.Name}-data"));
+            Posix.Run("cp", "-r", "--sparse=always", host.Disk.DataDir, Path.Join(_report.OutputDir, $"{host.Name}-data"));
         }
     }
 
     /// <summary>Waits until all nodes are ready, agree on the leader, and as many vote as should.</summary>
     /// <returns>What is still missing, or null.</returns>
-    public Task<string?> WaitUntilWholeAsync(TimeSpan limit) => WaitAsync(limit, answers =>
+    public Task<string?> WaitUntilHealthyAsync(TimeSpan timeout) => WaitAsync(timeout, responses =>
     {
-        foreach ((Host host, NodeStatus? status) in answers)
+        foreach ((Host host, NodeStatus? status) in responses)
         {
             if (status is not { State: "ready", Leader: not null })
             {
@@ -143,19 +143,19 @@ internal sealed class Cluster
             }
         }
 
-        string[] leaders = [.. answers.Select(answer => answer.Status!.Leader!).Distinct()];
-        return leaders.Length == 1 ? null : $"the nodes disagree on the leader: {string.Join(' ', leaders)}";
+        string[] discovery = [.. responses.Select(response => response.Status!.Leader!).Distinct()];
+        return discovery.Length == 1 ? null : $"the nodes disagree on the leader: {string.Join(' ', discovery)}";
     });
 
     /// <summary>
     /// With the load paused, waits until all voters have applied the same entries, and compares their states.
     /// </summary>
-    public async Task CompareStatesAsync(TimeSpan limit)
+    public async Task CompareStatesAsync(TimeSpan timeout)
     {
         int differences = 0;
-        string? missing = await WaitAsync(limit, answers =>
+        string? reason = await WaitAsync(timeout, responses =>
         {
-            (Host Host, NodeStatus? Status)[] voters = [.. answers.Where(answer => answer.Status?.Digest is not null)];
+            (Host Host, NodeStatus? Status)[] voters = [.. responses.Where(response => response.Status?.Digest is not null)];
             string seen = string.Join(", ", voters.Select(
                 voter => $"{voter.Host.Name} {voter.Status!.AppliedIndex} {voter.Status.Digest}"));
             if (voters.Length < _voters
@@ -168,50 +168,50 @@ internal sealed class Cluster
             differences = voters.Select(voter => voter.Status!.Digest).Distinct().Count() == 1 ? 0 : differences + 1;
             return differences == 0 ? null : $"the states of the voters differ: {seen}";
         });
-        if (missing is null)
+        if (reason is null)
         {
             _report.StatesCompared++;
         }
         else
         {
-            _report.Find(Finding.Other, missing);
+            _report.Fail(Anomaly.Other, reason);
         }
     }
 
     private async Task<string?> WaitAsync(
-        TimeSpan limit, Func<IReadOnlyList<(Host Host, NodeStatus? Status)>, string?> whatIsMissing)
+        TimeSpan timeout, Func<IReadOnlyList<(Host Host, NodeStatus? Status)>, string?> check)
     {
-        for (long begin = Stopwatch.GetTimestamp(); ; await Task.Delay(PauseMs))
+        for (long begin = Stopwatch.GetTimestamp(); ; await Task.Delay(PollIntervalMs))
         {
-            string? missing = whatIsMissing(await AskAllAsync());
-            if (missing is null || Stopwatch.GetElapsedTime(begin) > limit)
+            string? reason = check(await GetStatusesAsync());
+            if (reason is null || Stopwatch.GetElapsedTime(begin) > timeout)
             {
-                return missing;
+                return reason;
             }
         }
     }
 
-    private async Task<IReadOnlyList<(Host Host, NodeStatus? Status)>> AskAllAsync() => await Task.WhenAll(
-        Hosts.Select(async host => (host, host.IsRunning ? await host.AskStatusAsync() : null)));
+    private async Task<IReadOnlyList<(Host Host, NodeStatus? Status)>> GetStatusesAsync() => await Task.WhenAll(
+        Hosts.Select(async host => (host, host.IsRunning ? await host.GetStatusAsync() : null)));
 
     private async Task SuperviseAsync()
     {
-        for (; ; await Task.Delay(PauseMs))
+        for (; ; await Task.Delay(PollIntervalMs))
         {
             foreach (Host host in Hosts)
             {
                 try
                 {
-                    if (host.TakeSurprise() is { } surprise)
+                    if (host.TakeCrashReport() is { } crash)
                     {
-                        _report.Find(Finding.Other, surprise);
+                        _report.Fail(Anomaly.Other, crash);
                     }
 
-                    host.StartIfWanted();
+                    host.EnsureStarted();
                 }
                 catch (Exception error)
                 {
-                    _report.Say($"{host.Name} could not be started: {error.Message}");
+                    _report.Log($"{host.Name} could not be started: {error.Message}");
                 }
             }
         }

@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Chaos.Hosts;
 
 /// <summary>Which calls block on a disk that does not answer. The numbers are those of shim.c.</summary>
-internal enum Hang
+internal enum HangMode
 {
     None = 0,
     Syncs = 1,
@@ -18,7 +18,7 @@ internal enum Hang
 internal sealed class Disk
 {
     private const int PageBytes = 4096;
-    private const int FailingSyncsAt = 2 * sizeof(long);
+    private const int FailingSyncsOffset = 2 * sizeof(long);
 
     private readonly string _root;
     private readonly string _synced;
@@ -35,15 +35,15 @@ internal sealed class Disk
         Posix.Run("mount", "-t", "tmpfs", "-o", "size=512m,mode=0700", "tmpfs", _root);
     }
 
-    public string DataFolder => Path.Join(_root, "data");
+    public string DataDir => Path.Join(_root, "data");
 
     /// <summary>Settings for the preloaded library, as arguments of <c>env</c>.</summary>
     public string Environment => $"CHAOS_DISK={_root} CHAOS_SYNCED={_synced} CHAOS_CONTROL={_control}";
 
-    private string Ballast => Path.Join(_root, "ballast");
+    private string BallastPath => Path.Join(_root, "ballast");
 
     /// <summary>How many of the next syncs will fail.</summary>
-    public long FailingSyncs => BitConverter.ToInt64(File.ReadAllBytes(_control), FailingSyncsAt);
+    public long FailingSyncs => BitConverter.ToInt64(File.ReadAllBytes(_control), FailingSyncsOffset);
 
     /// <param name="clockOffset">How far the clock is ahead.</param>
     /// <param name="syncDelayMs">How much longer each sync takes.</param>
@@ -55,7 +55,7 @@ internal sealed class Disk
         int syncDelayMs = 0,
         long failingSyncs = 0,
         int syncError = Posix.InputOutputError,
-        Hang hang = Hang.None)
+        HangMode hang = HangMode.None)
     {
         long[] settings = [(long)clockOffset.TotalMilliseconds, syncDelayMs, failingSyncs, syncError, (long)hang];
         using FileStream control = File.OpenWrite(_control);
@@ -63,19 +63,19 @@ internal sealed class Disk
     }
 
     /// <summary>Returns the logs that the node in this data directory has set aside.</summary>
-    public static string[] FindSetAside(string folder) => Directory.GetDirectories(folder, "set-aside-*");
+    public static string[] FindArchives(string directory) => Directory.GetDirectories(directory, "set-aside-*");
 
     /// <summary>Returns the size of a part of the data, which the node may be changing.</summary>
-    public long Measure(string part)
+    public long SizeOf(string part)
     {
-        var folder = new DirectoryInfo(Path.Join(DataFolder, part));
-        return folder.Exists ? folder.GetFiles().Sum(file => file.Exists ? file.Length : 0) : 0;
+        var directory = new DirectoryInfo(Path.Join(DataDir, part));
+        return directory.Exists ? directory.GetFiles().Sum(file => file.Exists ? file.Length : 0) : 0;
     }
 
     /// <summary>Leaves at most this many bytes free.</summary>
     public void Fill(long free)
     {
-        using var ballast = new FileStream(Ballast, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
+        using var ballast = new FileStream(BallastPath, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
         byte[] block = new byte[1 << 16];
         try
         {
@@ -92,16 +92,16 @@ internal sealed class Disk
 
     public void Heal()
     {
-        File.Delete(Ballast);
+        File.Delete(BallastPath);
         SetFaults();
     }
 
     /// <summary>Deletes all data. The node must not be running.</summary>
     public void Wipe()
     {
-        if (Directory.Exists(DataFolder))
+        if (Directory.Exists(DataDir))
         {
-            Directory.Delete(DataFolder, recursive: true);
+            Directory.Delete(DataDir, recursive: true);
         }
 
         Directory.Delete(_synced, recursive: true);
@@ -114,23 +114,23 @@ internal sealed class Disk
     /// <returns>What has changed.</returns>
     public string FlipBit(Random random, string? part = null)
     {
-        const int Last = 200;
+        const int TailBytes = 200;
         string path = ChooseFile(random, part);
         try
         {
             byte[] bytes = File.ReadAllBytes(path);
             int end = bytes.AsSpan().LastIndexOfAnyExcept((byte)0) + 1;
-            int at = random.Next(random.Next(2) == 0 ? 0 : Math.Max(0, end - Last), Math.Max(1, end));
-            byte[] changed = [(byte)(bytes[at] ^ (1 << random.Next(8)))];
+            int offset = random.Next(random.Next(2) == 0 ? 0 : Math.Max(0, end - TailBytes), Math.Max(1, end));
+            byte[] changed = [(byte)(bytes[offset] ^ (1 << random.Next(8)))];
             string inode = Posix.Run("stat", "-c", "%i", path).Trim();
             foreach (string copy in (string[])[path, Path.Join(_synced, inode)])
             {
                 using SafeFileHandle file = File.OpenHandle(
                     copy, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite | FileShare.Delete);
-                RandomAccess.Write(file, changed, at);
+                RandomAccess.Write(file, changed, offset);
             }
 
-            return $"a bit in byte {at} of {Path.GetRelativePath(DataFolder, path)} has changed";
+            return $"a bit in byte {offset} of {Path.GetRelativePath(DataDir, path)} has changed";
         }
         catch (IOException error)
         {
@@ -142,18 +142,18 @@ internal sealed class Disk
     /// <param name="random">Chooses it.</param>
     /// <param name="part">The file or directory to damage, or null for any.</param>
     /// <returns>What has changed.</returns>
-    public string LosePart(Random random, string? part = null)
+    public string LoseFiles(Random random, string? part = null)
     {
         string path = ChooseFile(random, part);
-        string folder = Path.GetDirectoryName(path)!;
+        string directory = Path.GetDirectoryName(path)!;
         bool staysEmpty = random.Next(2) == 0;
-        if (folder != DataFolder && random.Next(2) == 0)
+        if (directory != DataDir && random.Next(2) == 0)
         {
-            path = folder;
-            Directory.Delete(folder, recursive: true);
+            path = directory;
+            Directory.Delete(directory, recursive: true);
             if (staysEmpty)
             {
-                Directory.CreateDirectory(folder);
+                Directory.CreateDirectory(directory);
             }
         }
         else
@@ -165,7 +165,7 @@ internal sealed class Disk
             }
         }
 
-        return $"{Path.GetRelativePath(DataFolder, path)} is {(staysEmpty ? "empty" : "missing")}";
+        return $"{Path.GetRelativePath(DataDir, path)} is {(staysEmpty ? "empty" : "missing")}";
     }
 
     /// <summary>
@@ -177,24 +177,24 @@ internal sealed class Disk
     public int LoseUnsynced(Random random)
     {
         int lost = 0;
-        var twins = new HashSet<string>();
-        foreach (string line in Posix.Run("find", DataFolder, "-type", "f", "-printf", "%i %p\\n").Split(
+        var shadows = new HashSet<string>();
+        foreach (string line in Posix.Run("find", DataDir, "-type", "f", "-printf", "%i %p\\n").Split(
             '\n', StringSplitOptions.RemoveEmptyEntries))
         {
             string[] parts = line.Split(' ', 2);
-            string twin = Path.Join(_synced, parts[0]);
+            string shadow = Path.Join(_synced, parts[0]);
             byte[] bytes = File.ReadAllBytes(parts[1]);
-            byte[] synced = File.Exists(twin) ? File.ReadAllBytes(twin) : [];
+            byte[] synced = File.Exists(shadow) ? File.ReadAllBytes(shadow) : [];
             if (synced.Length > bytes.Length && random.Next(2) == 0)
             {
                 bytes = [.. bytes, .. synced[bytes.Length..]];
             }
 
             Array.Resize(ref synced, bytes.Length);
-            for (int at = 0; at < bytes.Length; at += PageBytes)
+            for (int offset = 0; offset < bytes.Length; offset += PageBytes)
             {
-                Span<byte> page = bytes.AsSpan(at, Math.Min(PageBytes, bytes.Length - at));
-                ReadOnlySpan<byte> old = synced.AsSpan(at, page.Length);
+                Span<byte> page = bytes.AsSpan(offset, Math.Min(PageBytes, bytes.Length - offset));
+                ReadOnlySpan<byte> old = synced.AsSpan(offset, page.Length);
                 if (!page.SequenceEqual(old) && random.Next(2) == 0)
                 {
                     old.CopyTo(page);
@@ -203,11 +203,11 @@ internal sealed class Disk
             }
 
             File.WriteAllBytes(parts[1], bytes);
-            File.WriteAllBytes(twin, bytes);
-            twins.Add(twin);
+            File.WriteAllBytes(shadow, bytes);
+            shadows.Add(shadow);
         }
 
-        foreach (string old in Directory.GetFiles(_synced).Where(file => !twins.Contains(file)))
+        foreach (string old in Directory.GetFiles(_synced).Where(file => !shadows.Contains(file)))
         {
             File.Delete(old);
         }
@@ -218,14 +218,14 @@ internal sealed class Disk
     /// <summary>Chooses a part of the data directory, and then one of its files, so that the journal is not always hit.</summary>
     private string ChooseFile(Random random, string? wanted)
     {
-        string[][] parts = [.. new DirectoryInfo(DataFolder).GetFiles("*", SearchOption.AllDirectories)
+        string[][] parts = [.. new DirectoryInfo(DataDir).GetFiles("*", SearchOption.AllDirectories)
             .Where(file => file.Length > 0)
-            .Select(file => Path.GetRelativePath(DataFolder, file.FullName))
+            .Select(file => Path.GetRelativePath(DataDir, file.FullName))
             .GroupBy(name => name.Split('/')[0])
             .Where(part => wanted is null ? !part.Key.StartsWith("set-aside-", StringComparison.Ordinal) : part.Key == wanted)
             .OrderBy(part => part.Key, StringComparer.Ordinal)
             .Select(part => part.Order(StringComparer.Ordinal).ToArray())];
         string[] part = parts[random.Next(parts.Length)];
-        return Path.Join(DataFolder, part[random.Next(part.Length)]);
+        return Path.Join(DataDir, part[random.Next(part.Length)]);
     }
 }

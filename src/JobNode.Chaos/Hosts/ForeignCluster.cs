@@ -5,14 +5,14 @@ namespace JobNode.Chaos.Hosts;
 
 /// <summary>Another cluster with jobs of its own. All its nodes run on one host, with API ports that no client of the load
 /// knows.</summary>
-internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
+internal sealed class ForeignCluster(Host host, string logDir) : IAsyncDisposable
 {
-    private const int Jobs = 30;
+    private const int JobCount = 30;
     private const int ApiPort = 6000;
     private const int ClusterPort = 7000;
-    private const string Folder = "/run/foreign";
+    private const string RootDir = "/run/foreign";
 
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(60);
 
     private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false })
     {
@@ -36,34 +36,34 @@ internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
             throw new IOException("the foreign node does not start");
         }
 
-        using var lines = new StringContent(string.Concat(
-            Enumerable.Range(0, Jobs).Select(number => $"{{\"text\":\"foreign {number}\",\"iterations\":1}}\n")));
-        using HttpResponseMessage sent = await Http.PostAsync(new Uri(_api, "jobs"), lines);
-        _jobs = await ListAsync() is { Length: Jobs } jobs ? jobs : throw new IOException("the foreign node accepts no jobs");
+        using var body = new StringContent(string.Concat(
+            Enumerable.Range(0, JobCount).Select(number => $"{{\"text\":\"foreign {number}\",\"iterations\":1}}\n")));
+        using HttpResponseMessage response = await Http.PostAsync(new Uri(_api, "jobs"), body);
+        _jobs = await ListAsync() is { Length: JobCount } jobs ? jobs : throw new IOException("the foreign node accepts no jobs");
         if (isRestored)
         {
-            Posix.Run("sh", "-c", $"{host.Enter} '{host.Binary}' backup {Folder}/backup --node 127.0.0.1:{ApiPort}");
+            Posix.Run("sh", "-c", $"{host.ExecPrefix} '{host.Binary}' backup {RootDir}/backup --node 127.0.0.1:{ApiPort}");
         }
 
         await KillAsync();
         if (isRestored)
         {
-            Directory.Delete($"{Folder}/0", recursive: true);
-            Posix.Run(host.Binary, "restore", $"{Folder}/backup", "--data-dir", $"{Folder}/0");
+            Directory.Delete($"{RootDir}/0", recursive: true);
+            Posix.Run(host.Binary, "restore", $"{RootDir}/backup", "--data-dir", $"{RootDir}/0");
         }
     }
 
     public void Start(int node, string address, string? peers) => _nodes.Add(Process.Start("/bin/sh", ["-c",
-        $"{host.Enter} '{host.Binary}' serve --data-dir {Folder}/{node} --listen '*:{ApiPort + node}' --cluster-listen {address} "
+        $"{host.ExecPrefix} '{host.Binary}' serve --data-dir {RootDir}/{node} --listen '*:{ApiPort + node}' --cluster-listen {address} "
         + $"{(peers is null ? "" : $"--peers {peers}")} --min-free-disk 64MiB --threads 0 --insecure "
-        + $">>'{logs}/foreign{node}.log' 2>&1"]));
+        + $">>'{logDir}/foreign{node}.log' 2>&1"]));
 
     /// <returns>What has happened to its nodes or its jobs, or null if nothing has.</returns>
-    public async Task<string?> FindDamageAsync()
+    public async Task<string?> FindProblemAsync()
     {
         string[]? jobs = await ListAsync();
         return _nodes.Find(node => node.HasExited) is { } ended ? $"has a node that ended with exit code {ended.ExitCode}"
-            : Directory.GetDirectories(Folder).SelectMany(Disk.FindSetAside).Any() ? "has set its data aside"
+            : Directory.GetDirectories(RootDir).SelectMany(Disk.FindArchives).Any() ? "has set its data aside"
             : jobs is null ? "does not list its jobs"
             : jobs.SequenceEqual(_jobs) ? null
             : $"has lost {_jobs.Except(jobs).Count()} of its jobs, and shows {jobs.Except(_jobs).Count()} others";
@@ -72,7 +72,7 @@ internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await KillAsync();
-        Posix.Run("rm", "-rf", Folder);
+        Posix.Run("rm", "-rf", RootDir);
     }
 
     private async Task KillAsync()
@@ -86,12 +86,12 @@ internal sealed class ForeignCluster(Host host, string logs) : IAsyncDisposable
     private async Task<string[]?> ListAsync()
     {
         string[]? jobs = null;
-        await Poll.UntilAsync(AnswerLimit, async () =>
+        await Poll.UntilAsync(ResponseTimeout, async () =>
         {
             try
             {
-                using JsonDocument answer = JsonDocument.Parse(await Http.GetStringAsync(new Uri(_api, "jobs?limit=100")));
-                jobs = [.. answer.RootElement.GetProperty("jobs").EnumerateArray()
+                using JsonDocument json = JsonDocument.Parse(await Http.GetStringAsync(new Uri(_api, "jobs?limit=100")));
+                jobs = [.. json.RootElement.GetProperty("jobs").EnumerateArray()
                     .Select(job => $"{job.GetProperty("id")} {job.GetProperty("state")}").Order(StringComparer.Ordinal)];
                 return true;
             }

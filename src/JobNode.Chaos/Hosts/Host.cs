@@ -4,15 +4,15 @@ namespace JobNode.Chaos.Hosts;
 
 /// <summary>
 /// A simulated machine that runs a node: a network namespace and a small disk in memory. The node is restarted whenever it is
-/// down, unless <see cref="HoldAsync"/> keeps it down.
+/// down, unless <see cref="StopAsync"/> keeps it down.
 /// </summary>
 internal sealed class Host
 {
     public static readonly TimeSpan ReplaceAfter = TimeSpan.FromSeconds(15);
 
-    private const int CommandSeconds = 20;
+    private const int CliTimeoutSeconds = 20;
     private const int ExitTimeoutMs = 30_000;
-    private const long LogBytesMax = 16 << 20;
+    private const long MaxLogBytes = 16 << 20;
 
     private static readonly HttpClient Http = new(new SocketsHttpHandler
     {
@@ -27,24 +27,24 @@ internal sealed class Host
     private readonly string _shim;
     private readonly Func<string> _peers;
     private readonly string _logPath;
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private Process? _process;
     private Process? _stopping;
-    private int _holds;
+    private int _stopCount;
     private long _startedAt;
 
     /// <param name="number">The last byte of its address, from 1.</param>
     /// <param name="binary">The jobnode binary.</param>
     /// <param name="shim">The library to preload.</param>
     /// <param name="peers">Returns the value for <c>--peers</c>, with the current addresses.</param>
-    /// <param name="logs">Directory for its output.</param>
-    public Host(int number, string binary, string shim, Func<string> peers, string logs)
+    /// <param name="logDir">Directory for its output.</param>
+    public Host(int number, string binary, string shim, Func<string> peers, string logDir)
     {
         Number = number;
         Name = $"n{number}";
         Api = new Uri($"http://{Network.Prefix}{number}:5000/");
         ClusterAddress = $"{Network.Prefix}{number}:5001";
-        _logPath = Path.Join(logs, $"{Name}.log");
+        _logPath = Path.Join(logDir, $"{Name}.log");
         Disk = new Disk(Name);
         (Binary, _shim, _peers) = (binary, shim, peers);
     }
@@ -66,40 +66,40 @@ internal sealed class Host
 
     /// <summary>Begins a shell command that runs a program on this host. Each program replaces the previous one, so the process
     /// is the last one itself. In its own session, it is not affected by Ctrl-C.</summary>
-    public string Enter => $"exec setsid ip netns exec {Name}";
+    public string ExecPrefix => $"exec setsid ip netns exec {Name}";
 
-    private string Program => $"{Enter} env LD_PRELOAD='{_shim}' {Disk.Environment} '{Binary}'";
+    private string CommandPrefix => $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} '{Binary}'";
 
     /// <summary>Restores a backup, before the first start.</summary>
     public void Restore(string backup) =>
-        Posix.Run("sh", "-c", $"{Program} restore {backup} --data-dir {Disk.DataFolder}");
+        Posix.Run("sh", "-c", $"{CommandPrefix} restore {backup} --data-dir {Disk.DataDir}");
 
     /// <summary>If the node has ended unexpectedly, describes how, but only once.</summary>
-    public string? TakeSurprise()
+    public string? TakeCrashReport()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (_process is not { HasExited: true } ended)
+            if (_process is not { HasExited: true } exited)
             {
                 return null;
             }
 
             _process = null;
-            return $"{Name} ended unexpectedly with exit code {ended.ExitCode}:\n    {LastWords()}";
+            return $"{Name} ended unexpectedly with exit code {exited.ExitCode}:\n    {ReadLogTail()}";
         }
     }
 
-    public void StartIfWanted()
+    public void EnsureStarted()
     {
-        lock (_gate)
+        lock (_lock)
         {
             // Wait a moment before restarting a node that ends immediately.
-            if (_holds == 0 && !IsRunning && Stopwatch.GetElapsedTime(_startedAt) > TimeSpan.FromSeconds(1))
+            if (_stopCount == 0 && !IsRunning && Stopwatch.GetElapsedTime(_startedAt) > TimeSpan.FromSeconds(1))
             {
-                LimitLog();
+                TrimLog();
                 _startedAt = Stopwatch.GetTimestamp();
-                string command = $"{Program} serve "
-                    + $"--data-dir {Disk.DataFolder} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
+                string command = $"{CommandPrefix} serve "
+                    + $"--data-dir {Disk.DataDir} --listen '*:5000' --cluster-listen {ClusterAddress} --peers {_peers()} "
                     + $"--replace-after {ReplaceAfter.TotalSeconds}s --min-free-disk 64MiB --threads 1 --insecure "
                     + $">>'{_logPath}' 2>&1";
                 _process = Process.Start("/bin/sh", ["-c", command]);
@@ -108,16 +108,16 @@ internal sealed class Host
     }
 
     /// <summary>Gives the node another address, from its next start on.</summary>
-    public void Move(int port) => ClusterAddress = $"{Network.Prefix}{Number}:{port}";
+    public void ChangePort(int port) => ClusterAddress = $"{Network.Prefix}{Number}:{port}";
 
-    /// <summary>Stops the node with a signal, and keeps it down until <see cref="Release"/>.</summary>
+    /// <summary>Stops the node with a signal, and keeps it down until <see cref="AllowStart"/>.</summary>
     /// <returns>False if it ignored the signal for half a minute and had to be killed.</returns>
-    public async Task<bool> HoldAsync(int signal = Posix.Kill)
+    public async Task<bool> StopAsync(int signal = Posix.Kill)
     {
         Process? process;
-        lock (_gate)
+        lock (_lock)
         {
-            _holds++;
+            _stopCount++;
             _stopping = _process ?? _stopping;
             _process = null;
             process = _stopping;
@@ -129,43 +129,43 @@ internal sealed class Host
         }
 
         Posix.Signal(process, signal);
-        using var patience = new CancellationTokenSource(ExitTimeoutMs);
-        await process.WaitForExitAsync(patience.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        bool hasEnded = process.HasExited;
-        if (!hasEnded)
+        using var timeout = new CancellationTokenSource(ExitTimeoutMs);
+        await process.WaitForExitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        bool hasExited = process.HasExited;
+        if (!hasExited)
         {
             Posix.Signal(process, Posix.Kill);
             await process.WaitForExitAsync();
         }
 
-        return hasEnded;
+        return hasExited;
     }
 
     /// <summary>Stops the node with a signal, and lets it start again.</summary>
-    public async Task RestartAsync(int signal, TimeSpan down = default)
+    public async Task RestartAsync(int signal, TimeSpan downtime = default)
     {
-        await HoldAsync(signal);
-        await Task.Delay(down);
-        Release();
+        await StopAsync(signal);
+        await Task.Delay(downtime);
+        AllowStart();
     }
 
-    /// <summary>Asks the node to give up its vote and stop, and keeps it down until <see cref="Release"/>.</summary>
-    public Task LeaveAsync() => Task.WhenAll(HoldAsync(Posix.NoSignal), RunAsync("drain --leave"));
+    /// <summary>Asks the node to give up its vote and stop, and keeps it down until <see cref="AllowStart"/>.</summary>
+    public Task LeaveAsync() => Task.WhenAll(StopAsync(Posix.NoSignal), RunCliAsync("drain --leave"));
 
-    public void Release()
+    public void AllowStart()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _holds--;
+            _stopCount--;
         }
     }
 
     /// <summary>Lets the node start or continue, whatever was keeping it down.</summary>
     public void Revive()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _holds = 0;
+            _stopCount = 0;
         }
 
         Signal(Posix.Continue);
@@ -180,7 +180,7 @@ internal sealed class Host
     }
 
     /// <returns>Null if the node does not answer within two seconds.</returns>
-    public async Task<NodeStatus?> AskStatusAsync()
+    public async Task<NodeStatus?> GetStatusAsync()
     {
         try
         {
@@ -208,14 +208,14 @@ internal sealed class Host
 
     /// <summary>Asks the leader, through this node, to transfer leadership: to this host, or to any.</summary>
     /// <returns>What the command printed.</returns>
-    public Task<string> TransferAsync(Host? to = null) => RunAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
+    public Task<string> TransferAsync(Host? to = null) => RunCliAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
 
     /// <summary>Runs jobnode on this host, as an operator does: without API tokens, a node takes such commands only from
     /// there.</summary>
-    private async Task<string> RunAsync(string arguments)
+    private async Task<string> RunCliAsync(string arguments)
     {
         using Process command = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", $"{Enter} timeout -s KILL {CommandSeconds} '{Binary}' {arguments} 2>&1"])
+            new ProcessStartInfo("/bin/sh", ["-c", $"{ExecPrefix} timeout -s KILL {CliTimeoutSeconds} '{Binary}' {arguments} 2>&1"])
             {
                 UseShellExecute = false,
                 RedirectStandardOutput = true,
@@ -225,16 +225,16 @@ internal sealed class Host
         return output.Trim().ReplaceLineEndings(" ");
     }
 
-    private string LastWords()
+    private string ReadLogTail()
     {
         IEnumerable<string> lines = File.ReadLines(_logPath).TakeLast(200).Distinct();
         return string.Join("\n    ", lines.TakeLast(4));
     }
 
     /// <summary>Drops the older half of a large log, so that long runs do not fill the disk.</summary>
-    private void LimitLog()
+    private void TrimLog()
     {
-        if (File.Exists(_logPath) && new FileInfo(_logPath).Length > LogBytesMax)
+        if (File.Exists(_logPath) && new FileInfo(_logPath).Length > MaxLogBytes)
         {
             string[] lines = File.ReadAllLines(_logPath);
             File.WriteAllLines(_logPath, lines.Skip(lines.Length / 2));

@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace JobNode.Chaos.Hosts;
 
 /// <summary>What happens to packets in one direction between two hosts.</summary>
-internal sealed record Trouble
+internal sealed record LinkFault
 {
-    public static readonly Trouble Cut = new() { Loss = 1 };
+    public static readonly LinkFault Cut = new() { Loss = 1 };
 
     /// <summary>Share of packets that are lost, 0 to 1.</summary>
     public double Loss { get; init; }
@@ -29,25 +29,25 @@ internal sealed class Network
     public const string Prefix = "10.77.0.";
 
     /// <summary>The number of this program, from which its clients call.</summary>
-    public const int Clients = 254;
+    public const int ClientHost = 254;
 
-    private const int LatePacketsMax = 50_000;
+    private const int MaxDelayedPackets = 50_000;
 
     /// <summary>A link with limited bandwidth buffers as much as it carries in this time, and drops the rest.</summary>
     private const int BufferMs = 100;
 
     private readonly FileStream?[] _devices = new FileStream?[256];
-    private readonly Trouble?[,] _links = new Trouble?[256, 256];
-    private readonly long[] _limitedBytes = new long[256];
-    private readonly PriorityQueue<(int To, byte[] Packet), long> _late = new();
+    private readonly LinkFault?[,] _links = new LinkFault?[256, 256];
+    private readonly long[] _throttledBytes = new long[256];
+    private readonly PriorityQueue<(int To, byte[] Packet), long> _delayed = new();
 
     public Network()
     {
         // Network namespaces have their names in /run, so this program needs its own.
         Posix.Run("mount", "-t", "tmpfs", "tmpfs", "/run");
         Posix.Run("ip", "link", "set", "lo", "up");
-        Attach(Clients, "");
-        Start("late packets", DeliverLate);
+        Attach(ClientHost, "");
+        StartThread("late packets", DeliverDelayed);
     }
 
     /// <summary>Creates the namespace and device of a host.</summary>
@@ -59,53 +59,53 @@ internal sealed class Network
     }
 
     /// <summary>Disturbs the connections between two groups of hosts, in both directions.</summary>
-    public void Break(IEnumerable<Host> some, IEnumerable<Host> others, Trouble trouble)
+    public void Degrade(IEnumerable<Host> some, IEnumerable<Host> others, LinkFault fault)
     {
         foreach (Host one in some)
         {
             foreach (Host other in others.Where(other => other != one))
             {
-                _links[one.Number, other.Number] = trouble;
-                _links[other.Number, one.Number] = trouble;
+                _links[one.Number, other.Number] = fault;
+                _links[other.Number, one.Number] = fault;
             }
         }
     }
 
     /// <summary>Drops all packets from one group of hosts to another.</summary>
-    public void BreakOneWay(IEnumerable<Host> from, IEnumerable<Host> to)
+    public void CutOneWay(IEnumerable<Host> from, IEnumerable<Host> to)
     {
         foreach (Host sender in from)
         {
             foreach (Host receiver in to.Where(receiver => receiver != sender))
             {
-                _links[sender.Number, receiver.Number] = Trouble.Cut;
+                _links[sender.Number, receiver.Number] = LinkFault.Cut;
             }
         }
     }
 
     /// <summary>Returns how many bytes have gone to a host over links with limited bandwidth.</summary>
-    public long CountLimitedBytes(Host to) => Interlocked.Read(ref _limitedBytes[to.Number]);
+    public long ThrottledBytes(Host to) => Interlocked.Read(ref _throttledBytes[to.Number]);
 
     public void Heal() => Array.Clear(_links);
 
-    private static void Start(string name, ThreadStart run) =>
+    private static void StartThread(string name, ThreadStart run) =>
         new Thread(run) { IsBackground = true, Name = name }.Start();
 
-    private void Attach(int number, string space)
+    private void Attach(int number, string netns)
     {
         string device = $"tun{number}";
         var packets = new FileStream(Posix.OpenTun(device), FileAccess.ReadWrite, bufferSize: 0);
-        string[] inside = [];
-        if (space.Length > 0)
+        string[] netnsArgs = [];
+        if (netns.Length > 0)
         {
-            Posix.Run("ip", "link", "set", device, "netns", space);
-            inside = ["-n", space];
+            Posix.Run("ip", "link", "set", device, "netns", netns);
+            netnsArgs = ["-n", netns];
         }
 
-        Posix.Run("ip", [.. inside, "addr", "add", $"{Prefix}{number}/24", "dev", device]);
-        Posix.Run("ip", [.. inside, "link", "set", device, "mtu", "9000", "up"]);
+        Posix.Run("ip", [.. netnsArgs, "addr", "add", $"{Prefix}{number}/24", "dev", device]);
+        Posix.Run("ip", [.. netnsArgs, "link", "set", device, "mtu", "9000", "up"]);
         _devices[number] = packets;
-        Start(device, () => Forward(number, packets));
+        StartThread(device, () => Forward(number, packets));
     }
 
     private void Forward(int from, FileStream device)
@@ -124,27 +124,27 @@ internal sealed class Network
             }
 
             int to = buffer[LastByteOfDestination];
-            Trouble? trouble = _links[from, to];
-            if (trouble is null)
+            LinkFault? fault = _links[from, to];
+            if (fault is null)
             {
                 Deliver(to, buffer.AsSpan(0, length));
             }
-            else if (random.NextDouble() >= trouble.Loss)
+            else if (random.NextDouble() >= fault.Loss)
             {
                 long sent = Stopwatch.GetTimestamp();
-                if (trouble.BytesPerSecond > 0)
+                if (fault.BytesPerSecond > 0)
                 {
                     if (busyUntil[to] - sent > BufferMs * Stopwatch.Frequency / 1000)
                     {
                         continue;
                     }
 
-                    sent = Math.Max(sent, busyUntil[to]) + (length * Stopwatch.Frequency / trouble.BytesPerSecond);
+                    sent = Math.Max(sent, busyUntil[to]) + (length * Stopwatch.Frequency / fault.BytesPerSecond);
                     busyUntil[to] = sent;
-                    Interlocked.Add(ref _limitedBytes[to], length);
+                    Interlocked.Add(ref _throttledBytes[to], length);
                 }
 
-                int delayMs = trouble.DelayMs + random.Next(trouble.JitterMs + 1);
+                int delayMs = fault.DelayMs + random.Next(fault.JitterMs + 1);
                 DeliverLater(to, buffer[..length], sent + (delayMs * Stopwatch.Frequency / 1000));
             }
         }
@@ -164,25 +164,25 @@ internal sealed class Network
 
     private void DeliverLater(int to, byte[] packet, long due)
     {
-        lock (_late)
+        lock (_delayed)
         {
-            if (_late.Count < LatePacketsMax)
+            if (_delayed.Count < MaxDelayedPackets)
             {
-                _late.Enqueue((to, packet), due);
+                _delayed.Enqueue((to, packet), due);
             }
         }
     }
 
-    private void DeliverLate()
+    private void DeliverDelayed()
     {
         while (true)
         {
             (int To, byte[] Packet) next = default;
-            lock (_late)
+            lock (_delayed)
             {
-                if (_late.TryPeek(out _, out long due) && due <= Stopwatch.GetTimestamp())
+                if (_delayed.TryPeek(out _, out long due) && due <= Stopwatch.GetTimestamp())
                 {
-                    next = _late.Dequeue();
+                    next = _delayed.Dequeue();
                 }
             }
 

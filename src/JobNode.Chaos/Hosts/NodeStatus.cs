@@ -15,7 +15,7 @@ namespace JobNode.Chaos.Hosts;
 /// <param name="Warnings">The node's warnings.</param>
 /// <param name="Version">The node's version.</param>
 /// <param name="Term">The node's raft term.</param>
-/// <param name="IsAllWell">Whether its verdict is "All is well".</param>
+/// <param name="IsHealthy">Whether its verdict is "All is well".</param>
 internal sealed record NodeStatus(
     string Role,
     string State,
@@ -29,12 +29,12 @@ internal sealed record NodeStatus(
     string Warnings,
     string Version,
     long Term,
-    bool IsAllWell)
+    bool IsHealthy)
 {
     public static NodeStatus Parse(string json)
     {
-        using JsonDocument answer = JsonDocument.Parse(json);
-        JsonElement root = answer.RootElement;
+        using JsonDocument document = JsonDocument.Parse(json);
+        JsonElement root = document.RootElement;
         JsonElement node = root.GetProperty("node");
         JsonElement queue = root.GetProperty("queue");
         JsonElement[] nodes = [.. root.GetProperty("nodes").EnumerateArray()];

@@ -30,15 +30,15 @@ internal static partial class Posix
     /// <summary>Opens a network device whose packets this program forwards.</summary>
     public static unsafe SafeFileHandle OpenTun(string name)
     {
-        const ulong SetInterface = 0x400454ca;
-        const short TunWithoutPacketInformation = 0x1001;
+        const ulong TunSetIff = 0x400454ca;
+        const short TunNoPacketInfo = 0x1001;
         SafeFileHandle device = File.OpenHandle(
             "/dev/net/tun", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
         byte* request = stackalloc byte[40];
         new Span<byte>(request, 40).Clear();
         Encoding.ASCII.GetBytes(name, new Span<byte>(request, 15));
-        *(short*)(request + 16) = TunWithoutPacketInformation;
-        return Control(device, SetInterface, (nint)request) == 0
+        *(short*)(request + 16) = TunNoPacketInfo;
+        return Ioctl(device, TunSetIff, (nint)request) == 0
             ? device
             : throw new Win32Exception(Marshal.GetLastPInvokeError(), $"cannot create the network device {name}");
     }
@@ -66,5 +66,5 @@ internal static partial class Posix
     private static partial int SendSignal(int processId, int signal);
 
     [LibraryImport("libc", EntryPoint = "ioctl", SetLastError = true)]
-    private static partial int Control(SafeFileHandle device, ulong request, nint argument);
+    private static partial int Ioctl(SafeFileHandle device, ulong request, nint argument);
 }

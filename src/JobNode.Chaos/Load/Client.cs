@@ -9,40 +9,40 @@ namespace JobNode.Chaos.Load;
 /// </summary>
 internal sealed class Client
 {
-    private const int RememberedMax = 100;
+    private const int MaxSampledIds = 100;
 
     private readonly string _name;
-    private readonly Ledger _ledger;
+    private readonly History _history;
     private readonly Report _report;
     private readonly Random _random;
-    private readonly Caller _caller;
-    private readonly List<string> _remembered = [];
-    private readonly bool _pauses;
-    private int _number;
+    private readonly RequestSender _sender;
+    private readonly List<string> _sampledIds = [];
+    private readonly bool _usePause;
+    private int _sequence;
 
     /// <param name="name">Begins all its keys.</param>
     /// <param name="http">Makes its calls. Its time-out must be infinite.</param>
     /// <param name="nodes">The API addresses of the nodes.</param>
-    /// <param name="ledger">Records its calls.</param>
+    /// <param name="history">Records its calls.</param>
     /// <param name="report">Gets what is wrong with the answers.</param>
     /// <param name="seed">Determines its calls.</param>
-    /// <param name="leases">Whether the nodes know leases.</param>
-    /// <param name="pauses">Whether they can pause jobs.</param>
+    /// <param name="useLeases">Whether the nodes know leases.</param>
+    /// <param name="usePause">Whether they can pause jobs.</param>
     /// <param name="proxy">Stands between it and the nodes; null if none does.</param>
     public Client(
         string name,
         HttpClient http,
         IReadOnlyList<Uri> nodes,
-        Ledger ledger,
+        History history,
         Report report,
         int seed,
-        bool leases,
-        bool pauses,
-        LateProxy? proxy = null)
+        bool useLeases,
+        bool usePause,
+        DelayingProxy? proxy = null)
     {
-        (_name, _ledger, _report, _random, _pauses) = (name, ledger, report, new Random(seed), pauses);
-        _caller = new Caller(http, nodes, ledger, report, _random, proxy);
-        Consumer = new Consumer(name, _caller, ledger, report, _random, leases);
+        (_name, _history, _report, _random, _usePause) = (name, history, report, new Random(seed), usePause);
+        _sender = new RequestSender(http, nodes, history, report, _random, proxy);
+        Consumer = new Consumer(name, _sender, history, report, _random, useLeases);
     }
 
     public Consumer Consumer { get; }
@@ -54,7 +54,7 @@ internal sealed class Client
         < 50 => EnqueueAsync(NewJob(), isKeyed: false),
         < 55 => SendBatchAsync(),
         < 75 => Consumer.StepAsync(),
-        < 90 when _remembered.Count > 0 => ReadAsync(_remembered[_random.Next(_remembered.Count)]),
+        < 90 when _sampledIds.Count > 0 => ReadAsync(_sampledIds[_random.Next(_sampledIds.Count)]),
         < 93 => ListAsync(),
         _ => SendAndCancelAsync(),
     };
@@ -69,11 +69,11 @@ internal sealed class Client
             return;
         }
 
-        if (_pauses && _random.Next(3) == 0)
+        if (_usePause && _random.Next(3) == 0)
         {
-            await ChangeAsync("pause", id);
+            await ChangeStateAsync("pause", id);
             await Task.Delay(_random.Next(3_000));
-            await ChangeAsync("resume", id);
+            await ChangeStateAsync("resume", id);
         }
 
         for (string? state = null; state is null or "pending" or "running";)
@@ -84,20 +84,20 @@ internal sealed class Client
     }
 
     /// <summary>Pauses and resumes a job a few times. Once all copies of these calls have arrived, the last must hold.</summary>
-    public async Task PauseAndResumeAsync(Task allArrived)
+    public async Task PauseAndResumeAsync(Task allDelivered)
     {
-        if (!_pauses || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
+        if (!_usePause || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
         {
             return;
         }
 
         for (int i = 0; i < 3; i++)
         {
-            await ChangeAsync("pause", id);
-            await ChangeAsync("resume", id);
+            await ChangeStateAsync("pause", id);
+            await ChangeStateAsync("resume", id);
         }
 
-        await allArrived;
+        await allDelivered;
         await ExpectResumedAsync(id);
         await CancelAsync(id);
     }
@@ -105,16 +105,16 @@ internal sealed class Client
     /// <summary>Writes about this many bytes to the log, and leaves the jobs as they are: it acknowledges unknown ids.</summary>
     public async Task PadLogAsync(int bytes)
     {
-        const int IdsPerCall = 4_096;
+        const int IdsPerRequest = 4_096;
         const int BytesPerId = 18;
-        string ids = JsonSerializer.Serialize(Enumerable.Range(0, IdsPerCall).Select(_ => Guid.CreateVersion7()));
-        for (int i = 0; i < bytes / (IdsPerCall * BytesPerId); i++)
+        string ids = JsonSerializer.Serialize(Enumerable.Range(0, IdsPerRequest).Select(_ => Guid.CreateVersion7()));
+        for (int i = 0; i < bytes / (IdsPerRequest * BytesPerId); i++)
         {
-            await _caller.UntilKnownAsync("padding", async (node, limit) =>
+            await _sender.RetryAsync("padding", async (node, timeout) =>
             {
                 var body = new StringContent(ids, Encoding.UTF8, "application/json");
-                return (await _caller.CallAsync("padding", HttpMethod.Post, "ack", node, limit, key: null, body)).Effect
-                    == Effect.Done;
+                return (await _sender.RequestAsync("padding", HttpMethod.Post, "ack", node, timeout, key: null, body)).Effect
+                    == Effect.Applied;
             });
         }
     }
@@ -124,7 +124,7 @@ internal sealed class Client
     public Task<bool> TryEnqueueAsync(Uri node)
     {
         SentJob job = NewJob();
-        _ledger.Send(job);
+        _history.RecordSend(job);
         return TryEnqueueAsync(job, node, key: null, TimeSpan.FromSeconds(12));
     }
 
@@ -140,33 +140,33 @@ internal sealed class Client
     {
         // Every body is different, so that each result identifies its job.
         int length = _random.Next(40) == 0 ? _random.Next(200_000) : _random.Next(100);
-        return new SentJob($"{_name}.{_number++}", length, (ulong)_random.Next(1, _random.Next(2, 60)))
+        return new SentJob($"{_name}.{_sequence++}", length, (ulong)_random.Next(1, _random.Next(2, 60)))
         {
-            Batch = _random.Next(2) == 0 ? SentJob.AnyBatch(_random) : "",
+            Batch = _random.Next(2) == 0 ? SentJob.RandomBatch(_random) : "",
         };
     }
 
     /// <summary>All long jobs have the same body, so that a single chain has to be computed to check their results.</summary>
-    private SentJob NewLongJob(int iterationsMin, int iterationsMax) =>
-        new("the long chain", 0, (ulong)_random.Next(iterationsMin, iterationsMax));
+    private SentJob NewLongJob(int minIterations, int maxIterations) =>
+        new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations));
 
     private async Task<string?> EnqueueAsync(SentJob job, bool isKeyed)
     {
-        _ledger.Send(job);
-        string? key = isKeyed ? $"{_name}.{_number++}" : null;
+        _history.RecordSend(job);
+        string? key = isKeyed ? $"{_name}.{_sequence++}" : null;
         if (isKeyed)
         {
-            await _caller.UntilKnownAsync($"enqueue {key}", (node, limit) => TryEnqueueAsync(job, node, key, limit));
+            await _sender.RetryAsync($"enqueue {key}", (node, timeout) => TryEnqueueAsync(job, node, key, timeout));
         }
         else
         {
-            await TryEnqueueAsync(job, _caller.AnyNode(), key, _caller.AnyLimit());
+            await TryEnqueueAsync(job, _sender.RandomNode(), key, _sender.RandomTimeout());
         }
 
-        return Remember(job);
+        return SampleId(job);
     }
 
-    private async Task<bool> TryEnqueueAsync(SentJob job, Uri node, string? key, TimeSpan limit)
+    private async Task<bool> TryEnqueueAsync(SentJob job, Uri node, string? key, TimeSpan timeout)
     {
         HttpContent body = new ByteArrayContent(Oracle.Body(job));
         if (job.Length % 2 == 1)
@@ -175,16 +175,16 @@ internal sealed class Client
         }
 
         string path = $"enqueue?iterations={job.Iterations}" + (job.Batch.Length > 0 ? $"&batch={job.Batch}" : "");
-        (Effect effect, string text, Call call) = await _caller.CallAsync(
-            "enqueue", HttpMethod.Put, path, node, limit, key, body);
+        (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
+            "enqueue", HttpMethod.Put, path, node, timeout, key, body);
         job.MayExist |= effect != Effect.None;
-        if (effect != Effect.Done)
+        if (effect != Effect.Applied)
         {
             return false;
         }
 
-        using JsonDocument answer = JsonDocument.Parse(text);
-        _ledger.Accept(job, answer.RootElement.GetProperty("id").GetString()!, call);
+        using JsonDocument json = JsonDocument.Parse(text);
+        _history.RecordAccept(job, json.RootElement.GetProperty("id").GetString()!, attempt);
         return true;
     }
 
@@ -192,31 +192,31 @@ internal sealed class Client
     private async Task SendBatchAsync()
     {
         (SentJob Job, string Key)[] jobs =
-            [.. Enumerable.Range(0, _random.Next(2, 20)).Select(_ => (NewJob(), $"{_name}.{_number++}"))];
+            [.. Enumerable.Range(0, _random.Next(2, 20)).Select(_ => (NewJob(), $"{_name}.{_sequence++}"))];
         string lines = string.Concat(jobs.Select(line =>
             $"{{\"data\":\"{Convert.ToBase64String(Oracle.Body(line.Job))}\",\"iterations\":{line.Job.Iterations},"
             + (line.Job.Batch.Length > 0 ? $"\"batch\":\"{line.Job.Batch}\"," : "")
             + $"\"idempotencyKey\":\"{line.Key}\"}}\n"));
-        Array.ForEach(jobs, line => _ledger.Send(line.Job));
-        (Effect effect, string text, Call call) = await _caller.CallAsync(
-            "batch", HttpMethod.Post, "jobs", _caller.AnyNode(), _caller.AnyLimit(), key: null,
+        Array.ForEach(jobs, line => _history.RecordSend(line.Job));
+        (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
+            "batch", HttpMethod.Post, "jobs", _sender.RandomNode(), _sender.RandomTimeout(), key: null,
             new StringContent(lines, Encoding.UTF8, "application/x-ndjson"));
-        string[] answers = effect == Effect.Done ? text.Split('\n', StringSplitOptions.RemoveEmptyEntries) : [];
+        string[] responses = effect == Effect.Applied ? text.Split('\n', StringSplitOptions.RemoveEmptyEntries) : [];
         for (int i = 0; i < jobs.Length; i++)
         {
             (SentJob job, string key) = jobs[i];
             job.MayExist = true;
-            using JsonDocument? answer = i < answers.Length ? JsonDocument.Parse(answers[i]) : null;
-            if (answer?.RootElement.TryGetProperty("id", out JsonElement id) == true)
+            using JsonDocument? json = i < responses.Length ? JsonDocument.Parse(responses[i]) : null;
+            if (json?.RootElement.TryGetProperty("id", out JsonElement id) == true)
             {
-                _ledger.Accept(job, id.GetString()!, call);
+                _history.RecordAccept(job, id.GetString()!, attempt);
             }
             else
             {
-                await _caller.UntilKnownAsync($"enqueue {key}", (node, limit) => TryEnqueueAsync(job, node, key, limit));
+                await _sender.RetryAsync($"enqueue {key}", (node, timeout) => TryEnqueueAsync(job, node, key, timeout));
             }
 
-            Remember(job);
+            SampleId(job);
         }
     }
 
@@ -226,8 +226,8 @@ internal sealed class Client
         JobRow? row = await ReadAsync(id);
         if (row is { IsPaused: true })
         {
-            _report.Find(Finding.Other, $"job {id} is paused, although the last change that was answered resumed it");
-            await ChangeAsync("resume", id);
+            _report.Fail(Anomaly.Other, $"job {id} is paused, although the last change that was answered resumed it");
+            await ChangeStateAsync("resume", id);
         }
 
         return row?.State;
@@ -236,19 +236,19 @@ internal sealed class Client
     /// <returns>The job, whose state may be "unknown", or null if there was no answer.</returns>
     private async Task<JobRow?> ReadAsync(string id)
     {
-        (Effect effect, string text, Call call) = await _caller.CallAsync(
-            "read", HttpMethod.Get, $"jobs/{id}", _caller.AnyNode(), _caller.AnyLimit(), key: null);
-        if (effect == Effect.Done)
+        (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
+            "read", HttpMethod.Get, $"jobs/{id}", _sender.RandomNode(), _sender.RandomTimeout(), key: null);
+        if (effect == Effect.Applied)
         {
-            using JsonDocument answer = JsonDocument.Parse(text);
-            var row = JobRow.From(answer.RootElement);
-            _ledger.Read(id, row, call);
+            using JsonDocument json = JsonDocument.Parse(text);
+            var row = JobRow.From(json.RootElement);
+            _history.RecordRead(id, row, attempt);
             return row;
         }
 
         if (text.Contains("/problems/job-unknown", StringComparison.Ordinal))
         {
-            _ledger.Read(id, row: null, call);
+            _history.RecordRead(id, row: null, attempt);
             return new JobRow(id, "unknown", Result: null);
         }
 
@@ -257,14 +257,14 @@ internal sealed class Client
 
     private async Task ListAsync()
     {
-        (Effect effect, string text, Call call) = await _caller.CallAsync(
-            "list", HttpMethod.Get, "jobs?state=completed&limit=20", _caller.AnyNode(), _caller.AnyLimit(), key: null);
-        if (effect == Effect.Done)
+        (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
+            "list", HttpMethod.Get, "jobs?state=completed&limit=20", _sender.RandomNode(), _sender.RandomTimeout(), key: null);
+        if (effect == Effect.Applied)
         {
-            using JsonDocument answer = JsonDocument.Parse(text);
-            foreach (JobRow row in answer.RootElement.GetProperty("jobs").EnumerateArray().Select(JobRow.From))
+            using JsonDocument json = JsonDocument.Parse(text);
+            foreach (JobRow row in json.RootElement.GetProperty("jobs").EnumerateArray().Select(JobRow.From))
             {
-                _ledger.Read(row.Id, row, call);
+                _history.RecordRead(row.Id, row, attempt);
             }
         }
     }
@@ -279,38 +279,38 @@ internal sealed class Client
 
     private async Task CancelAsync(string id)
     {
-        await _caller.UntilKnownAsync($"cancel {id}", async (node, limit) =>
+        await _sender.RetryAsync($"cancel {id}", async (node, timeout) =>
         {
-            (Effect effect, string text, Call call) = await _caller.CallAsync(
-                "cancel", HttpMethod.Delete, $"jobs/{id}", node, limit, key: null);
-            if (effect == Effect.Done)
+            (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
+                "cancel", HttpMethod.Delete, $"jobs/{id}", node, timeout, key: null);
+            if (effect == Effect.Applied)
             {
-                _ledger.Cancel(id, call);
+                _history.RecordCancel(id, attempt);
             }
 
-            return effect == Effect.Done || text.Contains("/problems/already-finished", StringComparison.Ordinal);
+            return effect == Effect.Applied || text.Contains("/problems/already-finished", StringComparison.Ordinal);
         });
     }
 
-    private Task ChangeAsync(string change, string id)
+    private Task ChangeStateAsync(string action, string id)
     {
-        (string path, string key) = ($"jobs/{change}?search={id}", $"{_name}.{_number++}");
-        return _caller.UntilKnownAsync($"{change} {id}", async (node, limit) =>
-            (await _caller.CallAsync(change, HttpMethod.Post, path, node, limit, key)).Effect == Effect.Done);
+        (string path, string key) = ($"jobs/{action}?search={id}", $"{_name}.{_sequence++}");
+        return _sender.RetryAsync($"{action} {id}", async (node, timeout) =>
+            (await _sender.RequestAsync(action, HttpMethod.Post, path, node, timeout, key)).Effect == Effect.Applied);
     }
 
-    private string? Remember(SentJob job)
+    private string? SampleId(SentJob job)
     {
-        if (job.Known is { } known)
+        if (job.Observed is { } observed)
         {
-            if (_remembered.Count == RememberedMax)
+            if (_sampledIds.Count == MaxSampledIds)
             {
-                _remembered.RemoveAt(_random.Next(RememberedMax));
+                _sampledIds.RemoveAt(_random.Next(MaxSampledIds));
             }
 
-            _remembered.Add(known.Id);
+            _sampledIds.Add(observed.Id);
         }
 
-        return job.Known?.Id;
+        return job.Observed?.Id;
     }
 }

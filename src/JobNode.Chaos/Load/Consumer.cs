@@ -5,16 +5,16 @@ using JobNode.Chaos.Checking;
 namespace JobNode.Chaos.Load;
 
 /// <summary>Pulls results, for good or with a lease, and waits for them if there are none.</summary>
-internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report report, Random random, bool leases)
+internal sealed class Consumer(string name, RequestSender sender, History history, Report report, Random random, bool useLeases)
 {
     /// <summary>Shorter than many faults, so that results often come back while a consumer still works on them.</summary>
     public const int LeaseSeconds = 3;
 
-    private const int WaitSecondsMax = 3;
+    private const int MaxWaitSeconds = 3;
 
-    private int _number;
+    private int _sequence;
 
-    public Task StepAsync() => leases && random.Next(2) == 0 ? LeaseAsync() : PullForGoodAsync();
+    public Task StepAsync() => useLeases && random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
 
@@ -22,18 +22,18 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
     /// change of leader may renew those of dead consumers.</summary>
     public async Task PullAllAsync()
     {
-        double last = ledger.Now;
-        for (int empty = 0; empty < 4 || (ledger.FindOpen().Count > 0 && ledger.Now - last < 3 * (LeaseSeconds + 1));)
+        double lastResultAt = history.Now;
+        for (int empty = 0; empty < 4 || (history.FindOutstanding().Count > 0 && history.Now - lastResultAt < 3 * (LeaseSeconds + 1));)
         {
             await Task.Delay(empty < 4 ? 0 : 250);
             bool isEmpty = (await PullAsync(NewPull() with { Top = 1_000, Batch = "", Wait = 0 })).Length == 0;
-            (empty, last) = isEmpty ? (empty + 1, last) : (0, ledger.Now);
+            (empty, lastResultAt) = isEmpty ? (empty + 1, lastResultAt) : (0, history.Now);
         }
     }
 
-    private async Task PullForGoodAsync()
+    private async Task PullWithoutLeaseAsync()
     {
-        ClientCall pull = NewPull();
+        ClientOp pull = NewPull();
         await PullAsync(pull);
         if (random.Next(10) == 0)
         {
@@ -44,7 +44,7 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
     /// <summary>Leases results and acknowledges them. Some consumers are slow, and some die in the middle.</summary>
     private async Task LeaseAsync()
     {
-        ClientCall pull = NewPull() with { Lease = LeaseSeconds };
+        ClientOp pull = NewPull() with { Lease = LeaseSeconds };
         string[] ids = await PullAsync(pull);
         if (random.Next(4) == 0)
         {
@@ -64,66 +64,66 @@ internal sealed class Consumer(string name, Caller caller, Ledger ledger, Report
         }
     }
 
-    private ClientCall NewPull() => new(CallKind.Pull, 0, 0)
+    private ClientOp NewPull() => new(OpKind.Pull, 0, 0)
     {
-        Key = $"{ClientCall.Once}{name}.r{_number++}",
+        Key = $"{ClientOp.OncePrefix}{name}.r{_sequence++}",
         Top = random.Next(1, 100),
-        Batch = random.Next(4) == 0 ? SentJob.AnyBatch(random) : "",
-        Wait = random.Next(3) == 0 ? random.Next(1, WaitSecondsMax + 1) : 0,
+        Batch = random.Next(4) == 0 ? SentJob.RandomBatch(random) : "",
+        Wait = random.Next(3) == 0 ? random.Next(1, MaxWaitSeconds + 1) : 0,
     };
 
     /// <returns>The ids of the results that this key has now.</returns>
-    public async Task<string[]> PullAsync(ClientCall pull)
+    public async Task<string[]> PullAsync(ClientOp pull)
     {
-        ledger.Open(pull.Key);
+        history.RecordInvoke(pull.Key);
         string path = $"pullCompleted?top={pull.Top}"
             + (pull.Batch.Length > 0 ? $"&batch={pull.Batch}" : "")
             + (pull.Wait > 0 ? $"&wait={pull.Wait}s" : "")
             + (double.IsFinite(pull.Lease) ? $"&lease={pull.Lease}s" : "");
-        string what = $"{(double.IsFinite(pull.Lease) ? "lease" : "pull")} {pull.Key}";
+        string label = $"{(double.IsFinite(pull.Lease) ? "lease" : "pull")} {pull.Key}";
         string[] ids = [];
-        await caller.UntilKnownAsync(what, async (node, limit) =>
+        await sender.RetryAsync(label, async (node, timeout) =>
         {
-            limit += TimeSpan.FromSeconds(pull.Wait);
-            (Effect effect, string text, Call call) = await caller.CallAsync(
-                what, HttpMethod.Post, path, node, limit, pull.Key, onLate: NoteLate);
-            if (effect != Effect.Done)
+            timeout += TimeSpan.FromSeconds(pull.Wait);
+            (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
+                label, HttpMethod.Post, path, node, timeout, pull.Key, onLate: RecordLate);
+            if (effect != Effect.Applied)
             {
-                ledger.Miss(pull, effect, call);
+                history.RecordFailure(pull, effect, attempt);
                 return false;
             }
 
             JobRow[] jobs = JobRow.ParseAll(text);
             ids = [.. jobs.Select(job => job.Id)];
-            ledger.Pull(pull with { Begin = call.Begin, End = call.End, Jobs = ids }, jobs, call);
+            history.RecordPull(pull with { Begin = attempt.Begin, End = attempt.End, Jobs = ids }, jobs, attempt);
             return true;
         });
         return ids;
 
-        void NoteLate(Effect effect, string text, Call call) =>
-            ledger.PullLate(pull, effect == Effect.Done ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], call);
+        void RecordLate(Effect effect, string text, Attempt attempt) =>
+            history.RecordLatePull(pull, effect == Effect.Applied ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], attempt);
     }
 
     private Task AcknowledgeAsync(string key, string[] ids)
     {
-        ledger.Open(key);
-        return caller.UntilKnownAsync($"ack {key}", (node, limit) => TryAcknowledgeAsync(key, ids, node, limit));
+        history.RecordInvoke(key);
+        return sender.RetryAsync($"ack {key}", (node, timeout) => TryAcknowledgeAsync(key, ids, node, timeout));
     }
 
-    private async Task<bool> TryAcknowledgeAsync(string key, string[] ids, Uri node, TimeSpan limit)
+    private async Task<bool> TryAcknowledgeAsync(string key, string[] ids, Uri node, TimeSpan timeout)
     {
         var body = new StringContent(JsonSerializer.Serialize(ids), Encoding.UTF8, "application/json");
-        (Effect effect, string text, Call call) = await caller.CallAsync(
-            $"ack {key}", HttpMethod.Post, "ack", node, limit, key, body);
-        if (effect == Effect.Done)
+        (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
+            $"ack {key}", HttpMethod.Post, "ack", node, timeout, key, body);
+        if (effect == Effect.Applied)
         {
-            ledger.Acknowledge(key, ids, JsonSerializer.Deserialize<string[]>(text)!, call);
+            history.RecordAck(key, ids, JsonSerializer.Deserialize<string[]>(text)!, attempt);
         }
         else
         {
-            ledger.Miss(new ClientCall(CallKind.Acknowledge, 0, 0) { Key = key, Jobs = ids }, effect, call);
+            history.RecordFailure(new ClientOp(OpKind.Acknowledge, 0, 0) { Key = key, Jobs = ids }, effect, attempt);
         }
 
-        return effect == Effect.Done;
+        return effect == Effect.Applied;
     }
 }

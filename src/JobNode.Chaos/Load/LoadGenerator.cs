@@ -6,16 +6,16 @@ namespace JobNode.Chaos.Load;
 /// <summary>Runs many clients in parallel, from the start of a run until all results are pulled.</summary>
 internal sealed class LoadGenerator
 {
-    private const int Clients = 10;
-    private const int LongJobs = 2;
-    private const int PauseMsMax = 200;
-    private const int EmptyPollsMax = 100;
+    private const int ClientCount = 10;
+    private const int LongJobClients = 2;
+    private const int MaxThinkTimeMs = 200;
+    private const int MaxEmptyPolls = 100;
 
     /// <summary>A node may continue to process an aborted call for ten seconds, and that may lease results.</summary>
-    private static readonly TimeSpan CallsEnd = TimeSpan.FromSeconds(12 + Consumer.LeaseSeconds);
+    private static readonly TimeSpan AbortedRequestGrace = TimeSpan.FromSeconds(12 + Consumer.LeaseSeconds);
 
-    private static readonly TimeSpan TakeoverLimit = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan DrainLimit = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan FailoverTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(5);
 
     private static readonly HttpClient Http = new(new SocketsHttpHandler
     {
@@ -28,25 +28,25 @@ internal sealed class LoadGenerator
     };
 
     private readonly Cluster _cluster;
-    private readonly Ledger _ledger;
+    private readonly History _history;
     private readonly Report _report;
     private readonly int _seed;
     private int _clients;
     private Task[] _running = [];
-    private volatile TaskCompletionSource _mayCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile bool _isOver;
+    private volatile TaskCompletionSource _resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool _isStopped;
 
-    public LoadGenerator(Cluster cluster, Ledger ledger, Report report, int seed)
+    public LoadGenerator(Cluster cluster, History history, Report report, int seed)
     {
-        (_cluster, _ledger, _report, _seed) = (cluster, ledger, report, seed);
+        (_cluster, _history, _report, _seed) = (cluster, history, report, seed);
         Uri[] nodes = [.. cluster.Hosts.Select(host => host.Api)];
-        Elections = new ElectionWatch(Http, nodes, () => ledger.Now);
-        Poller = new Poller($"{seed}.poller", Http, nodes, ledger, report, seed);
+        Elections = new ElectionMonitor(Http, nodes, () => history.Now);
+        Poller = new Poller($"{seed}.poller", Http, nodes, history, report, seed);
     }
 
-    public LateProxy Proxy { get; } = new();
+    public DelayingProxy Proxy { get; } = new();
 
-    public ElectionWatch Elections { get; }
+    public ElectionMonitor Elections { get; }
 
     public Poller Poller { get; }
 
@@ -55,9 +55,9 @@ internal sealed class LoadGenerator
         Elections.Start();
         _running =
         [
-            .. Enumerable.Range(0, Clients).Select(_ => RunAsync(NewClient().StepAsync, PauseMsMax)),
-            .. Enumerable.Range(0, LongJobs).Select(_ => RunAsync(NewClient().RunLongJobAsync, PauseMsMax)),
-            RunAsync(Poller.PollAsync, PauseMsMax / 4),
+            .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
+            .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
+            RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
     }
@@ -65,32 +65,32 @@ internal sealed class LoadGenerator
     /// <summary>Creates a client that calls all nodes through the proxy.</summary>
     public Client NewClient() => NewClient(_cluster.Hosts, Proxy);
 
-    public Client NewClient(IEnumerable<Host> hosts, LateProxy? proxy = null)
+    public Client NewClient(IEnumerable<Host> hosts, DelayingProxy? proxy = null)
     {
         int number = Interlocked.Increment(ref _clients);
         return new Client(
             $"{_seed}.{number}",
             Http,
             [.. hosts.Select(host => host.Api)],
-            _ledger,
+            _history,
             _report,
             HashCode.Combine(_seed, number),
-            _cluster.HasLeases,
-            _cluster.HasPauses,
+            _cluster.SupportsLeases,
+            _cluster.SupportsPause,
             proxy);
     }
 
-    public void Pause() => _mayCall = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+    public void Pause() => _resumed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public void Resume() => _mayCall.TrySetResult();
+    public void Resume() => _resumed.TrySetResult();
 
     /// <summary>Sends twenty jobs per second to these nodes until one is accepted.</summary>
-    public async Task<TimeSpan> TimeToNextJobAsync(IReadOnlyList<Host> hosts, long begin)
+    public async Task<TimeSpan> MeasureFailoverAsync(IReadOnlyList<Host> hosts, long begin)
     {
         var accepted = new TaskCompletionSource<TimeSpan>(TaskCreationOptions.RunContinuationsAsynchronously);
         Uri[] nodes = [.. hosts.Select(host => host.Api)];
         Client client = NewClient(hosts);
-        for (int i = 0; !accepted.Task.IsCompleted && Stopwatch.GetElapsedTime(begin) < TakeoverLimit; i++)
+        for (int i = 0; !accepted.Task.IsCompleted && Stopwatch.GetElapsedTime(begin) < FailoverTimeout; i++)
         {
             _ = SendAsync(nodes[i % nodes.Length]);
             await Task.WhenAny(accepted.Task, Task.Delay(50));
@@ -101,8 +101,8 @@ internal sealed class LoadGenerator
             return await accepted.Task;
         }
 
-        _report.Find(Finding.Other, $"no job was accepted in {TakeoverLimit.TotalSeconds} s, although most voters are alive");
-        return TakeoverLimit;
+        _report.Fail(Anomaly.Other, $"no job was accepted in {FailoverTimeout.TotalSeconds} s, although most voters are alive");
+        return FailoverTimeout;
 
         async Task SendAsync(Uri node)
         {
@@ -117,59 +117,59 @@ internal sealed class LoadGenerator
     /// results.</summary>
     public async Task FinishAsync()
     {
-        _isOver = true;
+        _isStopped = true;
         Resume();
         await Task.WhenAll(_running);
-        _report.Say("all calls are answered");
-        if (Poller.Successes.Sum() == 0 && Poller.EmptyAnswers > EmptyPollsMax)
+        _report.Log("all calls are answered");
+        if (Poller.Successes.Sum() == 0 && Poller.EmptyPolls > MaxEmptyPolls)
         {
-            _report.Find(Finding.Other, $"no polled key got results, after {Poller.EmptyAnswers} empty answers");
+            _report.Fail(Anomaly.Other, $"no polled key got results, after {Poller.EmptyPolls} empty answers");
         }
 
-        await Task.Delay(CallsEnd);
+        await Task.Delay(AbortedRequestGrace);
         long begin = Stopwatch.GetTimestamp();
         while (await CountUnfinishedAsync() is var unfinished and not 0)
         {
-            if (Stopwatch.GetElapsedTime(begin) > DrainLimit)
+            if (Stopwatch.GetElapsedTime(begin) > DrainTimeout)
             {
-                _report.Find(Finding.Other, $"{unfinished} jobs are not finished after {DrainLimit.TotalMinutes} minutes");
+                _report.Fail(Anomaly.Other, $"{unfinished} jobs are not finished after {DrainTimeout.TotalMinutes} minutes");
                 break;
             }
 
             await Task.Delay(500);
         }
 
-        _report.Say("all jobs are finished");
+        _report.Log("all jobs are finished");
         Client last = NewClient();
         await last.Consumer.PullAllAsync();
 
         // The remaining jobs were pulled without an answer, cancelled or lost. Find out which.
-        await last.ReadAllAsync(_ledger.FindOpen().Take(1_000));
+        await last.ReadAllAsync(_history.FindOutstanding().Take(1_000));
         await Elections.DisposeAsync();
     }
 
-    private async Task RunAsync(Func<Task> step, int pauseMsMax)
+    private async Task RunAsync(Func<Task> step, int maxThinkTimeMs)
     {
-        while (!_isOver)
+        while (!_isStopped)
         {
-            await _mayCall.Task;
+            await _resumed.Task;
             try
             {
                 await step();
             }
             catch (Exception error)
             {
-                _report.Find(Finding.Other, $"a client got an invalid answer: {error}");
+                _report.Fail(Anomaly.Other, $"a client got an invalid answer: {error}");
             }
 
-            await Task.Delay(Random.Shared.Next(pauseMsMax));
+            await Task.Delay(Random.Shared.Next(maxThinkTimeMs));
         }
     }
 
     /// <summary>Returns the highest number reported by any node, or -1 if a node does not answer.</summary>
     private async Task<long> CountUnfinishedAsync()
     {
-        NodeStatus?[] all = await Task.WhenAll(_cluster.Hosts.Select(host => host.AskStatusAsync()));
-        return all.Any(status => status is null) ? -1 : all.Max(status => status!.Unfinished);
+        NodeStatus?[] statuses = await Task.WhenAll(_cluster.Hosts.Select(host => host.GetStatusAsync()));
+        return statuses.Any(status => status is null) ? -1 : statuses.Max(status => status!.Unfinished);
     }
 }

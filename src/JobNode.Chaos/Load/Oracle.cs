@@ -21,12 +21,12 @@ internal static class Oracle
     public static void Compute(IEnumerable<SentJob> jobs) => Parallel.ForEach(
         jobs.GroupBy(job => (job.Text, job.Length)),
         new ParallelOptions { MaxDegreeOfParallelism = 2 },
-        same =>
+        group =>
         {
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA512);
-            byte[] digest = SHA512.HashData(Body(same.First()));
+            byte[] digest = SHA512.HashData(Body(group.First()));
             ulong done = 1;
-            foreach (SentJob job in same.OrderBy(job => job.Iterations))
+            foreach (SentJob job in group.OrderBy(job => job.Iterations))
             {
                 for (; done < job.Iterations; done++)
                 {

@@ -194,7 +194,7 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     {
         const int Lines = 5;
         const int NextBytes = 10;
-        string text = new('a', MessageLanes.BytesMin);
+        string text = new('a', MessageLanes.MinBytes);
         byte[] line = Encoding.ASCII.GetBytes($"{{\"text\":\"{text}\",\"iterations\":2}}\n");
         byte[] body = [.. Enumerable.Repeat(line, Lines).SelectMany(bytes => bytes)];
         using var client = new TcpClient();

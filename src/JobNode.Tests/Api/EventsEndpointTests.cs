@@ -17,8 +17,8 @@ public sealed class EventsEndpointTests
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         await cluster.UntilWellAsync();
-        cluster.Get<Logbook>(0).Add(new LogbookPages { Minutes = { new PastMinute { Minute = MinutesAgo(90), Pending = 5 } } });
-        cluster.Get<Logbook>(3).Add(new LogbookPages { Minutes = { new PastMinute { Minute = MinutesAgo(80), Pending = 6 } } });
+        cluster.Get<EventHistory>(0).Add(new EventHistoryData { Minutes = { new HistoryMinute { Minute = MinutesAgo(90), Pending = 5 } } });
+        cluster.Get<EventHistory>(3).Add(new EventHistoryData { Minutes = { new HistoryMinute { Minute = MinutesAgo(80), Pending = 6 } } });
         await UntilToldAsync(cluster, "New jobs are accepted");
         int lost = cluster.Leader();
         string name = cluster.OptionsOf(lost).Listen.ToString();

@@ -155,7 +155,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
             ? Results.Json(Join(job, OfJobs))
             : Problems.JobUnknown(id));
-        app.MapGet("/jobs/{id}/history", () => new JsonAnswer(History));
+        app.MapGet("/jobs/{id}/history", () => new JsonResponse(History));
         app.MapGet("/jobs/{id}/proof", (string id) => Problems.ProofUnknown(id));
         app.MapPost("/jobs/{deed}", (HttpContext http, string deed, bool dryRun = false) =>
         {
@@ -246,7 +246,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     {
         using var reader = new StreamReader(body);
         Bodies.Add(await reader.ReadToEndAsync());
-        AddJob("running", Values.TryReadCount(iterations, out ulong count, out _) ? count : 0, 0.25, 30);
+        AddJob("running", InputParser.TryParseCount(iterations, out ulong count, out _) ? count : 0, 0.25, 30);
         Jobs[^1] = Jobs[^1] with { Name = name, Batch = string.IsNullOrEmpty(batch) ? null : batch, Client = Caller?.Name };
         return new EnqueuedJob(Jobs[^1].Id);
     }

@@ -190,7 +190,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task All_batches_are_listed_however_many_they_are()
     {
-        string[] names = [.. Enumerable.Range(0, JobViews.BatchesPerRead + 10).Select(number => $"many {number:d4}")];
+        string[] names = [.. Enumerable.Range(0, JobQueries.BatchesPerRead + 10).Select(number => $"many {number:d4}")];
         foreach (string[] some in names.Chunk(100))
         {
             await Task.WhenAll(some.Select(name => node.EnqueueAsync("h", $"iterations=3&batch={Uri.EscapeDataString(name)}")));
@@ -508,7 +508,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
 
     private async Task TakeAllAsync()
     {
-        while (await node.Cluster.PullAsync(0, Limits.PullTopMax) is { Count: > 0 })
+        while (await node.Cluster.PullAsync(0, Limits.MaxJobsPerCommand) is { Count: > 0 })
         {
         }
     }

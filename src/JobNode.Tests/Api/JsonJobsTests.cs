@@ -52,7 +52,7 @@ public sealed class JsonJobsTests
         (Job job, ReadOnlyMemory<byte> data) = Read(Encoding.UTF8.GetBytes(json));
         Assert.Equal((5_000_000UL, 2U), (job.Iterations, job.Priority));
         Assert.Equal("a"u8, data.Span);
-        Assert.Equal(Query.Key("k", "enqueue").ToBytes(), job.Key);
+        Assert.Equal(Query.ParseKey("k", "enqueue").ToBytes(), job.Key);
     }
 
     [Theory]
@@ -87,7 +87,7 @@ public sealed class JsonJobsTests
     }
 
     private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json) =>
-        JsonJobs.Read(json, 1, new JobFields(), 1, Limits.IterationsMax);
+        JsonJobs.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
 
     /// <summary>Lets the body arrive in pieces of this size.</summary>
     private static List<(byte[] Json, int Line)> Split(byte[] body, int bytesPerPiece)

@@ -48,7 +48,7 @@ public sealed class LateChangeTests
         await CallAsync(cluster, 0, "POST /jobs/resume?batch=b");
         string current = FenceOf(await ForwardPauseAsync(fence));
 
-        Assert.False(cluster.JobsOf(0).Read(tables => tables.NeedsPauses));
+        Assert.False(cluster.JobsOf(0).Read(tables => tables.UsesPauses));
         Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
 
         static string FenceOf(HttpResponseMessage answer)
@@ -60,14 +60,14 @@ public sealed class LateChangeTests
         async Task<HttpResponseMessage> ForwardPauseAsync(string fence)
         {
             ClusterNetwork network = cluster.Get<ClusterNetwork>(0);
-            var uri = new Uri(network.UriOf(cluster.Get<NodeAddress>(0).Cluster), $"{LeaderCalls.Prefix}/jobs/pause?batch=b");
+            var uri = new Uri(network.UriOf(cluster.Get<NodeAddress>(0).Cluster), $"{LeaderProxy.Prefix}/jobs/pause?batch=b");
             using var request = new HttpRequestMessage(HttpMethod.Post, uri)
             {
                 Version = HttpVersion.Version20,
                 VersionPolicy = HttpVersionPolicy.RequestVersionExact,
                 Headers = { { ChangeSequencer.FenceHeader, fence } },
             };
-            return await network.Calls.SendAsync(request);
+            return await network.Http.SendAsync(request);
         }
     }
 

@@ -33,36 +33,36 @@ public sealed class LongInputTests
 
     private static readonly Dictionary<string, Action<string>> _parsers = new()
     {
-        ["a form"] = text => UrlEncodedFields.Read(Encoding.UTF8.GetBytes(text), isWhole: true, new JobFields()),
+        ["a form"] = text => UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(text), isComplete: true, new JobFields()),
         ["a line of JSON"] = text =>
         {
             var body = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(text));
             var jobs = new JsonJobs();
             for (int left = 10; left > 0 && jobs.TryTake(ref body, isEnd: true, out byte[] job, out int line); left--)
             {
-                JsonJobs.Read(job, line, new JobFields(), 1, 1);
+                JsonJobs.Parse(job, line, new JobFields(), 1, 1);
             }
         },
-        ["a parameter"] = text => JobFields.InForms.Find(text, "parameter"),
-        ["a number"] = text => Query.Iterations(text, 1),
-        ["a time"] = text => Query.Wait(text),
-        ["a switch"] = text => Query.Proof(text),
-        ["a key"] = text => Query.Key(text, "enqueue"),
-        ["a name"] = text => Query.Name(text),
-        ["the name of a file"] = text => Query.FileName(text),
-        ["a search"] = text => Composition.Compose(text),
-        ["an id"] = text => Query.Job(text),
+        ["a parameter"] = text => JobFields.FormFields.Find(text, "parameter"),
+        ["a number"] = text => Query.ParseIterations(text, 1),
+        ["a time"] = text => Query.ParseWait(text),
+        ["a switch"] = text => Query.ParseProof(text),
+        ["a key"] = text => Query.ParseKey(text, "enqueue"),
+        ["a name"] = text => Query.NormalizeName(text),
+        ["the name of a file"] = text => Query.SanitizeFileName(text),
+        ["a search"] = text => UnicodeNfc.Compose(text),
+        ["an id"] = text => Query.ParseJobId(text),
         ["Accept"] = text => Query.WantsText(new DefaultHttpContext { Request = { Headers = { Accept = text } } }.Request),
         ["Content-Encoding"] = text =>
-            new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request.Decode(),
-        ["a wrapped value"] = text => Values.Unwrap(text),
-        ["a count in a file"] = text => Values.TryReadCount(text, out _, out _),
-        ["a time in a file"] = text => Values.TryReadTime(text, needsUnit: true, out _, out _),
-        ["a size in a file"] = text => Values.TryReadSize(text, out _, out _),
-        ["a share in a file"] = text => Values.TryReadShare(text, out _, out _),
-        ["a path"] = text => Values.TryReadPath(text, out _, out _),
+            new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request.Decompress(),
+        ["a wrapped value"] = text => InputParser.Unwrap(text),
+        ["a count in a file"] = text => InputParser.TryParseCount(text, out _, out _),
+        ["a time in a file"] = text => InputParser.TryParseDuration(text, needsUnit: true, out _, out _),
+        ["a size in a file"] = text => InputParser.TryParseSize(text, out _, out _),
+        ["a share in a file"] = text => InputParser.TryParsePercent(text, out _, out _),
+        ["a path"] = text => InputParser.TryParsePath(text, out _, out _),
         ["an address"] = text => _ = HostPort.TryParse(text, 1, out _, out _),
-        ["a token"] = text => TokenFile.Read(text),
+        ["a token"] = text => TokenFile.ParseToken(text),
     };
 
     public static TheoryData<string> Parsers => [.. _parsers.Keys];

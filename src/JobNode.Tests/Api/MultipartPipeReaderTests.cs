@@ -93,10 +93,10 @@ public sealed class MultipartPipeReaderTests
                 for (bool isEnd = false; !isEnd;)
                 {
                     ReadResult read = await form.ReadAsync();
-                    ReadOnlySequence<byte> piece = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, random.Next(1, 40)));
-                    parts.Append(Encoding.Latin1.GetString(piece));
-                    isEnd = read.IsCompleted && piece.Length == read.Buffer.Length;
-                    form.AdvanceTo(piece.End);
+                    ReadOnlySequence<byte> segment = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, random.Next(1, 40)));
+                    parts.Append(Encoding.Latin1.GetString(segment));
+                    isEnd = read.IsCompleted && segment.Length == read.Buffer.Length;
+                    form.AdvanceTo(segment.End);
                 }
             }
         }

@@ -19,7 +19,7 @@ public sealed class OneNode : IAsyncLifetime
 
     internal const long BodyBytesMax = 200 << 20;
 
-    internal ClusterUnderTest Cluster { get; } = new(1, adapt: (options, _) => options with { BodyBytesMax = BodyBytesMax });
+    internal ClusterUnderTest Cluster { get; } = new(1, adapt: (options, _) => options with { MaxBodyBytes = BodyBytesMax });
 
     internal HttpClient Http { get; private set; } = null!;
 

@@ -32,7 +32,7 @@ public sealed class ProblemTests
 
     [Fact]
     public void A_failed_disk_tells_the_client_to_retry_and_does_not_blame_its_body() => Assert.Equal(
-        503, ProblemException.Explain(new LogFailedException(new IOException("full")), new DefaultHttpContext())?.Status);
+        503, ProblemException.ToProblem(new LogFailedException(new IOException("full")), new DefaultHttpContext())?.Status);
 
     [Fact]
     public void Every_problem_has_a_type_of_its_own()
@@ -54,7 +54,7 @@ public sealed class ProblemTests
         await AnswerAsync(new InvalidOperationException("a bug"));
         Assert.Contains(" /%1B%5B2J%0A ", Assert.Single(log.Lines), StringComparison.Ordinal);
 
-        Task AnswerAsync(Exception error) => ProblemException.AnswerAsync(
+        Task AnswerAsync(Exception error) => ProblemException.HandleAsync(
             new DefaultHttpContext
             {
                 Request = { Path = "/\u001b[2J\n" },

@@ -19,7 +19,7 @@ public sealed class QueryTests
     [InlineData("Отчёт 😀 100%25", "Отчёт 😀 100%25")]
     [InlineData(null, "")]
     public void Names_have_composed_letters_and_no_spaces_at_the_ends(string? written, string name) =>
-        Assert.Equal(name, Query.Name(written));
+        Assert.Equal(name, Query.NormalizeName(written));
 
     [Theory]
     [InlineData("Cafe\u0301.txt")]
@@ -27,33 +27,33 @@ public sealed class QueryTests
     [InlineData(" a  b")]
     public void The_name_of_a_job_stays_that_of_its_file_so_that_sha512sum_finds_it(string name)
     {
-        Assert.Equal(name, Query.FileName(name));
-        Assert.Equal(name, Query.JobName(name));
-        Assert.Equal(name.Trim(), Query.JobName($"{name.Trim()}\r\n"));
-        Assert.Equal("", Query.JobName(" "));
+        Assert.Equal(name, Query.SanitizeFileName(name));
+        Assert.Equal(name, Query.ParseJobName(name));
+        Assert.Equal(name.Trim(), Query.ParseJobName($"{name.Trim()}\r\n"));
+        Assert.Equal("", Query.ParseJobName(" "));
     }
 
     [Fact]
     public void The_name_of_a_file_is_cut_after_a_whole_character_instead_of_refused()
     {
-        string name = Query.FileName(new string('x', 253) + "e\u0301\u0327.txt");
+        string name = Query.SanitizeFileName(new string('x', 253) + "e\u0301\u0327.txt");
         Assert.Equal(253, name.Length);
-        Assert.Equal(255, Encoding.UTF8.GetByteCount(Query.FileName("x" + new string('é', 200))));
-        Assert.Equal("a b", Query.FileName("a\nb"));
-        Assert.Throws<ProblemException>(() => Query.Name(new string('x', 256)));
+        Assert.Equal(255, Encoding.UTF8.GetByteCount(Query.SanitizeFileName("x" + new string('é', 200))));
+        Assert.Equal("a b", Query.SanitizeFileName("a\nb"));
+        Assert.Throws<ProblemException>(() => Query.NormalizeName(new string('x', 256)));
     }
 
     [Fact]
     public void A_blank_name_of_a_batch_is_refused_because_all_results_would_match()
     {
-        Assert.Equal([UInt128.Zero], OldSpellings.OfBatch(""));
-        Assert.Contains("leave it out", Assert.Throws<ProblemException>(() => OldSpellings.OfBatch(" ")).Message);
+        Assert.Equal([UInt128.Zero], LegacySpellings.BatchKeys(""));
+        Assert.Contains("leave it out", Assert.Throws<ProblemException>(() => LegacySpellings.BatchKeys(" ")).Message);
     }
 
     [Theory]
     [InlineData("Café", "Cafe\u0301")]
     [InlineData("한글 ệ", "\u1112\u1161\u11ab\u1100\u1173\u11af e\u0323\u0302")]
-    public void Names_can_be_written_as_macOS_does(string name, string apart) => Assert.Equal(apart, Composition.Decompose(name));
+    public void Names_can_be_written_as_macOS_does(string name, string apart) => Assert.Equal(apart, UnicodeNfc.Decompose(name));
 
     [Theory]
     [InlineData("text/plain", true)]
@@ -103,43 +103,43 @@ public sealed class QueryTests
         if (data == "unclear")
         {
             string message = Assert.Throws<ProblemException>(
-                () => UrlEncodedFields.Read(Encoding.UTF8.GetBytes(body), isWhole: true, fields)).Message;
+                () => UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields)).Message;
             Assert.Contains("octet-stream", message);
             return;
         }
 
-        byte[]? read = UrlEncodedFields.Read(Encoding.UTF8.GetBytes(body), isWhole: true, fields);
+        byte[]? read = UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields);
         Assert.Equal(data, read is null ? null : Encoding.UTF8.GetString(read));
         Assert.Equal(body.Contains("batch") ? ("3", "night") : default, (fields.Iterations, fields.Batch));
     }
 
     [Fact]
     public void Encoded_fields_may_have_any_bytes() =>
-        Assert.Equal([0xff, 0, (byte)'a'], UrlEncodedFields.Read("data=%FF%00a"u8.ToArray(), isWhole: true, new JobFields()));
+        Assert.Equal([0xff, 0, (byte)'a'], UrlEncodedFields.Parse("data=%FF%00a"u8.ToArray(), isComplete: true, new JobFields()));
 
     [Theory]
     [InlineData("1E 06", 1_000_000)]
     [InlineData("1e+06", 1_000_000)]
     [InlineData("2.5e 3", 2500)]
     public void The_plus_sign_of_a_number_may_have_become_a_space(string text, ulong number) =>
-        Assert.Equal(number, Query.Iterations(text, 1_000_000));
+        Assert.Equal(number, Query.ParseIterations(text, 1_000_000));
 
     [Fact]
     public void A_client_that_asks_for_too_many_gets_as_many_as_one_call_gives()
     {
-        Assert.Equal((10, 4096, 4096), (Query.Top("10"), Query.Top("4097"), Query.Top("1e9")));
-        Assert.Equal((10, 100, 1000), (Query.PageLength("10"), Query.PageLength(null), Query.PageLength("5000")));
+        Assert.Equal((10, 4096, 4096), (Query.ParseTop("10"), Query.ParseTop("4097"), Query.ParseTop("1e9")));
+        Assert.Equal((10, 100, 1000), (Query.ParseLimit("10"), Query.ParseLimit(null), Query.ParseLimit("5000")));
     }
 
     [Fact]
     public void Settings_that_a_web_page_leaves_empty_are_not_set() =>
-        Assert.Equal((0, false, TimeSpan.Zero), (Query.Priority(""), Query.Proof(""), Query.Wait("")));
+        Assert.Equal((0, false, TimeSpan.Zero), (Query.ParsePriority(""), Query.ParseProof(""), Query.ParseWait("")));
 
     [Fact]
     public void Keys_may_be_in_quotation_marks()
     {
-        Assert.Equal(Query.Key("k", "enqueue"), Query.Key("\"k\"", "enqueue"));
-        Assert.NotEqual(Query.Key("k", "enqueue", 1), Query.Key("k", "enqueue", 2));
-        Assert.Equal(OldSpellings.OfKey("k", "enqueue", 2), OldSpellings.OfKey("\"k\"", "enqueue", 2).Reverse());
+        Assert.Equal(Query.ParseKey("k", "enqueue"), Query.ParseKey("\"k\"", "enqueue"));
+        Assert.NotEqual(Query.ParseKey("k", "enqueue", 1), Query.ParseKey("k", "enqueue", 2));
+        Assert.Equal(LegacySpellings.KeyVariants("k", "enqueue", 2), LegacySpellings.KeyVariants("\"k\"", "enqueue", 2).Reverse());
     }
 }

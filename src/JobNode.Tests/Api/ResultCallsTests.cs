@@ -49,7 +49,7 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     {
         Assert.Empty(await PullAsync("batch=restart", key: "r"));
         string id = await node.EnqueueAsync("r", "iterations=1&batch=restart");
-        node.Cluster.Get<Roster>(0).Report = null;
+        node.Cluster.Get<ClusterMonitor>(0).Report = null;
         Assert.Equal(id, Assert.Single(await PullAsync("batch=restart", key: "r")).Id);
     }
 

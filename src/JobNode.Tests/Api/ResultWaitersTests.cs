@@ -18,15 +18,15 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
 
     private readonly FakeTimeProvider _time = new();
     private readonly ReplicatedJobs _jobs = new("", error => Assert.Fail(error.Message), int.MaxValue);
-    private readonly LeaderFinder _leaders;
+    private readonly LeaderDiscovery _discovery;
     private readonly ResultWaiters _waiters;
     private int _entries;
 
     public ResultWaitersTests(OneNode node)
     {
-        _leaders = node.Cluster.Get<LeaderFinder>(0);
-        var clock = new EntryClock(new SteadyClock(_time));
-        _waiters = new ResultWaiters(_jobs, _leaders, node.Cluster.Get<ClusterNetwork>(0), clock, _time);
+        _discovery = node.Cluster.Get<LeaderDiscovery>(0);
+        var clock = new EntryClock(new DebouncedClock(_time));
+        _waiters = new ResultWaiters(_jobs, _discovery, node.Cluster.Get<ClusterNetwork>(0), clock, _time);
     }
 
     [Fact]
@@ -96,9 +96,9 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     public async Task No_pull_waits_at_a_node_that_is_no_longer_the_leader()
     {
         Task pull = WaitAsync();
-        _leaders.Forget(_leaders.Current!);
+        _discovery.Suspect(_discovery.Current!);
         _time.Advance(TimeSpan.FromSeconds(1));
-        _leaders.Forget("");
+        _discovery.Suspect("");
         await EndAsync(pull);
     }
 
@@ -108,7 +108,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
 
     /// <param name="batches">None for all jobs.</param>
     private Task WaitAsync(params UInt128[] batches) =>
-        _waiters.WaitHereAsync(batches is [] ? [0] : batches, TimeSpan.FromMinutes(1), CancellationToken.None);
+        _waiters.WaitLocallyAsync(batches is [] ? [0] : batches, TimeSpan.FromMinutes(1), CancellationToken.None);
 
     private void Finish(int id, int batch = 0)
     {

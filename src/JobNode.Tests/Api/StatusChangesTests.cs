@@ -63,7 +63,7 @@ public sealed class StatusChangesTests
         ClusterStatus status = StatusOf(Node("a", "leader"), Silent("b"), Node("c"));
         Assert.Equal(
             ["a is the leader now", "b does not answer", "New jobs are accepted"],
-            Enumerable.Range(0, 5).SelectMany(_ => changes.Find(status, default)).Select(found => found.Sentence));
+            Enumerable.Range(0, 5).SelectMany(_ => changes.Detect(status, default)).Select(found => found.Text));
     }
 
     [Fact]
@@ -74,12 +74,12 @@ public sealed class StatusChangesTests
         IEnumerable<ClusterStatus> seen = [well, .. Enumerable.Repeat(well with { Leader = null }, 5)];
         Assert.Contains(
             "New jobs are refused. There is no leader.",
-            seen.SelectMany(status => changes.Find(status, default)).Select(found => found.Sentence));
+            seen.SelectMany(status => changes.Detect(status, default)).Select(found => found.Text));
     }
 
     private void See(string[] events, params MemberStatus[] nodes) => See(events, StatusOf(nodes));
 
     private void See(string[] events, ClusterStatus status, int answers = 5) => Assert.Equal(
         events.Order(),
-        Enumerable.Range(0, answers).SelectMany(_ => _changes.Find(status, default)).Select(found => found.Sentence).Order());
+        Enumerable.Range(0, answers).SelectMany(_ => _changes.Detect(status, default)).Select(found => found.Text).Order());
 }

@@ -214,13 +214,13 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     public async Task A_client_that_sends_everything_before_it_reads_still_learns_why_it_was_refused()
     {
         // Kestrel itself would reset the connection after five seconds.
-        const int Pieces = 14;
+        const int Segments = 14;
         using var client = new TcpClient();
         await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
         NetworkStream line = client.GetStream();
         await line.WriteAsync(Encoding.ASCII.GetBytes(
-            $"PUT /enqueue?iterations=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Pieces}\r\nConnection: close\r\n\r\n"));
-        for (int i = 0; i < Pieces; i++)
+            $"PUT /enqueue?iterations=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Segments}\r\nConnection: close\r\n\r\n"));
+        for (int i = 0; i < Segments; i++)
         {
             await Task.Delay(500);
             await line.WriteAsync(new byte[1]);

@@ -74,7 +74,7 @@ public sealed class ClientVerbTests
         await using FakeNode node = await FakeNode.StartAsync(_ => System.Text.Json.JsonSerializer.Serialize(
             new PastDay([new("2026-12-21T03:00:00.000Z", "lost", "12ab", "c does not answer", "a:5000")], []),
             ApiJson.Default.PastDay));
-        string time = Terminal.Local("2026-12-21T03:00:00.000Z", "yyyy-MM-dd HH:mm:ss");
+        string time = Terminal.ToLocalTime("2026-12-21T03:00:00.000Z", "yyyy-MM-dd HH:mm:ss");
         Assert.Equal(
             $"TIME                 SEEN BY  EVENT\n{time}  a:5000   c does not answer\n",
             string.Join('\n', (await node.RunAsync("events --last 12h")).Output.Split('\n').Select(line => line.TrimEnd())));
@@ -341,11 +341,11 @@ public sealed class ClientVerbTests
         ];
         if (id is not null)
         {
-            Assert.Equal(id, MemberVerbs.Find(nodes, text).Id);
+            Assert.Equal(id, MemberVerbs.FindMember(nodes, text).Id);
             return;
         }
 
-        CliFailure failure = Assert.Throws<CliFailure>(() => MemberVerbs.Find(nodes, text));
+        CliException failure = Assert.Throws<CliException>(() => MemberVerbs.FindMember(nodes, text));
         Assert.Contains("12cd (b:5000)", failure.Message, StringComparison.Ordinal);
     }
 

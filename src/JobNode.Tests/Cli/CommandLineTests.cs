@@ -75,8 +75,8 @@ public sealed class CommandLineTests
             ("jobnode_zone", "a"),
             ("JOBNODE_PEERS", "\"http://127.0.0.1:7001/ ; ::1\""));
         Assert.Equal((0, ""), (run.Code, run.Errors));
-        Assert.Equal("/nowhere/data", run.Served!.DataFolder);
-        Assert.Equal(10_000_000, run.Served.BodyBytesMax);
+        Assert.Equal("/nowhere/data", run.Served!.DataDirectory);
+        Assert.Equal(10_000_000, run.Served.MaxBodyBytes);
         Assert.Equal("0.0.0.0:7000", run.Served.Listen.ToString());
         Assert.Equal("a", run.Served.Zone);
         Assert.Equal(["127.0.0.1:7001", "[::1]:5001"], run.Served.Peers.Select(peer => peer.ToString()));

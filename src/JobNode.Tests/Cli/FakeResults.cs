@@ -103,7 +103,7 @@ internal sealed class FakeResults(int count)
     }
 
     private static TimeSpan? TimeOf(HttpContext http, string parameter) =>
-        Values.TryReadTime(http.Request.Query[parameter].ToString(), needsUnit: false, out TimeSpan time, out _) ? time : null;
+        InputParser.TryParseDuration(http.Request.Query[parameter].ToString(), needsUnit: false, out TimeSpan time, out _) ? time : null;
 
     internal sealed class Result(string id)
     {

@@ -29,9 +29,9 @@ public sealed class LockVerbTests : IDisposable
 
         TimeLock made = TimeLock.Parse(run.Output);
         Assert.InRange(made.Chains * (double)made.Iterations, 20e6, 21e6);
-        var opening = new LockOpening(made);
-        Assert.Null(opening.Accept([Vectors.Compute(opening.Rest)]));
-        Assert.False(opening.IsRepeating);
+        var opening = new UnlockState(made);
+        Assert.Null(opening.CompleteChain([Vectors.Compute(opening.Remaining)]));
+        Assert.False(opening.IsRetrying);
     }
 
     [Theory]
@@ -48,9 +48,9 @@ public sealed class LockVerbTests : IDisposable
     [Fact]
     public async Task What_differs_is_computed_until_two_results_agree()
     {
-        Digest512[] starts = [.. Enumerable.Range(0, 3).Select(BurnIn.StartOf)];
+        Digest512[] starts = [.. Enumerable.Range(0, 3).Select(BurnIn.SeedOf)];
         int calls = 0;
-        Digest512[] ends = await LockVerb.AgreeAsync(starts, [starts[0], default, starts[2], .. starts], some =>
+        Digest512[] ends = await LockVerb.ReconcileAsync(starts, [starts[0], default, starts[2], .. starts], some =>
         {
             // The second chain is wrong again, but only once.
             Digest512[] computed = [.. some];
@@ -66,7 +66,7 @@ public sealed class LockVerbTests : IDisposable
     {
         // A lock of years, with one iteration left of each chain.
         const ulong Years = 1_000_000_000_000_000;
-        var making = new LockMaking([BurnIn.StartOf(1), BurnIn.StartOf(2)], Years, copies: 2);
+        var making = new LockBuilder([BurnIn.SeedOf(1), BurnIn.SeedOf(2)], Years, copies: 2);
         foreach (ref ChainPart part in making.Parts.AsSpan())
         {
             part = part with { Done = Years - 1 };
@@ -77,8 +77,8 @@ public sealed class LockVerbTests : IDisposable
         CliRun run = await CliRun.OfAsync($"lock {_folder}/key.txt --for 100000000s --twice --place {Place}");
         Assert.Equal(0, run.Code);
         TimeLock made = TimeLock.Parse(run.Output);
-        Assert.Equal((2, BurnIn.StartOf(1)), (made.Chains, made.FirstStart));
-        Assert.True(made.IsEnd(2, BodyHasher.Hash(BurnIn.StartOf(2).Bytes)));
+        Assert.Equal((2, BurnIn.SeedOf(1)), (made.Chains, made.FirstStart));
+        Assert.True(made.IsValidEnd(2, BodyHasher.Hash(BurnIn.SeedOf(2).Bytes)));
         Assert.False(File.Exists(Place));
     }
 
@@ -88,7 +88,7 @@ public sealed class LockVerbTests : IDisposable
     [InlineData("--for 9d", "7")]
     public async Task The_place_of_another_lock_and_a_damaged_one_are_refused(string flags, string damage)
     {
-        var making = new LockMaking([BurnIn.StartOf(1)], 9 * 86_400 * 20_000_000UL, copies: 1);
+        var making = new LockBuilder([BurnIn.SeedOf(1)], 9 * 86_400 * 20_000_000UL, copies: 1);
         await File.WriteAllTextAsync(Place, $"{making}{damage}");
         await File.WriteAllTextAsync($"{_folder}/key.txt", Secret);
         CliRun run = await CliRun.OfAsync($"lock {_folder}/key.txt {flags} --place {Place}");
@@ -123,10 +123,10 @@ public sealed class LockVerbTests : IDisposable
     {
         // This lock would take years, but only five iterations are left.
         const ulong Years = 1_000_000_000_000_000;
-        var rest = new ChainPart(BurnIn.StartOf(0), Years - 5, Years);
-        TimeLock locked = TimeLock.Create("secret"u8, [BurnIn.StartOf(1)], [Vectors.Compute(rest)], Years);
+        var rest = new ChainPart(BurnIn.SeedOf(0), Years - 5, Years);
+        TimeLock locked = TimeLock.Create("secret"u8, [BurnIn.SeedOf(1)], [Vectors.Compute(rest)], Years);
         await File.WriteAllTextAsync(Locked, locked.ToJson());
-        await File.WriteAllTextAsync(Place, $"{new LockOpening(locked) { Rest = rest }}");
+        await File.WriteAllTextAsync(Place, $"{new UnlockState(locked) { Remaining = rest }}");
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
         Assert.Equal((0, "secret"), (run.Code, run.Output));
     }

@@ -30,7 +30,7 @@ public sealed class ServeVerbTests
     public async Task Zero_means_no_limit()
     {
         NodeOptions options = await ServedAsync("serve --max-body 0 --max-memory 0");
-        Assert.Equal((long.MaxValue, long.MaxValue), (options.BodyBytesMax, options.MemoryBytesMax));
+        Assert.Equal((long.MaxValue, long.MaxValue), (options.MaxBodyBytes, options.MaxMemoryBytes));
     }
 
     [Fact]
@@ -44,10 +44,10 @@ public sealed class ServeVerbTests
         Assert.Equal("a", options.Zone);
         Assert.Equal(TimeSpan.FromSeconds(30), options.ReplaceAfter);
         Assert.Equal(TimeSpan.FromDays(7), options.Retention);
-        Assert.Equal(10 << 20, options.BodyBytesMax);
+        Assert.Equal(10 << 20, options.MaxBodyBytes);
         Assert.Equal(0.25, options.VerifyShare);
         Assert.Equal(3, options.BootstrapExpect);
-        Assert.Equal(100UL, options.IterationsMax);
+        Assert.Equal(100UL, options.MaxIterations);
         Assert.True(options.LogJson);
         Assert.Equal(new TlsFiles(null, Path.GetFullPath("c.pem"), Path.GetFullPath("k.pem")), options.ApiTls);
         Assert.True(options.ApiAlsoPlain);

@@ -24,7 +24,7 @@ public sealed class TableTests
     public void Tables_fit_the_terminal_and_break_no_word(int width)
     {
         string top = Draw(StatusText.Render(Status, [Job, Job with { Name = null }]), width);
-        string jobs = Draw(JobVerbs.TableOf([Job]), width);
+        string jobs = Draw(JobVerbs.BuildTable([Job]), width);
 
         Assert.All($"{top}\n{jobs}".Split('\n'), line => Assert.InRange(line.TrimEnd().Length, 0, width));
         Assert.Superset(new HashSet<string>(["PROGRESS", "LEFT", "32.5", "h", "holiday", "photos.tar", Id]), WordsOf(top));
@@ -36,7 +36,7 @@ public sealed class TableTests
     {
         for (int width = 40; width < 80; width++)
         {
-            string jobs = Draw(JobVerbs.TableOf([Job]), width);
+            string jobs = Draw(JobVerbs.BuildTable([Job]), width);
             string heads = jobs.Split('\n')[0];
             Assert.Subset(new HashSet<string>(["", "ID", "STATE", "DONE", "OF", "LEFT", "NAME"]), WordsOf(heads));
             Assert.StartsWith(Id, jobs.Split('\n')[1], StringComparison.Ordinal);
@@ -60,13 +60,13 @@ public sealed class TableTests
     {
         Assert.DoesNotContain("eu-central-1a", Draw(StatusText.Render(Status, []), 80), StringComparison.Ordinal);
         Assert.Contains("eu-central-1a", Draw(StatusText.Render(Status, []), 200), StringComparison.Ordinal);
-        Assert.DoesNotContain(" photos ", Draw(JobVerbs.TableOf([Job]), 80), StringComparison.Ordinal);
-        Assert.Contains(" photos ", Draw(JobVerbs.TableOf([Job]), 200), StringComparison.Ordinal);
+        Assert.DoesNotContain(" photos ", Draw(JobVerbs.BuildTable([Job]), 80), StringComparison.Ordinal);
+        Assert.Contains(" photos ", Draw(JobVerbs.BuildTable([Job]), 200), StringComparison.Ordinal);
     }
 
     [Fact]
     public void No_line_ends_with_spaces() => Assert.All(
-        Draw(JobVerbs.TableOf([Job, Job with { Name = "a" }]), 1000).Split('\n'), line => Assert.Equal(line.TrimEnd(), line));
+        Draw(JobVerbs.BuildTable([Job, Job with { Name = "a" }]), 1000).Split('\n'), line => Assert.Equal(line.TrimEnd(), line));
 
     [Fact]
     public void If_several_clients_have_work_the_status_says_when_each_is_done()

@@ -14,11 +14,11 @@ public sealed class UploadWindowTests
     public UploadWindowTests() => _window = new UploadWindow(_time);
 
     [Theory]
-    [InlineData(0, Bytes, 0, UploadWindow.Min)]
+    [InlineData(0, Bytes, 0, UploadWindow.MinUploads)]
     [InlineData(20, Bytes, 0, 20)]
-    [InlineData(500, Bytes, 0, UploadWindow.Max)]
-    [InlineData(500, Bytes, 2, UploadWindow.Min)]
-    [InlineData(100, 10, 0, UploadWindow.Min)]
+    [InlineData(500, Bytes, 0, UploadWindow.MaxUploads)]
+    [InlineData(500, Bytes, 2, UploadWindow.MinUploads)]
+    [InlineData(100, 10, 0, UploadWindow.MinUploads)]
     public async Task As_much_is_in_flight_as_was_delivered_in_the_last_second(int files, int bytes, int secondsAgo, int room)
     {
         await DeliverAsync(files, bytes);
@@ -27,11 +27,11 @@ public sealed class UploadWindowTests
     }
 
     [Theory]
-    [InlineData(0, UploadWindow.Min)]
-    [InlineData(11, UploadWindow.Max)]
+    [InlineData(0, UploadWindow.MinUploads)]
+    [InlineData(11, UploadWindow.MaxUploads)]
     public async Task A_failure_shrinks_the_window_for_a_while(int secondsAgo, int room)
     {
-        using (UploadWindow.Slot slot = await _window.EnterAsync(0, Bytes, default))
+        using (UploadWindow.Slot slot = await _window.AcquireAsync(0, Bytes, default))
         {
             await slot.BackOffAsync(default);
         }
@@ -44,19 +44,19 @@ public sealed class UploadWindowTests
     [Fact]
     public async Task A_retry_goes_before_later_files()
     {
-        using UploadWindow.Slot first = await _window.EnterAsync(0, Bytes, default);
+        using UploadWindow.Slot first = await _window.AcquireAsync(0, Bytes, default);
         Fill();
         Assert.True(first.BackOffAsync(default).IsCompletedSuccessfully);
     }
 
-    private int Fill() => Enumerable.Range(1, 100).Count(order => _window.EnterAsync(order, Bytes, default).IsCompleted);
+    private int Fill() => Enumerable.Range(1, 100).Count(order => _window.AcquireAsync(order, Bytes, default).IsCompleted);
 
     private async Task DeliverAsync(int files, int bytes)
     {
         for (int file = 0; file < files; file++)
         {
-            using UploadWindow.Slot slot = await _window.EnterAsync(0, bytes, default);
-            slot.Delivered();
+            using UploadWindow.Slot slot = await _window.AcquireAsync(0, bytes, default);
+            slot.OnDelivered();
         }
     }
 }

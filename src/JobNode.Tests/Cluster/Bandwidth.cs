@@ -5,7 +5,7 @@ namespace JobNode.Tests.Cluster;
 /// <summary>One direction of the link between two nodes. All their connections share it.</summary>
 internal sealed class Bandwidth
 {
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly long _began = Stopwatch.GetTimestamp();
     private TimeSpan _busyUntil;
     private long _bytes;
@@ -26,7 +26,7 @@ internal sealed class Bandwidth
             return TimeSpan.Zero;
         }
 
-        lock (_gate)
+        lock (_lock)
         {
             TimeSpan now = Stopwatch.GetElapsedTime(_began);
             _busyUntil = (_busyUntil > now ? _busyUntil : now) + TimeSpan.FromSeconds((double)bytes / rate);

@@ -49,7 +49,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             {
                 var options = new NodeOptions
                 {
-                    DataFolder = Path.Combine(_root, $"node{i}"),
+                    DataDirectory = Path.Combine(_root, $"node{i}"),
                     Listen = new HostPort("127.0.0.1", ports[nodes + i]),
                     ClusterListen = peers[i],
                     Peers = nodes > 1 ? peers : [],
@@ -87,7 +87,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         string[] wanted = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
         await UntilAsync(
-            () => nodes.All(node => Get<Formation>(node).Voters.SequenceEqual(wanted)),
+            () => nodes.All(node => Get<ClusterJoiner>(node).Voters.SequenceEqual(wanted)),
             () => $"the voters are {string.Join(", ", wanted)}\n{Describe()}");
     }
 
@@ -99,7 +99,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public async Task StartAsync(int node)
     {
-        var folder = new DataFolder(_options[node].DataFolder);
+        var folder = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(folder.Root);
         WebApplication app = NodeApp.Create(
             _options[node], folder, Kernel, Network.Of(_options[node].ClusterListen.Port));
@@ -136,18 +136,18 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Array.ForEach(nodes, node => _nodes[node]?.Disk.CutPower());
         await Task.WhenAll(nodes.Select(async node =>
         {
-            int life = Interlocked.Increment(ref _lives);
+            int lifetime = Interlocked.Increment(ref _lives);
             if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
             {
                 await running.StopAsync();
                 using SimulatedDisk disk = running.Disk;
-                _options[node] = _options[node] with { DataFolder = Path.Combine(_root, $"node{node}-life{life}") };
-                disk.CopySurvivors(_options[node].DataFolder, _seed == 0 ? null : new Random((_seed * 1_000) + life));
+                _options[node] = _options[node] with { DataDirectory = Path.Combine(_root, $"node{node}-life{lifetime}") };
+                disk.CopySurvivors(_options[node].DataDirectory, _seed == 0 ? null : new Random((_seed * 1_000) + lifetime));
             }
         }));
     }
 
-    public void Wipe(int node) => Directory.Delete(_options[node].DataFolder, recursive: true);
+    public void Wipe(int node) => Directory.Delete(_options[node].DataDirectory, recursive: true);
 
     /// <exception cref="HttpRequestException">It was refused, or the answer was lost.</exception>
     public async Task<string> EnqueueAsync(
@@ -162,7 +162,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         (await Http.GetFromJsonAsync(Api(node, "/status"), ApiJson.Default.ClusterStatus))!;
 
     /// <summary>The node that considers itself the leader.</summary>
-    public int Leader() => Running.FirstOrDefault(node => Get<LeaderFinder>(node).IsSelf, -1);
+    public int Leader() => Running.FirstOrDefault(node => Get<LeaderDiscovery>(node).IsSelf, -1);
 
     /// <returns>The leader.</returns>
     public async Task<int> WaitForLeaderAsync()
@@ -225,12 +225,12 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     private string Describe(int node)
     {
-        var log = Get<VoterLog>(node);
-        return $"{_options[node].ClusterListen}: follows {Get<LeaderFinder>(node).Current} in term "
+        var log = Get<RaftLog>(node);
+        return $"{_options[node].ClusterListen}: follows {Get<LeaderDiscovery>(node).Current} in term "
             + $"{log.Term}; log {log.LastIndex}, committed "
-            + $"{log.Committed}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<Formation>(node).Voters)}"
-            + $"{(Get<Formation>(node).AwaitsAdmission ? ", awaits admission" : "")}; "
-            + $"{string.Join(' ', Get<NodeCondition>(node).Warnings)} {log.Failure} "
+            + $"{log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<ClusterJoiner>(node).Voters)}"
+            + $"{(Get<ClusterJoiner>(node).AwaitsAdmission ? ", awaits admission" : "")}; "
+            + $"{string.Join(' ', Get<NodeHealth>(node).Warnings)} {log.Failure} "
             + NodeHost.FindFailure(NodeAt(node).App.Services);
     }
 
@@ -386,7 +386,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         File.WriteAllBytes(to, bytes);
     }
 
-    private sealed record Node(WebApplication App, DataFolder Folder, SimulatedDisk Disk)
+    private sealed record Node(WebApplication App, DataDirectory Folder, SimulatedDisk Disk)
     {
         public async Task StopAsync()
         {

@@ -69,7 +69,7 @@ public sealed class CommandTests
         foreach (int node in cluster.Running)
         {
             using var call = new HttpRequestMessage(
-                HttpMethod.Get, $"http://{cluster.OptionsOf(node).ClusterListen}{LeaderCalls.Prefix}/jobs")
+                HttpMethod.Get, $"http://{cluster.OptionsOf(node).ClusterListen}{LeaderProxy.Prefix}/jobs")
             {
                 Version = HttpVersion.Version20,
                 VersionPolicy = HttpVersionPolicy.RequestVersionExact,

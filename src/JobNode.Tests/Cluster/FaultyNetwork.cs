@@ -41,7 +41,7 @@ internal sealed class FaultyNetwork(int seed)
     public bool HasSentSnapshot { get; private set; }
 
     /// <summary>The connections of the node with this cluster port.</summary>
-    public Wires Of(int from) => new(
+    public NetworkHooks Of(int from) => new(
         inner =>
         {
             ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult<Stream>(

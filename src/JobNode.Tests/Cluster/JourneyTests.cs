@@ -73,7 +73,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.EnqueueAsync(1);
         if (await cluster.WaitForLeaderAsync() == 0)
         {
-            await cluster.Get<Handover>(0).TransferAsync([]);
+            await cluster.Get<LeadershipTransfer>(0).TransferAsync([]);
         }
 
         // Until then, the leader still looks for the others, and would tell this one.
@@ -136,7 +136,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         // If that took seconds, the leader has taken the new node for the silent voter without its disk, and replaced it.
         await cluster.UntilWellAsync();
-        await journey.EndAsync(0, cluster.Get<Formation>(0).Voters.Contains($"{old}") ? 3 : 1, 2);
+        await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).Voters.Contains($"{old}") ? 3 : 1, 2);
     }
 
     [Fact]
@@ -145,13 +145,13 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await using var cluster = new ClusterUnderTest(4);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
         await cluster.StopAsync(1);
-        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataFolder, cluster.OptionsOf(3).DataFolder);
+        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
         await cluster.StartAsync(1);
 
         await cluster.StartAsync(3);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLife>(3).Refusal?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
+            () => cluster.Get<NodeLifetime>(3).FatalError?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
         await cluster.StopAsync(3);
         await journey.EndAsync(0, 1, 2);
     }
@@ -162,7 +162,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await using var cluster = new ClusterUnderTest(4);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
         await cluster.StopAsync(1);
-        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataFolder, cluster.OptionsOf(3).DataFolder);
+        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
         await cluster.StartAsync(3);
         await cluster.UntilVotersAsync(0, 2, 3);
         await journey.EnqueueAsync(0);
@@ -170,7 +170,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(1);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLife>(1).Refusal?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
+            () => cluster.Get<NodeLifetime>(1).FatalError?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
         await cluster.StopAsync(1);
         await journey.EndAsync(0, 2, 3);
     }
@@ -180,7 +180,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
     {
         await using var cluster = new ClusterUnderTest(3);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
-        string file = Path.Combine(cluster.OptionsOf(0).DataFolder, "known-voters");
+        string file = Path.Combine(cluster.OptionsOf(0).DataDirectory, "known-voters");
         File.Delete(file);
         Directory.CreateDirectory(file);
 
@@ -283,13 +283,13 @@ public sealed class JourneyTests(ITestOutputHelper output)
         cluster.Wipe(0);
         cluster.Wipe(2);
         await cluster.StartAsync();
-        string command = $"jobnode recover --data-dir {cluster.OptionsOf(1).DataFolder}";
+        string command = $"jobnode recover --data-dir {cluster.OptionsOf(1).DataDirectory}";
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(
-                node => cluster.Get<Formation>(node).Obstacle?.Contains(command, StringComparison.Ordinal) == true),
+                node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains(command, StringComparison.Ordinal) == true),
             "all nodes give the same advice");
         await cluster.StopAsync(1);
-        await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataFolder, doIt: true, default);
+        await OfflineData.RecoverAsync(cluster.OptionsOf(1).DataDirectory, apply: true, default);
 
         await journey.EndAsync(0, 1, 2);
     }
@@ -314,7 +314,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(2);
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(
-                node => cluster.Get<Formation>(node).Obstacle?.Contains("jobnode recover", StringComparison.Ordinal) == true),
+                node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains("jobnode recover", StringComparison.Ordinal) == true),
             "all nodes say that the others have the jobs");
     }
 

@@ -35,7 +35,7 @@ public sealed class RecoveryTests : IDisposable
 
         await Task.WhenAll(cluster.StartAsync(3), cluster.StartAsync(4));
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Running.Count(node => cluster.Get<Formation>(node).Voters.Count == 5) == 4, "two more nodes vote");
+            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).Voters.Count == 5) == 4, "two more nodes vote");
         await cluster.StopAsync(leader);
         await cluster.EnqueueAsync(3);
         _mayEnd.Set();
@@ -92,7 +92,7 @@ public sealed class RecoveryTests : IDisposable
     }
 
     private static ClusterUnderTest WithSmallLogs() =>
-        new(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20, BytesPerLogFile = 1_000 });
+        new(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20, JournalSegmentBytes = 1_000 });
 
     /// <summary>Stops a voter, and waits until the others no longer have the entries that it lacks.</summary>
     private static async Task<int> StopVoterAsync(ClusterUnderTest cluster)

@@ -20,7 +20,7 @@ public sealed class RestoreTests : IDisposable
             cluster.Wipe(node);
         }
 
-        await OfflineData.RestoreAsync(_backup, cluster.OptionsOf(1).DataFolder);
+        await OfflineData.RestoreAsync(_backup, cluster.OptionsOf(1).DataDirectory);
         await cluster.StartAsync();
 
         await cluster.UntilVotersAsync(0, 1, 2);
@@ -36,19 +36,19 @@ public sealed class RestoreTests : IDisposable
         cluster.Wipe(0);
         await cluster.WaitForLeaderAsync();
         await cluster.EnqueueAsync(1);
-        await OfflineData.RestoreAsync(_backup, cluster.OptionsOf(0).DataFolder);
+        await OfflineData.RestoreAsync(_backup, cluster.OptionsOf(0).DataDirectory);
 
         await cluster.StartAsync(0);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<Formation>(0).Obstacle?.Contains("already have another cluster", StringComparison.Ordinal) == true,
+            () => cluster.Get<ClusterJoiner>(0).NotReadyReason?.Contains("already have another cluster", StringComparison.Ordinal) == true,
             "it says so");
         await cluster.EnqueueAsync(2);
         Assert.Equal(3, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
         await ClusterUnderTest.UntilAsync(
             () => cluster.JobsOf(1).Read(tables => tables.Jobs.Count) == 5, "the old cluster works without it");
-        Assert.NotEqual(cluster.Get<VoterLog>(0).History, cluster.Get<VoterLog>(1).History);
-        Assert.Equal(cluster.Get<VoterLog>(2).History, cluster.Get<VoterLog>(1).History);
+        Assert.NotEqual(cluster.Get<RaftLog>(0).ClusterId, cluster.Get<RaftLog>(1).ClusterId);
+        Assert.Equal(cluster.Get<RaftLog>(2).ClusterId, cluster.Get<RaftLog>(1).ClusterId);
     }
 
     public void Dispose() => File.Delete(_backup);

@@ -44,7 +44,7 @@ internal sealed class Schedule : IAsyncDisposable
         _cluster = new ClusterUnderTest(
             nodes,
             seed,
-            (options, _) => nodes == 3 ? options : options with { EntriesPerSnapshot = 40, BytesPerLogFile = 2_000 });
+            (options, _) => nodes == 3 ? options : options with { EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
     }
 
     public List<Fault> Inflicted { get; } = [];
@@ -215,7 +215,7 @@ internal sealed class Schedule : IAsyncDisposable
         {
             if (IsHeads())
             {
-                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<Formation>(node).AwaitsAdmission, "it is admitted");
+                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<ClusterJoiner>(node).AwaitsAdmission, "it is admitted");
             }
 
             await Task.Delay(_random.Next(1 << _random.Next(10)));
@@ -239,8 +239,8 @@ internal sealed class Schedule : IAsyncDisposable
             _accepted.Add(await _cluster.EnqueueAsync((node + 1) % _cluster.Count, body: $"own {Inflicted.Count}"));
 
             Assert.Equal([own], (await foreign.PullAsync(0, 4096)).Select(job => job.Id));
-            Assert.False(foreign.Get<NodeLife>(0).SetsLogAside, "the foreign node gives up its data");
-            Assert.DoesNotContain(_cluster.Running, other => _cluster.Get<NodeLife>(other).SetsLogAside);
+            Assert.False(foreign.Get<NodeLifetime>(0).WillArchiveLog, "the foreign node gives up its data");
+            Assert.DoesNotContain(_cluster.Running, other => _cluster.Get<NodeLifetime>(other).WillArchiveLog);
         }
 
         await _cluster.StartAsync(node);
@@ -252,8 +252,8 @@ internal sealed class Schedule : IAsyncDisposable
         await _cluster.UntilVotersAsync([.. _cluster.Running]);
         await ClusterUnderTest.UntilAsync(
             () => Task.FromResult(_cluster.Running.All(node =>
-                _cluster.Get<Formation>(node).IsVoter
-                && _cluster.Get<VoterLog>(node).Voters.Order().SequenceEqual(_cluster.Get<VoterLog>(0).Voters.Order()))),
+                _cluster.Get<ClusterJoiner>(node).IsVoter
+                && _cluster.Get<RaftLog>(node).Voters.Order().SequenceEqual(_cluster.Get<RaftLog>(0).Voters.Order()))),
             () => $"all nodes vote\n{_cluster.Describe()}");
     }
 

@@ -11,7 +11,7 @@ namespace JobNode.Tests.Documents;
 public sealed partial class ClockTests
 {
     /// <summary>These measure or share the real processor.</summary>
-    private static readonly string[] Exempt = ["Hashing/", "Worker/HashPool.cs", "Cli/OwnLanes.cs"];
+    private static readonly string[] Exempt = ["Hashing/", "Worker/HashPool.cs", "Cli/LocalHasher.cs"];
 
     [Fact]
     public void The_product_takes_its_delays_and_timeouts_from_a_TimeProvider()

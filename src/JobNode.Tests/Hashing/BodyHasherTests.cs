@@ -38,9 +38,9 @@ public sealed class BodyHasherTests
             byte[] body = new byte[length];
             random.NextBytes(body);
             byte[] expected = SHA512.HashData(body);
-            foreach (int piece in new[] { 1, 63, 127, 128, 129, 1 + random.Next(1000), 65_536 })
+            foreach (int segment in new[] { 1, 63, 127, 128, 129, 1 + random.Next(1000), 65_536 })
             {
-                Assert.True(expected.AsSpan().SequenceEqual(Hash(body, piece)), $"{length} bytes by {piece}");
+                Assert.True(expected.AsSpan().SequenceEqual(Hash(body, segment)), $"{length} bytes by {segment}");
             }
         }
     }
@@ -54,12 +54,12 @@ public sealed class BodyHasherTests
         Assert.Throws<InvalidOperationException>(() => hasher.Finish(new byte[64]));
     }
 
-    private static byte[] Hash(byte[] body, int piece)
+    private static byte[] Hash(byte[] body, int segment)
     {
         BodyHasher hasher = new();
-        for (int at = 0; at < body.Length; at += piece)
+        for (int at = 0; at < body.Length; at += segment)
         {
-            hasher.Append(body.AsSpan(at, Math.Min(piece, body.Length - at)));
+            hasher.Append(body.AsSpan(at, Math.Min(segment, body.Length - at)));
         }
 
         byte[] digest = new byte[64];

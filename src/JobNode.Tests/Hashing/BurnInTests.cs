@@ -11,8 +11,8 @@ public sealed class BurnInTests
     {
         foreach ((int lane, JsonNode known) in Vectors.ReadList("burnin.json", "lanes").Index())
         {
-            Assert.Equal(known.Get<string>("start"), $"{BurnIn.StartOf(lane)}");
-            Assert.Equal(known.Get<string>("after 500000"), $"{BurnIn.EndOf(lane)}");
+            Assert.Equal(known.Get<string>("start"), $"{BurnIn.SeedOf(lane)}");
+            Assert.Equal(known.Get<string>("after 500000"), $"{BurnIn.ExpectedOf(lane)}");
         }
     }
 

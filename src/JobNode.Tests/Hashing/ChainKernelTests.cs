@@ -133,7 +133,7 @@ public sealed unsafe partial class ChainKernelTests
     [InlineData(2688, true)]
     [InlineData(2696, true)]
     public void Avx512_is_used_only_if_the_system_saves_its_registers(int bytesSaved, bool isUsed) =>
-        Assert.Equal(isUsed, Avx512Library.SavesRegisters(
+        Assert.Equal(isUsed, Avx512Library.IsEnabledByOs(
             (leaf, part) => (leaf, part) == (0xD, 7) ? (1024, 1664, 0, 0) : (0, bytesSaved, 0, 0)));
 
     [Avx2Fact]
@@ -174,7 +174,7 @@ public sealed unsafe partial class ChainKernelTests
     {
         var wrong = new MessageKernel(1, 1, &AbsorbAndFlipBit);
         Assert.NotNull(wrong.SelfTest());
-        Assert.Null(wrong.OrReference().SelfTest());
+        Assert.Null(wrong.SelfTestOrFallback().SelfTest());
         Assert.Same(MessageKernel.Untested, MessageKernel.Single);
     }
 

@@ -44,8 +44,8 @@ public sealed class ChainProofTests
     {
         var proof = new ChainProof(Vectors.Read("proofs/good.txt"));
         Digest512 first = BodyHasher.Hash("a chain for everybody to check\n"u8);
-        Assert.Equal(7, proof.PartsOf(first, 50_000, proof.Result).Length);
-        ProofException error = Assert.Throws<ProofException>(() => proof.PartsOf(first, 50_000, first));
+        Assert.Equal(7, proof.GetParts(first, 50_000, proof.Result).Length);
+        ProofException error = Assert.Throws<ProofException>(() => proof.GetParts(first, 50_000, first));
         Assert.Equal("line 9 of the proof: not the expected result", error.Message);
     }
 
@@ -55,7 +55,7 @@ public sealed class ChainProofTests
         try
         {
             var proof = new ChainProof(text);
-            proof.Check([.. proof.PartsOf(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
+            proof.Verify([.. proof.GetParts(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
             return null;
         }
         catch (ProofException error)

@@ -20,7 +20,7 @@ public sealed class GeneratedKernelTests
     [Fact]
     public void The_generator_computes_the_constants_that_the_readable_hash_lists()
     {
-        Assert.Equal(Sha512.RoundConstants.ToArray(), Sha512Numbers.RoundConstants);
-        Assert.Equal(Sha512.InitialState.ToArray(), Sha512Numbers.InitialState);
+        Assert.Equal(Sha512.RoundConstants.ToArray(), Sha512Spec.RoundConstants);
+        Assert.Equal(Sha512.InitialState.ToArray(), Sha512Spec.InitialState);
     }
 }

@@ -17,7 +17,7 @@ public sealed class HashBenchmarkTests
             // It measures the kernels again, and leaves out a chain beside the vectors that makes them slower.
             Assert.InRange(row.Lanes, path.Lanes - 1, path.Lanes + 1);
             Assert.True(row.IterationsPerSecond > 0);
-            Assert.Equal(path.Limit is not null, row.ShareOfLimit > 0);
+            Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);
         }
 
         Assert.True(Assert.Single(report.Rows, row => row.Path == "stream").BytesPerSecond > 0);

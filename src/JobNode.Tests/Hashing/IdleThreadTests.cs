@@ -20,5 +20,5 @@ public sealed class IdleThreadTests
     }
 
     private static bool IsDoneInPlace(double expectedMs, double pauseMs) =>
-        IdleThread.IsDoneInPlace(TimeSpan.FromMilliseconds(expectedMs), TimeSpan.FromMilliseconds(pauseMs));
+        IdleThread.ShouldRunInline(TimeSpan.FromMilliseconds(expectedMs), TimeSpan.FromMilliseconds(pauseMs));
 }

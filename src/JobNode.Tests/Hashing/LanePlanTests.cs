@@ -21,9 +21,9 @@ public sealed class LanePlanTests
         LanePlan<LaneKernel> plan = new([s_one, s_four, s_sixteen]);
         Assert.Equal(seconds, plan.SecondsPerStep(chains));
         double sum = 0;
-        for (; chains > 0; chains -= plan.First(chains).Lanes)
+        for (; chains > 0; chains -= plan.FirstKernel(chains).Lanes)
         {
-            sum += plan.First(chains).SecondsPerStep;
+            sum += plan.FirstKernel(chains).SecondsPerStep;
         }
 
         Assert.Equal(seconds, sum);
@@ -33,6 +33,6 @@ public sealed class LanePlanTests
     public void A_slow_wide_kernel_is_not_used()
     {
         LanePlan<LaneKernel> plan = new([s_four, s_slow]);
-        Assert.All(Enumerable.Range(1, 16), chains => Assert.Same(s_four, plan.First(chains)));
+        Assert.All(Enumerable.Range(1, 16), chains => Assert.Same(s_four, plan.FirstKernel(chains)));
     }
 }

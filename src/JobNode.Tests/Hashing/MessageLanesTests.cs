@@ -142,8 +142,8 @@ public sealed unsafe class MessageLanesTests
         public void SendMore(MessageLanes lanes, Random random)
         {
             int length = Math.Min(Bytes.Length - Sent, random.Next(100_000));
-            ReadOnlySequence<byte> piece = Segments.Split(Bytes.AsMemory(Sent, length), random);
-            Message = lanes.AppendAsync(Message.Result, piece, mayBlock: random.Next(2) == 0).AsTask();
+            ReadOnlySequence<byte> segment = Segments.Split(Bytes.AsMemory(Sent, length), random);
+            Message = lanes.AppendAsync(Message.Result, segment, mayBlock: random.Next(2) == 0).AsTask();
             Sent += length;
         }
     }

@@ -31,11 +31,11 @@ public sealed class TimeLockTests
         string text = Vectors.Read($"locks/{file}.json");
         if (error is null)
         {
-            Assert.Equal(file == "good" ? Secret : "", Open(new LockOpening(TimeLock.Parse(text))));
+            Assert.Equal(file == "good" ? Secret : "", Open(new UnlockState(TimeLock.Parse(text))));
             return;
         }
 
-        var refusal = Assert.Throws<InvalidDataException>(() => Open(new LockOpening(TimeLock.Parse(text))));
+        var refusal = Assert.Throws<InvalidDataException>(() => Open(new UnlockState(TimeLock.Parse(text))));
         Assert.StartsWith(error, refusal.Message, StringComparison.Ordinal);
     }
 
@@ -71,25 +71,25 @@ public sealed class TimeLockTests
     [InlineData(1)]
     [InlineData(63)]
     [InlineData(64)]
-    [InlineData(TimeLock.SecretBytesMax)]
+    [InlineData(TimeLock.MaxSecretBytes)]
     public void A_secret_of_any_length_comes_back(int length)
     {
         byte[] secret = [.. Enumerable.Range(0, length).Select(i => (byte)i)];
         TimeLock locked = TimeLock.Parse(TimeLock.Create(secret, Starts, Ends, 3000).ToJson());
-        Assert.Equal(secret, locked.Open(Ends[^1]));
+        Assert.Equal(secret, locked.Decrypt(Ends[^1]));
     }
 
     [Fact]
     public void A_wrong_end_is_computed_again_before_it_is_an_error()
     {
-        var opening = new LockOpening(TimeLock.Parse(Good));
-        Assert.Null(opening.Accept([Ends[0]]));
-        Assert.Null(opening.Accept([Starts[5]]));
-        Assert.Equal((true, new ChainPart(Starts[1], 0, 3000)), (opening.IsRepeating, opening.Rest));
+        var opening = new UnlockState(TimeLock.Parse(Good));
+        Assert.Null(opening.CompleteChain([Ends[0]]));
+        Assert.Null(opening.CompleteChain([Starts[5]]));
+        Assert.Equal((true, new ChainPart(Starts[1], 0, 3000)), (opening.IsRetrying, opening.Remaining));
 
         // One core still miscalculates.
-        Assert.Null(opening.Accept([Starts[5], Ends[1]]));
-        Assert.Equal((false, new ChainPart(Starts[2], 0, 3000)), (opening.IsRepeating, opening.Rest));
+        Assert.Null(opening.CompleteChain([Starts[5], Ends[1]]));
+        Assert.Equal((false, new ChainPart(Starts[2], 0, 3000)), (opening.IsRetrying, opening.Remaining));
         Assert.Equal(Secret, Open(opening));
     }
 
@@ -97,11 +97,11 @@ public sealed class TimeLockTests
     public void Opening_goes_on_from_a_saved_place()
     {
         TimeLock locked = TimeLock.Parse(Good);
-        var opening = new LockOpening(locked);
-        opening.Accept([Ends[0]]);
-        opening.Rest = opening.Rest with { Digest = Vectors.Compute(opening.Rest with { Iterations = 1000 }), Done = 1000 };
-        LockOpening? later = LockOpening.Parse($"{opening}", locked);
-        Assert.Equal(opening.Rest, later!.Rest);
+        var opening = new UnlockState(locked);
+        opening.CompleteChain([Ends[0]]);
+        opening.Remaining = opening.Remaining with { Digest = Vectors.Compute(opening.Remaining with { Iterations = 1000 }), Done = 1000 };
+        UnlockState? later = UnlockState.Parse($"{opening}", locked);
+        Assert.Equal(opening.Remaining, later!.Remaining);
         Assert.Equal(4 / 18.0, later.Progress, 6);
         Assert.Equal(Secret, Open(later));
     }
@@ -110,18 +110,18 @@ public sealed class TimeLockTests
     public void A_place_in_another_lock_or_a_damaged_one_is_refused()
     {
         TimeLock locked = TimeLock.Parse(Good);
-        string place = $"{new LockOpening(locked)}";
-        Assert.Null(LockOpening.Parse(place, TimeLock.Parse(Vectors.Read("locks/forged-next.json"))));
-        Assert.Null(LockOpening.Parse(place[..^9], locked));
-        Assert.Null(LockOpening.Parse("", locked));
+        string place = $"{new UnlockState(locked)}";
+        Assert.Null(UnlockState.Parse(place, TimeLock.Parse(Vectors.Read("locks/forged-next.json"))));
+        Assert.Null(UnlockState.Parse(place[..^9], locked));
+        Assert.Null(UnlockState.Parse("", locked));
     }
 
-    private static string Open(LockOpening opening)
+    private static string Open(UnlockState opening)
     {
         byte[]? secret = null;
         while (secret is null)
         {
-            secret = opening.Accept([Vectors.Compute(opening.Rest)]);
+            secret = opening.CompleteChain([Vectors.Compute(opening.Remaining)]);
         }
 
         return Encoding.UTF8.GetString(secret);

@@ -19,7 +19,7 @@ public sealed class CpuContentionTests
         }
 
         Assert.Equal(isHigh, contention.IsHigh);
-        contention.Sample(hashSpeedShare: 1, coresUsed: 4);
+        contention.Sample(relativeHashRate: 1, coresUsed: 4);
         Assert.False(contention.IsHigh);
     }
 }

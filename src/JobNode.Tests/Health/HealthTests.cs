@@ -63,7 +63,7 @@ public sealed class HealthTests
     public async Task A_full_disk_is_reported_by_the_other_nodes_too()
     {
         await using ClusterUnderTest cluster = await StartAsync(
-            (options, node) => node == 1 ? options with { FreeDiskBytesMin = long.MaxValue } : options);
+            (options, node) => node == 1 ? options with { MinFreeDiskBytes = long.MaxValue } : options);
         foreach (int node in cluster.Running)
         {
             await UntilSaidAsync(cluster, node, "Needs attention.", $"{cluster.OptionsOf(1).Listen}: The disk of");
@@ -74,7 +74,7 @@ public sealed class HealthTests
     public async Task A_node_that_starts_over_again_and_again_is_reported_by_the_other_nodes_too()
     {
         await using ClusterUnderTest cluster = await StartAsync();
-        cluster.Get<NodeLife>(1).StartOver("the log failed: No space left on device", setLogAside: false);
+        cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device", archiveLog: false);
         foreach (int node in cluster.Running)
         {
             await UntilSaidAsync(
@@ -85,7 +85,7 @@ public sealed class HealthTests
     [Fact]
     public async Task One_full_disk_does_not_keep_new_jobs_out_but_two_do()
     {
-        static NodeOptions WithFullDisk(NodeOptions options) => options with { FreeDiskBytesMin = long.MaxValue };
+        static NodeOptions WithFullDisk(NodeOptions options) => options with { MinFreeDiskBytes = long.MaxValue };
         await using ClusterUnderTest cluster = await StartAsync((options, node) => node == 1 ? WithFullDisk(options) : options);
         foreach (int node in cluster.Running)
         {

@@ -37,22 +37,22 @@ public sealed class ClientHistoryTests
         var random = new Random(seed);
         await using var cluster = new ClusterUnderTest(3, seed, (options, _) => seed % 2 == 0
             ? options with { Threads = 1 }
-            : options with { Threads = 1, EntriesPerSnapshot = 40, BytesPerLogFile = 2_000 });
+            : options with { Threads = 1, EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         await cluster.UntilWellAsync();
 
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         using var report = new Report(folder, $"seed {seed}");
-        var ledger = new Ledger(report);
+        var ledger = new History(report);
         var power = new PowerFailures { InnerHandler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(1) } };
         using var http = new HttpClient(power) { Timeout = Timeout.InfiniteTimeSpan };
         Uri[] nodes = [.. Enumerable.Range(0, cluster.Count).Select(node => cluster.Api(node, "/"))];
         Client[] clients = [.. Enumerable.Range(0, Clients).Select(
             number => new Client(
-                $"{seed}.{number}", http, nodes, ledger, report, HashCode.Combine(seed, number), leases: true, pauses: true))];
+                $"{seed}.{number}", http, nodes, ledger, report, HashCode.Combine(seed, number), useLeases: true, usePause: true))];
         var poller = new Poller($"{seed}.poller", http, nodes, ledger, report, seed);
-        await using var elections = new ElectionWatch(http, nodes, () => ledger.Now);
+        await using var elections = new ElectionMonitor(http, nodes, () => ledger.Now);
         elections.Start();
         bool isOver = false;
         Func<Task>[] steps = [.. clients.Select(client => (Func<Task>)client.StepAsync), poller.PollAsync];
@@ -77,11 +77,11 @@ public sealed class ClientHistoryTests
             async () => (await cluster.StatusAsync(0)).Queue is { Pending: 0, Running: 0 }, () => "all jobs are finished");
         await Task.Delay(TimeSpan.FromSeconds(Consumer.LeaseSeconds + 1));
         await clients[0].Consumer.PullAllAsync();
-        await clients[0].ReadAllAsync(ledger.FindOpen());
+        await clients[0].ReadAllAsync(ledger.FindOutstanding());
 
         // Whether waiting pulls answer in time says little while many clusters share this machine.
-        ledger.JudgeHistory(calm: [], elections.Periods);
-        ledger.JudgeJobs();
+        ledger.CheckOps(quiet: [], elections.Intervals);
+        ledger.CheckJobs();
         report.Dispose();
         string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(folder, "run.log"));
         Directory.Delete(folder, recursive: true);

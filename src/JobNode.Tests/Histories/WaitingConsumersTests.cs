@@ -16,7 +16,7 @@ public sealed class WaitingConsumersTests
     /// <summary>More than a second, because other tests keep this machine busy.</summary>
     private const int LateSeconds = 2;
 
-    private readonly ConcurrentBag<ClientCall> _calls = [];
+    private readonly ConcurrentBag<ClientOp> _calls = [];
     private readonly long _begin = Stopwatch.GetTimestamp();
 
     private double Now => Stopwatch.GetElapsedTime(_begin).TotalSeconds;
@@ -40,14 +40,14 @@ public sealed class WaitingConsumersTests
         }
 
         await Task.WhenAll(consumers);
-        Assert.Empty(new HistoryJudge(_calls).FindLate([(0, end)], LateSeconds));
+        Assert.Empty(new HistoryChecker(_calls).FindStalled([(0, end)], LateSeconds));
     }
 
     private async Task SendAsync(ClusterUnderTest cluster, int node)
     {
         double begin = Now;
         string id = await cluster.EnqueueAsync(node);
-        _calls.Add(new ClientCall(CallKind.Enqueue, begin, Now) { Jobs = [id], HasResult = true });
+        _calls.Add(new ClientOp(OpKind.Enqueue, begin, Now) { Jobs = [id], HasResult = true });
     }
 
     private async Task ConsumeAsync(ClusterUnderTest cluster, int consumer, double end)
@@ -64,7 +64,7 @@ public sealed class WaitingConsumersTests
             }
 
             List<PulledJob>? jobs = await answer.Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob);
-            _calls.Add(new ClientCall(CallKind.Pull, begin, Now)
+            _calls.Add(new ClientOp(OpKind.Pull, begin, Now)
             {
                 Key = Guid.NewGuid().ToString(),
                 Jobs = [.. jobs!.Select(job => job.Id)],

@@ -18,7 +18,7 @@ public sealed class ConnectionTests
     [Fact]
     public async Task Silent_connections_keep_nobody_else_out_and_health_checks_are_always_answered()
     {
-        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ConnectionsMax = 16 });
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxConnections = 16 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         var silent = new List<TcpClient>();
@@ -47,7 +47,7 @@ public sealed class ConnectionTests
     public async Task An_upload_that_stalls_is_cut_off(string call)
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { SilenceMax = Silence });
+            1, adapt: (options, _) => options with { IdleTimeout = Silence });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         using var client = new TcpClient();
@@ -78,7 +78,7 @@ public sealed class ConnectionTests
     public async Task A_request_whose_headers_stall_is_cut_off()
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { SilenceMax = Silence });
+            1, adapt: (options, _) => options with { IdleTimeout = Silence });
         await cluster.StartAsync();
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).Listen.Port);
@@ -93,7 +93,7 @@ public sealed class ConnectionTests
     public async Task A_client_that_does_not_read_its_answers_is_cut_off()
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { SilenceMax = Silence, AnswerBytesMax = 256 << 10 });
+            1, adapt: (options, _) => options with { IdleTimeout = Silence, MaxResponseBufferBytes = 256 << 10 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         using var client = new TcpClient { ReceiveBufferSize = 4096 };

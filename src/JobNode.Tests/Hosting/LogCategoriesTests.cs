@@ -46,9 +46,9 @@ public sealed partial class LogCategoriesTests
     {
         var log = new RecordedLog();
         using ServiceProvider services = new ServiceCollection()
-            .AddLogging(logging => logging.AddLog(new NodeOptions { DataFolder = "" }).AddProvider(log))
+            .AddLogging(logging => logging.AddNodeLogging(new NodeOptions { DataDirectory = "" }).AddProvider(log))
             .BuildServiceProvider();
-        services.GetRequiredService<ILogger<Formation>>();
+        services.GetRequiredService<ILogger<ClusterJoiner>>();
 
         Assert.Equal(["JobNode.Cluster.Formation"], log.Categories);
     }

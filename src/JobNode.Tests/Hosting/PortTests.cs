@@ -28,7 +28,7 @@ public sealed class PortTests
     private static string MessageFor(HostPort place)
     {
         var free = new HostPort("127.0.0.1", 0);
-        var options = new NodeOptions { DataFolder = "", Listen = place, ClusterListen = free };
+        var options = new NodeOptions { DataDirectory = "", Listen = place, ClusterListen = free };
         string api = Assert.Throws<IOException>(() => Ports.RequireUsable(options)).Message;
         string cluster = Assert.Throws<IOException>(
             () => Ports.RequireUsable(options with { Listen = free, ClusterListen = place })).Message;

@@ -12,8 +12,8 @@ public sealed class ReceiveBuffersTests
     {
         using var buffers = new ReceiveBuffers(new FakeTimeProvider());
         IMemoryOwner<byte>[] blocks = [.. Enumerable.Range(0, 4_096).Select(_ => buffers.Create().Rent())];
-        Assert.Equal(ReceiveBuffers.LargeBlocksMax, blocks.Count(block => block.Memory.Length == ReceiveBuffers.LargeBytes));
-        Assert.Equal(4_096 - ReceiveBuffers.LargeBlocksMax, blocks.Count(block => block.Memory.Length == 4_096));
+        Assert.Equal(ReceiveBuffers.MaxLargeBlocks, blocks.Count(block => block.Memory.Length == ReceiveBuffers.LargeBytes));
+        Assert.Equal(4_096 - ReceiveBuffers.MaxLargeBlocks, blocks.Count(block => block.Memory.Length == 4_096));
 
         blocks[0].Dispose();
         Assert.Same(blocks[0], buffers.Create().Rent());

@@ -130,7 +130,7 @@ public sealed class BatchTests
     [Fact]
     public void A_search_finds_a_name_among_many_over_several_pages()
     {
-        const int Named = (2 * JobPages.LooksMax) + 1;
+        const int Named = (2 * JobPages.MaxScanned) + 1;
         for (int id = 1; id <= Named + 1; id++)
         {
             Enqueue(id, id == Named ? "Die Übung" : "die Probe", batch: 0);
@@ -190,7 +190,7 @@ public sealed class BatchTests
         }
 
         JobTables restored = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables))));
-        Assert.Equal(["ben", "anna"], restored.Senders.Of(7));
+        Assert.Equal(["ben", "anna"], restored.Producers.Of(7));
         Assert.Equal([7], restored.FindClients("anna"));
         Assert.Empty(restored.FindClients("an"));
     }

@@ -34,7 +34,7 @@ public sealed class ConsumerTests
     {
         Deliver(_machine);
         Assert.Empty(_machine.Tables.FindClients("ana"));
-        Assert.Null(_machine.Tables.NameClient(new JobRecord { Client = 7 }));
+        Assert.Null(_machine.Tables.ClientNameOf(new JobRecord { Client = 7 }));
     }
 
     /// <summary>Lets several clients get six results, in the order of their ids.</summary>
@@ -60,7 +60,7 @@ public sealed class ConsumerTests
     private static string[] NameConsumers(JobTables tables) =>
     [
         .. Enumerable.Range(1, 6).Select(id =>
-            tables.NameClient(tables.FindPull(tables.Find(JobId.From(Number(id)))!.Value)!.Value) ?? "unknown"),
+            tables.ClientNameOf(tables.FindPull(tables.Find(JobId.From(Number(id)))!.Value)!.Value) ?? "unknown"),
     ];
 
     private static JobTables Restore(JobTables tables) =>

@@ -7,7 +7,7 @@ namespace JobNode.Tests.Jobs;
 
 public sealed class JobStateMachineTests
 {
-    private readonly JobStateMachine _machine = new(jobsMax: 5);
+    private readonly JobStateMachine _machine = new(maxJobs: 5);
 
     [Fact]
     public void It_answers_as_the_plain_model_and_so_does_what_is_restored_from_its_snapshots()
@@ -97,17 +97,17 @@ public sealed class JobStateMachineTests
         var machine = new JobStateMachine();
         Fill(machine, 10_000, iterations: 1);
         int[] sizes = [.. Enumerable.Range(1, 4).Select(key => machine.Apply(
-            new Command { Pull = new Pull { Key = Number(key), Top = Limits.PullTopMax } }, 7).Jobs.Count)];
+            new Command { Pull = new Pull { Key = Number(key), Top = Limits.MaxJobsPerCommand } }, 7).Jobs.Count)];
         Assert.Equal([4_096, 4_096, 1_808, 0], sizes);
 
-        var expire = new Expire { FinishedBeforeMs = 8, Max = Limits.PullTopMax };
-        for (int expected = 10_000 - Limits.PullTopMax; machine.Tables.HasExpired(expire); expected -= Limits.PullTopMax)
+        var expire = new Expire { FinishedBeforeMs = 8, Max = Limits.MaxJobsPerCommand };
+        for (int expected = 10_000 - Limits.MaxJobsPerCommand; machine.Tables.HasExpired(expire); expected -= Limits.MaxJobsPerCommand)
         {
             machine.Apply(new Command { Expire = expire }, 8);
             Assert.InRange(machine.Tables.Jobs.Count, Math.Max(0, expected), Math.Max(0, expected + 3));
         }
 
-        Assert.Equal((0, 0), (machine.Tables.Jobs.Count, machine.Tables.Pulls.Found.Count));
+        Assert.Equal((0, 0), (machine.Tables.Jobs.Count, machine.Tables.Pulls.NonEmpty.Count));
     }
 
     [Fact]
@@ -140,12 +140,12 @@ public sealed class JobStateMachineTests
     [Fact]
     public void Only_the_newest_pulls_that_found_nothing_are_remembered()
     {
-        for (int key = 1; key <= Limits.EmptyPullsMax + 1; key++)
+        for (int key = 1; key <= Limits.MaxEmptyPulls + 1; key++)
         {
             Pull(key);
         }
 
-        Assert.Equal(Limits.EmptyPullsMax, _machine.Tables.Pulls.Records.Count);
+        Assert.Equal(Limits.MaxEmptyPulls, _machine.Tables.Pulls.Records.Count);
         Enqueue(1);
         Complete(1);
         Assert.Empty(Pull(2).Jobs);
@@ -159,7 +159,7 @@ public sealed class JobStateMachineTests
         entry.Commands.Add(new ulong[] { 2, 2, 1, 2 }.Select((iterations, id) =>
             new Command { Enqueue = new Job { Id = Number(id + 1), Digest = Digest(0), Iterations = iterations } }));
         Assert.Equal(
-            [(JobEventKind.Added, 1), (JobEventKind.AddedFinished, 3), (JobEventKind.Added, 4)],
+            [(JobEventKind.Added, 1), (JobEventKind.AddedCompleted, 3), (JobEventKind.Added, 4)],
             _machine.Apply(entry).Events.Select(change => (change.Kind, (int)change.Id.Value)));
     }
 
@@ -180,7 +180,7 @@ public sealed class JobStateMachineTests
         for (int id = 1; id <= PendingQueue.QueueCount; id++)
         {
             var job = new Job { Id = Number(id), Digest = Digest(0), Iterations = 2 };
-            (job.Client, job.Priority) = ((uint)id % Limits.ClientsMax, (uint)(id / Limits.ClientsMax) % 10);
+            (job.Client, job.Priority) = ((uint)id % Limits.MaxClients, (uint)(id / Limits.MaxClients) % 10);
             machine.Apply(new Command { Enqueue = job }, 5);
             machine.Apply(new Command { Cancel = job.Id }, 5);
         }
@@ -206,7 +206,7 @@ public sealed class JobStateMachineTests
     [Fact]
     public void In_a_full_queue_a_cancelled_job_makes_room_at_once()
     {
-        var machine = new JobStateMachine(jobsMax: 3);
+        var machine = new JobStateMachine(maxJobs: 3);
         Fill(machine, 3);
         Assert.Equal(Code.QueueFull, Enqueue(machine).Code);
         machine.Apply(new Command { Cancel = Number(2) }, 5);
@@ -220,11 +220,11 @@ public sealed class JobStateMachineTests
     [Fact]
     public void In_a_full_queue_jobs_pulled_ten_minutes_ago_make_room_but_no_others()
     {
-        var machine = new JobStateMachine(jobsMax: 3);
+        var machine = new JobStateMachine(maxJobs: 3);
         Fill(machine, 3, iterations: 1);
         machine.Apply(new Command { Pull = new Pull { Key = Number(1), Top = 3 } }, 5);
-        Assert.Equal(Code.QueueFull, Enqueue(machine, Limits.PulledKeptMs).Code);
-        Assert.Equal(Code.Ok, Enqueue(machine, Limits.PulledKeptMs + 6).Code);
+        Assert.Equal(Code.QueueFull, Enqueue(machine, Limits.MinPulledRetentionMs).Code);
+        Assert.Equal(Code.Ok, Enqueue(machine, Limits.MinPulledRetentionMs + 6).Code);
 
         static Outcome Enqueue(JobStateMachine machine, long timeMs) => machine.Apply(
             new Command { Enqueue = new Job { Id = Number(9), Digest = Digest(0), Iterations = 10 } }, timeMs);
@@ -251,7 +251,7 @@ public sealed class JobStateMachineTests
             Assert.True(PageCursor.TryParse(from.ToString(), out from));
             long before = LooksOf(tables);
             (List<JobRecord> page, next) = tables.ReadPage(filter, limit, from);
-            Assert.InRange(LooksOf(tables) - before, 0, 3 * JobPages.LooksMax);
+            Assert.InRange(LooksOf(tables) - before, 0, 3 * JobPages.MaxScanned);
             joined.AddRange(page);
         }
 
@@ -260,9 +260,9 @@ public sealed class JobStateMachineTests
 
     /// <summary>How many places the searches in all queues have looked at.</summary>
     internal static long LooksOf(JobTables tables) =>
-        tables.UsedQueues.Sum(number => tables.QueueAt(number)!.Looks)
-        + Enumerable.Range(0, tables.Labels.Batches.SlotsEnd).Sum(
-            slot => tables.Labels.FindBatch(tables.Labels.Batches[slot].Key)?.Jobs.Looks ?? 0);
+        tables.UsedQueues.Sum(number => tables.QueueAt(number)!.ScanSteps)
+        + Enumerable.Range(0, tables.Labels.Batches.SlotCount).Sum(
+            slot => tables.Labels.FindBatch(tables.Labels.Batches[slot].Key)?.Jobs.ScanSteps ?? 0);
 
     private static void RunHistory(int seed, HashSet<string> seen)
     {
@@ -280,7 +280,7 @@ public sealed class JobStateMachineTests
             long timeMs = commands.NextTimeMs();
             Command command = commands.Next();
             string where = $"seed {seed}, command {step}";
-            Applied applied = machine.Apply(new Entry { TimeMs = timeMs, Commands = { command } });
+            ApplyResult applied = machine.Apply(new Entry { TimeMs = timeMs, Commands = { command } });
             Outcome outcome = Assert.Single(applied.Outcomes);
             Assert.True(model.Apply(command, timeMs).Equals(outcome), where);
             seen.Add($"{command.KindCase} {outcome.Code}");
@@ -371,9 +371,9 @@ public sealed class JobStateMachineTests
 
         IEnumerable<Job> bySending = batch > 0 ? wanted
             : wanted.OrderBy(job => job.EnqueuedMs).ThenBy(job => JobId.From(job.Id));
-        found = ListAll(tables, filter with { IsOneList = true }, random.Next(1, 8));
+        found = ListAll(tables, filter with { IsChronological = true }, random.Next(1, 8));
         Assert.True(bySending.SequenceEqual(found.Select(job => job.ToJob())), where);
-        found = ListAll(tables, filter with { IsOneList = true, IsNewestFirst = true }, random.Next(1, 8));
+        found = ListAll(tables, filter with { IsChronological = true, IsNewestFirst = true }, random.Next(1, 8));
         Assert.True(bySending.Reverse().SequenceEqual(found.Select(job => job.ToJob())), where);
     }
 

@@ -112,9 +112,9 @@ public sealed class LeaseTests
     {
         const int Jobs = 100_000;
         JobStateMachineTests.Fill(_machine, Jobs, iterations: 1);
-        for (int key = 1; key <= (Jobs / Limits.PullTopMax); key++)
+        for (int key = 1; key <= (Jobs / Limits.MaxJobsPerCommand); key++)
         {
-            Lease(key, atMs: 1_000, top: Limits.PullTopMax);
+            Lease(key, atMs: 1_000, top: Limits.MaxJobsPerCommand);
         }
 
         long before = JobStateMachineTests.LooksOf(_machine.Tables);
@@ -128,9 +128,9 @@ public sealed class LeaseTests
         JobStateMachineTests.Fill(_machine, 2, iterations: 1);
         Lease(key: 1, atMs: 1_000, top: 2);
         Acknowledge(1);
-        Assert.NotNull(_machine.Tables.Pulls.NextEnd);
+        Assert.NotNull(_machine.Tables.Pulls.NextExpiry);
         Acknowledge(2);
-        Assert.Null(_machine.Tables.Pulls.NextEnd);
+        Assert.Null(_machine.Tables.Pulls.NextExpiry);
         Assert.Empty(Lease(key: 1, atMs: 1_000, top: 2));
 
         void Acknowledge(int id) => _machine.Apply(
@@ -155,7 +155,7 @@ public sealed class LeaseTests
 
         IEnumerable<int> Expire(long nowMs)
         {
-            var expire = new Expire { UnpulledBeforeMs = _machine.Tables.KeepHeld(beforeMs: 900, nowMs), Max = 99 };
+            var expire = new Expire { UnpulledBeforeMs = _machine.Tables.ClampToLeases(beforeMs: 900, nowMs), Max = 99 };
             _machine.Apply(new Command { Expire = expire }, nowMs);
             return JobStateMachineTests.ListAll(_machine.Tables).Select(job => (int)job.Id);
         }
@@ -171,8 +171,8 @@ public sealed class LeaseTests
         }
 
         Assert.Single(Lease(key: 11, atMs: 2_000, top: 1));
-        Assert.InRange(_machine.Tables.Leases.Held.Count, 1, 10_000 - Limits.PullTopMax + 1);
-        while (_machine.Tables.Leases.Held.Count > 1)
+        Assert.InRange(_machine.Tables.Leases.Active.Count, 1, 10_000 - Limits.MaxJobsPerCommand + 1);
+        while (_machine.Tables.Leases.Active.Count > 1)
         {
             Lease(key: 11, atMs: 2_000, top: 1);
         }
@@ -192,9 +192,9 @@ public sealed class LeaseTests
         Lease(key: 2, atMs: 1_000, top: 1);
         Assert.NotNull(AnswerIdle(new Command { Pull = pull }));
         Assert.Null(AnswerIdle(new Command { Lease = new Lease { Pull = new Pull(pull) { Key = Number(2) }, DurationMs = 1 } }));
-        Assert.Null(_machine.Tables.AnswerIdle(new Command { Pull = pull }, nowMs: 2_000));
+        Assert.Null(_machine.Tables.ShortCircuit(new Command { Pull = pull }, nowMs: 2_000));
 
-        Outcome? AnswerIdle(Command command) => _machine.Tables.AnswerIdle(command, nowMs: 1_010);
+        Outcome? AnswerIdle(Command command) => _machine.Tables.ShortCircuit(command, nowMs: 1_010);
     }
 
     private (int Id, int Deliveries)[] Lease(int key, long atMs, int top) =>

@@ -43,11 +43,11 @@ public sealed class ProofTests
         for (ulong done = 2; done <= 10_000; done++)
         {
             SetProgress(done);
-            Assert.InRange(_machine.Tables.Proofs.Points.Count, 2, Limits.ProofPointsMax);
+            Assert.InRange(_machine.Tables.Proofs.Points.Count, 2, Limits.MaxProofPoints);
         }
 
         ulong[] positions = Positions();
-        Assert.InRange(positions.Length, Limits.ProofPointsMax / 2, Limits.ProofPointsMax);
+        Assert.InRange(positions.Length, Limits.MaxProofPoints / 2, Limits.MaxProofPoints);
         Assert.Equal((1UL, 10_000UL), (positions[0], positions[^1]));
         Assert.True(positions.Zip(positions.Skip(1), (one, next) => next - one).Max() <= 10_000 / 100);
     }
@@ -65,14 +65,14 @@ public sealed class ProofTests
     [Fact]
     public void Jobs_with_proofs_count_as_many_against_the_limits()
     {
-        var machine = new JobStateMachine(jobsMax: 3_000);
+        var machine = new JobStateMachine(maxJobs: 3_000);
         int accepted = 0;
         while (machine.Apply(CommandFor(accepted + 1), 9).Code == Code.Ok)
         {
             accepted++;
         }
 
-        Assert.Equal(3_000 / (1 + Limits.ProofPointsMax), accepted);
+        Assert.Equal(3_000 / (1 + Limits.MaxProofPoints), accepted);
         Assert.Equal(Code.ClientFull, machine.Apply(CommandFor(9, clientJobsMax: 1_000), 9).Code);
     }
 

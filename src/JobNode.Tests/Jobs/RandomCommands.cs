@@ -76,7 +76,7 @@ internal sealed class RandomCommands(int seed)
         Id = AnyId(),
         Digest = AnyDigest(),
         Iterations = (ulong)_random.Next(1, 12),
-        Priority = (uint)_random.Next(Limits.PriorityMax + 1),
+        Priority = (uint)_random.Next(Limits.MaxPriority + 1),
         Client = (uint)_random.Next(3),
         Overtakes = _random.Next(4) == 0,
         ClientJobsMax = (uint)_random.Next(4) * 4,
@@ -97,7 +97,7 @@ internal sealed class RandomCommands(int seed)
     {
         Kind = (ChangeKind)_random.Next(4),
         Jobs = { Enumerable.Range(0, _random.Next(1, 5)).Select(_ => AnyId()) },
-        Priority = (uint)_random.Next(Limits.PriorityMax + 1),
+        Priority = (uint)_random.Next(Limits.MaxPriority + 1),
         Overtakes = _random.Next(4) == 0,
     };
 

@@ -50,7 +50,7 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() =>
-        Assert.Equal((3U, 4U, 5U), (LogProtocol.LeasesAndProofs, LogProtocol.ManyJobs, LogProtocol.TimeJumps));
+        Assert.Equal((3U, 4U, 5U), (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps));
 
     /// <returns>What follows the equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -82,9 +82,9 @@ public sealed partial class RuleTests
             }
         }
 
-        for (int client = 0; client < Limits.ClientsMax; client++)
+        for (int client = 0; client < Limits.MaxClients; client++)
         {
-            outcomes.AppendData(Encoding.UTF8.GetBytes(string.Join(' ', machine.Tables.Senders.Of(client))));
+            outcomes.AppendData(Encoding.UTF8.GetBytes(string.Join(' ', machine.Tables.Producers.Of(client))));
         }
 
         return $" {machine.Tables.Digest:x32} {Convert.ToHexStringLower(outcomes.GetHashAndReset()[..8])}\n  "

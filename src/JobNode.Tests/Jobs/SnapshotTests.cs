@@ -141,7 +141,7 @@ public sealed class SnapshotTests
     {
         var machine = new JobStateMachine();
         machine.Apply(
-            new Command { Enqueue = new Job { Id = Number(1), Digest = Digest(0), Iterations = 1 } }, Limits.TimeMsMax + 1);
+            new Command { Enqueue = new Job { Id = Number(1), Digest = Digest(0), Iterations = 1 } }, Limits.MaxTimeMs + 1);
         byte[] backup = Write(new JobSnapshot(machine.Tables));
         Assert.Throws<InvalidDataException>(() => JobSnapshot.Read(new MemoryStream(backup)));
     }

@@ -23,21 +23,21 @@ public sealed class ForeignClusterTests
         });
         await cluster.StartAsync(0);
         await cluster.EnqueueAsync(0);
-        string backup = Path.Combine(cluster.OptionsOf(0).DataFolder, "backup");
+        string backup = Path.Combine(cluster.OptionsOf(0).DataDirectory, "backup");
         JobSnapshot state = cluster.JobsOf(0).Freeze().State;
         await using (FileStream stream = File.Create(backup))
         {
             state.Write(stream);
         }
 
-        await OfflineData.RestoreAsync(backup, cluster.OptionsOf(1).DataFolder);
+        await OfflineData.RestoreAsync(backup, cluster.OptionsOf(1).DataDirectory);
         await cluster.StartAsync(1);
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLife>(1).SetsLogAside
-                || (cluster.Get<Formation>(1).MustGiveUpJobs && cluster.Get<Roster>(1).Report is not null),
+            () => cluster.Get<NodeLifetime>(1).WillArchiveLog
+                || (cluster.Get<ClusterJoiner>(1).MustDrainToJoin && cluster.Get<ClusterMonitor>(1).Report is not null),
             "it has found the other cluster");
 
-        Assert.False(cluster.Get<NodeLife>(1).SetsLogAside);
+        Assert.False(cluster.Get<NodeLifetime>(1).WillArchiveLog);
         Assert.False(cluster.Get<ClusterIdentity>(1).MayFollow);
         await AssertRefusedAsync(cluster, from: 1, to: 0);
     }
@@ -52,7 +52,7 @@ public sealed class ForeignClusterTests
         });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(1);
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<Roster>(1).Report is not null, "it has joined");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<ClusterMonitor>(1).Report is not null, "it has joined");
 
         await cluster.StopAsync(0);
         cluster.Wipe(0);
@@ -62,8 +62,8 @@ public sealed class ForeignClusterTests
             () => "the worker says so");
 
         await AssertRefusedAsync(cluster, from: 1, to: 0);
-        Assert.NotNull(await cluster.Get<Formation>(1).AdmitAsync(cluster.Get<VoterLog>(0).History, [], CancellationToken.None));
-        Assert.DoesNotContain(cluster.Get<WorkDesk>(0).Report?.Members ?? [], member => !member.IsVoter);
+        Assert.NotNull(await cluster.Get<ClusterJoiner>(1).AdmitAsync(cluster.Get<RaftLog>(0).ClusterId, [], CancellationToken.None));
+        Assert.DoesNotContain(cluster.Get<SchedulerService>(0).Report?.Members ?? [], member => !member.IsVoter);
     }
 
     [Fact]
@@ -74,17 +74,17 @@ public sealed class ForeignClusterTests
         await cluster.EnqueueAsync(0);
         var identity = cluster.Get<ClusterIdentity>(0);
 
-        Assert.Equal((true, false), Judge(new() { Founders = { identity.Id, "b" } }));
-        Assert.Equal((false, true), Judge(new() { Founders = { "a", "b" } }));
-        Assert.Equal((true, false), Judge(new() { VoterName = cluster.Get<DataFolder>(0).VoterName!.ToString() }));
+        Assert.Equal((true, false), Judge(new() { BootstrapIds = { identity.Id, "b" } }));
+        Assert.Equal((false, true), Judge(new() { BootstrapIds = { "a", "b" } }));
+        Assert.Equal((true, false), Judge(new() { VoterName = cluster.Get<DataDirectory>(0).VoterName!.ToString() }));
         Assert.Equal((false, false), Judge(new() { VoterName = "http://node-b/" }));
 
-        (bool IsOwn, bool IsForeign) Judge(GreetingReply node) => (identity.IsOwn(node), identity.IsForeign(node));
+        (bool IsOwn, bool IsForeign) Judge(GreetReply node) => (identity.IsOwn(node), identity.IsForeign(node));
     }
 
     private static async Task AssertRefusedAsync(ClusterUnderTest cluster, int from, int to)
     {
         Nodes.NodesClient other = cluster.Get<ClusterNetwork>(from).ClientOf(cluster.OptionsOf(to).ClusterListen.ToString());
-        await Assert.ThrowsAsync<RpcException>(async () => await other.ShareLogbookAsync(new LogbookPages()));
+        await Assert.ThrowsAsync<RpcException>(async () => await other.ShareLogbookAsync(new EventHistoryData()));
     }
 }

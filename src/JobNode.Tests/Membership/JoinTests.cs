@@ -23,16 +23,16 @@ public sealed class JoinTests
         });
         await cluster.StartAsync(0);
         await cluster.WaitForLeaderAsync();
-        (string history, string name) = (cluster.Get<VoterLog>(0).History, $"{cluster.Get<DataFolder>(0).VoterName}");
+        (string history, string name) = (cluster.Get<RaftLog>(0).ClusterId, $"{cluster.Get<DataDirectory>(0).VoterName}");
         await cluster.StopAsync(0);
         await cluster.StartAsync(1);
-        Assert.Null(await cluster.Get<Formation>(1).AdmitAsync(history, [name], default));
-        await cluster.Get<VoterLog>(1).VoteAsync(term, []);
+        Assert.Null(await cluster.Get<ClusterJoiner>(1).AdmitAsync(history, [name], default));
+        await cluster.Get<RaftLog>(1).VoteAsync(term, []);
 
         await cluster.StopAsync(1);
         await cluster.StartAsync(1);
 
-        Assert.Equal(term, cluster.Get<VoterLog>(1).Term);
+        Assert.Equal(term, cluster.Get<RaftLog>(1).Term);
         await cluster.StartAsync(0);
         await cluster.UntilVotersAsync(0, 1);
     }
@@ -44,10 +44,10 @@ public sealed class JoinTests
     [InlineData(3, 3, "b")]
     public void A_node_that_fails_to_catch_up_does_not_keep_out_the_others(int failuresOfB, int failuresOfC, string next)
     {
-        KnownNode[] nodes = [.. ((string[])["a", "b", "c"]).Select(id => new KnownNode(
+        NodeInfo[] nodes = [.. ((string[])["a", "b", "c"]).Select(id => new NodeInfo(
             new Member { Id = id, Address = id, VoterName = $"{VoterName.Of(id)}" }, TimeSpan.Zero))];
         var failures = new Dictionary<string, int> { ["b"] = failuresOfB, ["c"] = failuresOfC };
 
-        Assert.Equal(next, MemberKeeper.Plan(["node-a"], [], nodes, "node-a", TimeSpan.FromMinutes(5), failures)?.Node.Id);
+        Assert.Equal(next, VoterReconciler.Plan(["node-a"], [], nodes, "node-a", TimeSpan.FromMinutes(5), failures)?.Node.Id);
     }
 }

@@ -24,7 +24,7 @@ public sealed class LeadershipTests : IDisposable
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
-        CancellationToken leading = await cluster.Get<Leadership>(leader).WaitAsync(default);
+        CancellationToken leading = await cluster.Get<RaftNode>(leader).WaitForLeadershipAsync(default);
         leading.Register(_mayEnd.Wait);
 
         await cluster.Get<IRaftCluster>(leader).ResignAsync(default).AsTask().WaitAsync(Patience);
@@ -43,12 +43,12 @@ public sealed class LeadershipTests : IDisposable
         await cluster.UntilVotersAsync(0, 1, 2);
         await cluster.AssertEqualAsync();
         await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1), cluster.StopAsync(2));
-        await using (LogUnderTest cutOff = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataFolder))
+        await using (LogUnderTest cutOff = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataDirectory))
         {
             await cutOff.Log.SyncAsync(cutOff.Log.Append(cutOff.Log.Term, new Entry().ToByteArray(), proposed: null));
         }
 
-        await using (LogUnderTest voter = await LogUnderTest.OpenAsync(cluster.OptionsOf(1).DataFolder))
+        await using (LogUnderTest voter = await LogUnderTest.OpenAsync(cluster.OptionsOf(1).DataDirectory))
         {
             await voter.Log.VoteAsync(voter.Log.Term + 2, []);
         }
@@ -64,11 +64,11 @@ public sealed class LeadershipTests : IDisposable
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        Leadership leadership = cluster.Get<Leadership>(0);
+        RaftNode leadership = cluster.Get<RaftNode>(0);
 
-        cluster.Get<VoterLog>(0).Fail(new IOException("The disk has failed."));
+        cluster.Get<RaftLog>(0).Fail(new IOException("The disk has failed."));
 
-        Assert.False(await leadership.ConfirmAsync(default));
+        Assert.False(await leadership.ReadBarrierAsync(default));
     }
 
     [Fact]
@@ -100,9 +100,9 @@ public sealed class LeadershipTests : IDisposable
     [Fact]
     public async Task Closing_a_stream_to_the_last_leader_does_not_wait_for_the_end_of_its_call()
     {
-        var stream = new LeaderStream(new Nodes.NodesClient(new SlowToEnd(_mayEnd)));
+        var stream = new CommandStreamClient(new Nodes.NodesClient(new SlowToEnd(_mayEnd)));
         await Task.Run(stream.Dispose).WaitAsync(Patience);
-        Assert.True(stream.HasEnded);
+        Assert.True(stream.IsClosed);
         _mayEnd.Set();
     }
 

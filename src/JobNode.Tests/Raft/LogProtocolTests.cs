@@ -25,11 +25,11 @@ public sealed class LogProtocolTests
     public void The_log_has_only_what_all_voters_understand_even_the_one_that_is_about_to_be_added(string nodes, uint common)
     {
         Report report = ReportOf(nodes);
-        LogProtocol.Decide(report, "joining", used: 0);
+        LogProtocol.Negotiate(report, "joining", required: 0);
         Assert.Equal(common, report.Totals.Protocol);
 
         // All voters understood them, or they would not be there.
-        LogProtocol.Decide(report, "joining", used: LogProtocol.LeasesAndProofs);
+        LogProtocol.Negotiate(report, "joining", required: LogProtocol.LeasesAndProofs);
         Assert.Equal(LogProtocol.LeasesAndProofs, report.Totals.Protocol);
     }
 
@@ -47,19 +47,19 @@ public sealed class LogProtocolTests
         string root = Directory.CreateTempSubdirectory("jobnode").FullName;
         try
         {
-            using var folder = new DataFolder(root);
-            folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
+            using var folder = new DataDirectory(root);
+            folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
             folder.KnownVoters = ["node-a 10.0.0.2:5001", "10.0.0.3:5001"];
             var self = new NodeAddress("10.0.0.1:5001", "10.0.0.1:5001", "10.0.0.1:5000", []);
-            var book = new AddressBook(folder, self);
-            Assert.Equal(0U, book.ProtocolOf("node-a"));
+            var addresses = new AddressBook(folder, self);
+            Assert.Equal(0U, addresses.ProtocolOf("node-a"));
 
-            book.LearnProtocols([new() { VoterName = "http://node-a/", Protocol = 2 }, new() { Address = "10.0.0.3:5001" }]);
-            book.LearnProtocols([new() { VoterName = "http://node-a/" }]);
+            addresses.LearnProtocols([new() { VoterName = "http://node-a/", Protocol = 2 }, new() { Address = "10.0.0.3:5001" }]);
+            addresses.LearnProtocols([new() { VoterName = "http://node-a/" }]);
 
-            book = new AddressBook(folder, self);
-            Assert.Equal((2U, 0U), (book.ProtocolOf("node-a"), book.ProtocolOf("10.0.0.3:5001")));
-            Assert.Equal(["10.0.0.2:5001", "10.0.0.3:5001"], book.OfVoters.Order());
+            addresses = new AddressBook(folder, self);
+            Assert.Equal((2U, 0U), (addresses.ProtocolOf("node-a"), addresses.ProtocolOf("10.0.0.3:5001")));
+            Assert.Equal(["10.0.0.2:5001", "10.0.0.3:5001"], addresses.VoterAddresses.Order());
 
             // Earlier versions read the first and the last word.
             Assert.Contains("node-a 2 10.0.0.2:5001", folder.KnownVoters);
@@ -93,7 +93,7 @@ public sealed class LogProtocolTests
         async Task UntilProtocolsAreSavedAsync(int node)
         {
             await ClusterUnderTest.UntilAsync(
-                () => cluster.Get<VoterLog>(node).Voters.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
+                () => cluster.Get<RaftLog>(node).Voters.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
                 "the protocols are known");
 
             // It runs after all earlier writes.
@@ -116,10 +116,10 @@ public sealed class LogProtocolTests
     [Fact]
     public void The_node_to_update_is_named()
     {
-        Assert.Equal("", new[] { new Member { Protocol = LogProtocol.Own } }.FindOutdated());
+        Assert.Equal("", new[] { new Member { Protocol = LogProtocol.Current } }.FindOutdated());
         var old = new Member { Protocol = 2, Version = "0.5.0", Address = "10.0.0.2:5001", ApiAddress = "10.0.0.2:5000" };
         Assert.Equal(
-            "10.0.0.2:5000, which runs jobnode 0.5.0", new[] { new Member { Protocol = LogProtocol.Own }, old }.FindOutdated());
+            "10.0.0.2:5000, which runs jobnode 0.5.0", new[] { new Member { Protocol = LogProtocol.Current }, old }.FindOutdated());
     }
 
     [Fact]

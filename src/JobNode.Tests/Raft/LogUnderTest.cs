@@ -14,24 +14,24 @@ namespace JobNode.Tests.Raft;
 internal sealed class LogUnderTest : IAsyncDisposable
 {
     private readonly LogApplier _applier;
-    private readonly RaftLog _raft;
+    private readonly LogAdapter _raft;
 
     private LogUnderTest(string folder, long bytesPerFile, int entriesPerSnapshot)
     {
-        (Folder, EntriesPerSnapshot) = (new DataFolder(folder), entriesPerSnapshot);
+        (Folder, EntriesPerSnapshot) = (new DataDirectory(folder), entriesPerSnapshot);
         Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
-        Log = new VoterLog(Folder, bytesPerFile);
-        _applier = new LogApplier(Log, Jobs, new EntryClock(new SteadyClock(TimeProvider.System)), TimeProvider.System);
-        _raft = new RaftLog(Folder, Jobs, Log, _applier);
+        Log = new RaftLog(Folder, bytesPerFile);
+        _applier = new LogApplier(Log, Jobs, new EntryClock(new DebouncedClock(TimeProvider.System)), TimeProvider.System);
+        _raft = new LogAdapter(Folder, Jobs, Log, _applier);
     }
 
-    public DataFolder Folder { get; }
+    public DataDirectory Folder { get; }
 
     public int EntriesPerSnapshot { get; }
 
     public ReplicatedJobs Jobs { get; }
 
-    public VoterLog Log { get; }
+    public RaftLog Log { get; }
 
     /// <summary>Why a snapshot could not be written, or null.</summary>
     public Exception? SnapshotFailure { get; private set; }

@@ -54,7 +54,7 @@ public sealed class ReplicatorTests : IDisposable
 
         Task UntilStreamsAsync(bool reachMajority) => ClusterUnderTest.UntilAsync(
             () => cluster.Leader() is >= 0 and int leader
-                && cluster.Get<Replicator>(leader).ReachesMajority == reachMajority,
+                && cluster.Get<Replicator>(leader).StreamsToQuorum == reachMajority,
             $"the streams {(reachMajority ? "reach" : "do not reach")} a majority");
     }
 
@@ -67,13 +67,13 @@ public sealed class ReplicatorTests : IDisposable
         long term = leader.Log.Term;
         long index = leader.Log.Append(term, LogUnderTest.EntryOf(term).Content.ToArray(), proposed: null);
 
-        Assert.False(leader.Log.CommitStored(term, (_, voter) => voter == cluster.NameOf(1) ? index : 0));
-        Assert.Equal(0, leader.Log.Committed);
+        Assert.False(leader.Log.CommitByQuorum(term, (_, voter) => voter == cluster.NameOf(1) ? index : 0));
+        Assert.Equal(0, leader.Log.CommitIndex);
 
         await leader.Log.SyncAsync(index);
-        Assert.True(leader.Log.CommitStored(
+        Assert.True(leader.Log.CommitByQuorum(
             term, (_, voter) => voter == cluster.NameOf(1) || voter == cluster.NameOf(4) ? index : 0));
-        Assert.Equal(index, leader.Log.Committed);
+        Assert.Equal(index, leader.Log.CommitIndex);
     }
 
     [Fact]
@@ -83,12 +83,12 @@ public sealed class ReplicatorTests : IDisposable
         await log.Raft.UpdateTermAsync(2, resetLastVote: true);
         ByteString entry = ByteString.CopyFrom(LogUnderTest.EntryOf(term: 2).Content.Span);
 
-        Assert.Equal(0, log.Log.Store(new NewEntries { Term = 2, First = 1, Entries = { entry } }));
+        Assert.Equal(0, log.Log.HandleAppend(new AppendRequest { Term = 2, First = 1, Entries = { entry } }));
         await log.AppendAsync(1, 1, 2);
-        Assert.Equal(0, log.Log.Store(new NewEntries { Term = 1, First = 3, Entries = { entry } }));
-        Assert.Equal(2, log.Log.Store(new NewEntries { Term = 2, First = 4, Entries = { entry } }));
-        Assert.Equal(4, log.Log.Store(new NewEntries { Term = 2, First = 3, Entries = { entry, entry } }));
-        Assert.Equal(4, log.Log.Store(new NewEntries { Term = 2, First = 3, Entries = { entry } }));
+        Assert.Equal(0, log.Log.HandleAppend(new AppendRequest { Term = 1, First = 3, Entries = { entry } }));
+        Assert.Equal(2, log.Log.HandleAppend(new AppendRequest { Term = 2, First = 4, Entries = { entry } }));
+        Assert.Equal(4, log.Log.HandleAppend(new AppendRequest { Term = 2, First = 3, Entries = { entry, entry } }));
+        Assert.Equal(4, log.Log.HandleAppend(new AppendRequest { Term = 2, First = 3, Entries = { entry } }));
         Assert.Equal([1, 2, 2, 2], await log.ReadTermsAsync());
     }
 
@@ -99,7 +99,7 @@ public sealed class ReplicatorTests : IDisposable
     private sealed class RandomVoters(VotersUnderTest voters, int seed)
     {
         private readonly Random _random = new(seed);
-        private readonly List<(int From, int To, NewEntries Message)> _underWay = [];
+        private readonly List<(int From, int To, AppendRequest Message)> _inFlight = [];
         private readonly List<long> _committedTerms = [];
         private int _elected;
 
@@ -137,16 +137,16 @@ public sealed class ReplicatorTests : IDisposable
                     await voters.CatchUpAsync(one, other);
                     break;
                 case < 70 when one != other && Leads(one):
-                    if (Logs[one].Log.ReadNew(term, _random.NextInt64(Logs[one].Log.LastIndex + 2)) is { } message)
+                    if (Logs[one].Log.CreateAppendRequest(term, _random.NextInt64(Logs[one].Log.LastIndex + 2)) is { } message)
                     {
-                        _underWay.Add((one, other, message));
+                        _inFlight.Add((one, other, message));
                     }
 
                     break;
                 default:
-                    if (_underWay.Count > 0)
+                    if (_inFlight.Count > 0)
                     {
-                        await DeliverAsync(_random.Next(_underWay.Count));
+                        await DeliverAsync(_random.Next(_inFlight.Count));
                     }
 
                     break;
@@ -158,7 +158,7 @@ public sealed class ReplicatorTests : IDisposable
         {
             foreach (LogUnderTest log in Logs)
             {
-                long committed = log.Log.Committed;
+                long committed = log.Log.CommitIndex;
                 if (committed == 0)
                 {
                     continue;
@@ -177,14 +177,14 @@ public sealed class ReplicatorTests : IDisposable
             }
         }
 
-        private bool Leads(int voter) => Logs[voter].Log is var log && log.ReadNew(log.Term, 0) is not null && log.LastIndex > 0;
+        private bool Leads(int voter) => Logs[voter].Log is var log && log.CreateAppendRequest(log.Term, 0) is not null && log.LastIndex > 0;
 
         private async Task DeliverAsync(int number)
         {
-            (int from, int to, NewEntries message) = _underWay[number];
+            (int from, int to, AppendRequest message) = _inFlight[number];
             if (_random.Next(4) > 0)
             {
-                _underWay.RemoveAt(number);
+                _inFlight.RemoveAt(number);
             }
 
             await voters.DeliverAsync(from, to, message, isAnswerLost: _random.Next(5) == 0);

@@ -22,7 +22,7 @@ public sealed class ScenarioTests : IDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly StringBuilder _text = new();
     private readonly Dictionary<int, string> _shown = [];
-    private readonly Queue<(int From, int To, NewEntries Message)> _late = [];
+    private readonly Queue<(int From, int To, AppendRequest Message)> _late = [];
     private readonly HashSet<int> _away = [];
     private readonly HashSet<int> _upgraded = [];
     private readonly Dictionary<int, (string Address, AddressBook Book)> _places = [];
@@ -97,13 +97,13 @@ public sealed class ScenarioTests : IDisposable
                 await _voters.CatchUpAsync(who[0], who[1]);
                 break;
             case ["change", ..]:
-                VoterLog changed = _voters.Logs[who[0]].Log;
+                RaftLog changed = _voters.Logs[who[0]].Log;
                 await changed.SyncAsync(changed.Append(
                     changed.Term, [.. who[1..].Select(voter => (byte)voter)], proposed: null, isConfiguration: true));
                 break;
             case ["count", ..]:
                 // While the voters change, DotNext counts, and the new ones count already.
-                VoterLog counted = _voters.Logs[who[0]].Log;
+                RaftLog counted = _voters.Logs[who[0]].Log;
                 byte[] voters = counted.FindConfiguration(counted.LastIndex)!.Content.ToArray();
                 await _voters.Logs[who[0]].Raft.CommitAsync(
                     voters.Select(voter => _voters.Logs[voter].Log.LastIndex).Order().ElementAt((voters.Length - 1) / 2));
@@ -120,7 +120,7 @@ public sealed class ScenarioTests : IDisposable
                 Say($"{who[0] + 1} → {who[1] + 1} is on its way");
                 break;
             case ["arrive"]:
-                (int from, int to, NewEntries message) = _late.Dequeue();
+                (int from, int to, AppendRequest message) = _late.Dequeue();
                 await DeliverAsync(from, to, message);
                 break;
             case ["wipe", ..]:
@@ -145,9 +145,9 @@ public sealed class ScenarioTests : IDisposable
                 Report();
                 break;
             case ["start", _, "at", string address]:
-                var book = new AddressBook(_voters.Logs[who[0]].Folder, new NodeAddress(address, address, "", []));
-                book.LearnVoters([.. Enumerable.Range(0, _voters.Logs.Count).Select(_voters.NameOf)]);
-                _places[who[0]] = (address, book);
+                var addresses = new AddressBook(_voters.Logs[who[0]].Folder, new NodeAddress(address, address, "", []));
+                addresses.LearnVoters([.. Enumerable.Range(0, _voters.Logs.Count).Select(_voters.NameOf)]);
+                _places[who[0]] = (address, addresses);
                 break;
             case ["hear", ..]:
                 _places[who[0]].Book.Learn(_voters.NameOf(who[1]), _places[who[1]].Address);
@@ -162,7 +162,7 @@ public sealed class ScenarioTests : IDisposable
 
     private async Task WriteAsync(int leader, string name)
     {
-        VoterLog log = _voters.Logs[leader].Log;
+        RaftLog log = _voters.Logs[leader].Log;
         byte[] entry = new Entry { TimeMs = 1, Commands = { new Command { Release = name } } }.ToByteArray();
         try
         {
@@ -175,13 +175,13 @@ public sealed class ScenarioTests : IDisposable
     }
 
     /// <summary>Returns what the leader sends after the last entry that the other one has.</summary>
-    private NewEntries Next(int leader, int other)
+    private AppendRequest Next(int leader, int other)
     {
-        VoterLog log = _voters.Logs[leader].Log;
-        return log.ReadNew(log.Term, _voters.Logs[other].Log.LastIndex + 1)!;
+        RaftLog log = _voters.Logs[leader].Log;
+        return log.CreateAppendRequest(log.Term, _voters.Logs[other].Log.LastIndex + 1)!;
     }
 
-    private async Task DeliverAsync(int from, int to, NewEntries message)
+    private async Task DeliverAsync(int from, int to, AppendRequest message)
     {
         string content = string.Join(' ', message.Entries.Select(entry => NameOf(Entry.Parser.ParseFrom(entry))));
         Say($"{from + 1} → {to + 1}  term {message.Term}, from {message.First} on: {content}; committed: {message.Committed}");
@@ -200,7 +200,7 @@ public sealed class ScenarioTests : IDisposable
             Protocol = LogProtocol.LeasesAndProofs - (_upgraded.Contains(voter) ? 0u : 1u),
         })];
         var report = new Report { Members = { members }, Totals = new Totals() };
-        LogProtocol.Decide(report, admitted: null, used: 0);
+        LogProtocol.Negotiate(report, learner: null, required: 0);
         Say($"leases are {(report.Totals.Protocol >= LogProtocol.LeasesAndProofs ? "allowed"
             : $"refused because of {report.Totals.Outdated}")}");
         bool mayOldJoin = LogProtocol.MayJoin(new Member { Protocol = LogProtocol.LeasesAndProofs - 1 }, members);
@@ -215,10 +215,10 @@ public sealed class ScenarioTests : IDisposable
         {
             await log.ApplyAsync();
             long inSnapshot = log.EntriesPerSnapshot == EntriesPerSnapshot
-                ? log.Log.Applied / EntriesPerSnapshot * EntriesPerSnapshot : 0;
+                ? log.Log.AppliedIndex / EntriesPerSnapshot * EntriesPerSnapshot : 0;
             await ClusterUnderTest.UntilAsync(
                 () => (log.Jobs.Snapshot?.Index ?? 0) >= inSnapshot, $"there is a snapshot up to entry {inSnapshot}");
-            if (log.Log.FindConfiguration(log.Log.Applied) is { } change)
+            if (log.Log.FindConfiguration(log.Log.AppliedIndex) is { } change)
             {
                 log.Log.Voters = [.. change.Content.ToArray().Select(voter => _voters.NameOf(voter))];
             }
@@ -233,19 +233,19 @@ public sealed class ScenarioTests : IDisposable
     {
         for (int voter = 0; voter < _voters.Logs.Count; voter++)
         {
-            VoterLog log = _voters.Logs[voter].Log;
+            RaftLog log = _voters.Logs[voter].Log;
             long inSnapshot = _voters.Logs[voter].Jobs.Snapshot?.Index ?? 0;
-            string end(long index) => index == log.Committed ? " |" : "";
+            string end(long index) => index == log.CommitIndex ? " |" : "";
             IEnumerable<string> entries = log.Read(inSnapshot + 1, log.LastIndex)!.Select(
                 entry => $"{(entry.IsConfiguration ? "change" : NameOf(entry.Commands))}/{entry.Term}{end(entry.Index)}");
             string snapshot = inSnapshot > 0 ? $"(snapshot of {inSnapshot}){end(inSnapshot)} " : "";
             ShowIfNew(voter, $"{voter + 1}: term {log.Term}  {snapshot}{string.Join(' ', entries)}".TrimEnd());
         }
 
-        foreach ((int voter, (_, AddressBook book)) in _places)
+        foreach ((int voter, (_, AddressBook addresses)) in _places)
         {
             IEnumerable<string> others = _places.Keys.Where(other => other != voter).Order().Select(
-                other => $"{other + 1} at {book.Find(_voters.NameOf(other)) ?? "an unknown address"}");
+                other => $"{other + 1} at {addresses.Find(_voters.NameOf(other)) ?? "an unknown address"}");
             ShowIfNew(-1 - voter, $"{voter + 1} looks for {(others.Any() ? string.Join(", ", others) : "nobody")}");
         }
     }

@@ -18,7 +18,7 @@ internal sealed class SimulatedVoter
     {
         _log = log;
         Wall = new JumpingClock(real);
-        Clock = new EntryClock(new SteadyClock(Wall));
+        Clock = new EntryClock(new DebouncedClock(Wall));
     }
 
     public JumpingClock Wall { get; }
@@ -30,7 +30,7 @@ internal sealed class SimulatedVoter
     /// <summary>Whether all voters understand <see cref="LogProtocol.TimeJumps"/>.</summary>
     public bool MayMoveLeases { get; init; } = true;
 
-    public void Restart() => (_machine, _applied, Clock) = (new(), 0, new EntryClock(new SteadyClock(Wall)));
+    public void Restart() => (_machine, _applied, Clock) = (new(), 0, new EntryClock(new DebouncedClock(Wall)));
 
     /// <returns>The outcome of the last command, if there was any.</returns>
     public Outcome? CatchUp()
@@ -39,7 +39,7 @@ internal sealed class SimulatedVoter
         for (; _applied < _log.Count; _applied++)
         {
             last = _machine.Apply(_log[_applied]).Outcomes[^1];
-            Clock.Note(Tables.LastTimeMs);
+            Clock.OnApplied(Tables.LastTimeMs);
         }
 
         return last;

@@ -29,7 +29,7 @@ public sealed class SlowLinkTests
         await FillAsync(cluster);
         if (hasNewLeader)
         {
-            await cluster.Get<Handover>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
+            await cluster.Get<LeadershipTransfer>(await cluster.WaitForLeaderAsync()).TransferAsync([]);
         }
 
         int port = cluster.OptionsOf(slow).ClusterListen.Port;
@@ -41,7 +41,7 @@ public sealed class SlowLinkTests
         await cluster.StartAsync(slow);
         await cluster.AssertEqualAsync();
 
-        Assert.InRange(cluster.Get<VoterLog>(slow).Progress.Steps, 1, long.MaxValue);
+        Assert.InRange(cluster.Get<RaftLog>(slow).Progress.Steps, 1, long.MaxValue);
         Assert.InRange(cluster.Network.BytesTo(port), Entries * EntryBytes, Entries * EntryBytes * 3 / 2);
     }
 
@@ -70,13 +70,13 @@ public sealed class SlowLinkTests
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
         using var voter = new Voter(() => counts ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
         using var network = new ClusterNetwork(
-            "http", () => voter, cluster.Get<NodeAddress>(0), cluster.Get<VoterLog>(0), cluster.Get<AddressBook>(0), time);
+            "http", () => voter, cluster.Get<NodeAddress>(0), cluster.Get<RaftLog>(0), cluster.Get<AddressBook>(0), time);
 
         // The voter answers at once, so everything happens on the thread that advances the clock.
         await Task.Run(async () =>
         {
             Task<bool> watch = network.WatchAsync(
-                cluster.Get<Formation>(0).Name, new TaskCompletionSource().Task, bytes, CancellationToken.None);
+                cluster.Get<ClusterJoiner>(0).Name, new TaskCompletionSource().Task, bytes, CancellationToken.None);
             for (int second = 0; second < 1_000 && !watch.IsCompleted; second++)
             {
                 time.Advance(TimeSpan.FromSeconds(1));
@@ -102,7 +102,7 @@ public sealed class SlowLinkTests
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
             Task.FromResult(progress() is { } steps
-                ? new HttpResponseMessage { Headers = { { Progress.Header, steps } } }
+                ? new HttpResponseMessage { Headers = { { TransferProgress.Header, steps } } }
                 : new HttpResponseMessage(HttpStatusCode.NotFound));
     }
 }

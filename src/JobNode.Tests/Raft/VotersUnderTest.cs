@@ -80,7 +80,7 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
             await Logs[follower].Raft.UpdateTermAsync(term, resetLastVote: true);
         }
 
-        long next = Logs[follower].Log.Committed + 1;
+        long next = Logs[follower].Log.CommitIndex + 1;
         long last = Logs[leader].Log.LastIndex;
         if (next <= last && Logs[leader].Log.Read(next, last) is [])
         {
@@ -95,14 +95,14 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
 
     /// <summary>Delivers new entries that a leader has sent directly, and commits them there if the answer arrives.</summary>
     /// <returns>The answer.</returns>
-    public async Task<long> DeliverAsync(int from, int to, NewEntries message, bool isAnswerLost = false)
+    public async Task<long> DeliverAsync(int from, int to, AppendRequest message, bool isAnswerLost = false)
     {
-        long index = Logs[to].Log.Store(message);
+        long index = Logs[to].Log.HandleAppend(message);
         if (!isAnswerLost)
         {
             (int, long, string) key = (from, message.Term, NameOf(to));
             _stored[key] = Math.Max(index, _stored.GetValueOrDefault(key));
-            Logs[from].Log.CommitStored(message.Term, (_, voter) => _stored.GetValueOrDefault((from, message.Term, voter)));
+            Logs[from].Log.CommitByQuorum(message.Term, (_, voter) => _stored.GetValueOrDefault((from, message.Term, voter)));
         }
 
         return index;
@@ -132,7 +132,7 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
     {
         LogUnderTest log = await LogUnderTest.OpenAsync(
             Path.Combine(folder, $"{voter}"), bytesPerFile: Math.Min(64 << 20, entriesPerSnapshot), entriesPerSnapshot);
-        log.Folder.NameVoter(new Uri("http://127.0.0.1/"));
+        log.Folder.ResolveVoterName(new Uri("http://127.0.0.1/"));
         return log;
     }
 }

@@ -59,29 +59,29 @@ public sealed class DispatcherTests
     [Fact]
     public void A_paused_job_saves_its_progress_makes_room_for_others_and_goes_on_from_there()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(2, Long);
         Assign();
-        hand.TakeOutbox();
+        worker.TakeOutbox();
         Change(ChangeKind.Pause, first: 1, count: 1);
-        Return(hand, done: 5_000);
+        Return(worker, done: 5_000);
         Assign();
-        Assert.Equal(RandomCommands.Number(2), Assert.Single(hand.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(2), Assert.Single(worker.Jobs).Id.ToBytes());
         Job saved = Assert.Single(_decisions.Commands).Checkpoint;
         Assert.Equal((RandomCommands.Number(1), 5_000UL), (saved.Id, saved.Done));
 
-        hand.TakeOutbox();
+        worker.TakeOutbox();
         Change(ChangeKind.Pause, first: 2, count: 1);
-        Return(hand, done: 6_000);
+        Return(worker, done: 6_000);
         Change(ChangeKind.Resume, first: 1, count: 1);
         Assign();
-        Assert.Equal(5_000UL, Assert.Single(hand.Jobs).Done);
+        Assert.Equal(5_000UL, Assert.Single(worker.Jobs).Done);
     }
 
     [Fact]
     public void Paused_jobs_do_not_hold_up_the_next_one_and_go_on_where_they_were_when_resumed()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(20_000, Long);
         for (int first = 1; first <= 20_000; first += 4_000)
         {
@@ -90,19 +90,19 @@ public sealed class DispatcherTests
 
         Enqueue(1, Long);
         Assign();
-        Assert.Equal(RandomCommands.Number(20_001), Assert.Single(hand.Jobs).Id.ToBytes());
-        Assert.InRange(_machine.Tables.Pending[Limits.PriorityMax]!.Looks, 0, 1_000);
+        Assert.Equal(RandomCommands.Number(20_001), Assert.Single(worker.Jobs).Id.ToBytes());
+        Assert.InRange(_machine.Tables.Pending[Limits.MaxPriority]!.ScanSteps, 0, 1_000);
 
         Change(ChangeKind.Cancel, first: 20_001, count: 1);
         Change(ChangeKind.Resume, first: 9, count: 2);
         Assign();
-        Assert.Equal(RandomCommands.Number(9), Assert.Single(hand.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(9), Assert.Single(worker.Jobs).Id.ToBytes());
     }
 
     [Fact]
     public void A_job_that_waits_goes_first_once_it_has_a_higher_priority()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Enqueue(5, Long);
@@ -110,36 +110,36 @@ public sealed class DispatcherTests
         Change(ChangeKind.Priority, first: 5, count: 1, priority: 3);
         Change(ChangeKind.Cancel, first: 1, count: 1);
         Assign();
-        Assert.Equal(RandomCommands.Number(5), Assert.Single(hand.Jobs).Id.ToBytes());
+        Assert.Equal(RandomCommands.Number(5), Assert.Single(worker.Jobs).Id.ToBytes());
     }
 
     [Fact]
     public void Jobs_spread_over_all_threads_before_they_share_lanes_and_their_number_is_limited()
     {
-        WorkerHand[] hands = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
+        WorkerState[] workers = [Join("a", threads: 2, lanes: 16), Join("b", threads: 2, lanes: 16)];
         Enqueue(4, Long);
         Assign();
-        Assert.Equal([2, 2], hands.Select(hand => hand.Jobs.Count));
+        Assert.Equal([2, 2], workers.Select(worker => worker.Jobs.Count));
         Enqueue(28, Long);
         Assign();
-        Assert.Equal([16, 16], hands.Select(hand => hand.Jobs.Count));
+        Assert.Equal([16, 16], workers.Select(worker => worker.Jobs.Count));
         Enqueue(100, Long);
         Assign();
-        Assert.Equal([16, 16], hands.Select(hand => hand.Jobs.Count));
+        Assert.Equal([16, 16], workers.Select(worker => worker.Jobs.Count));
 
         // There is still room for short ones.
         Enqueue(1, 1_000);
         Assign();
-        Assert.Equal(1, hands.Sum(hand => hand.Jobs.Count(job => job.IsShort)));
+        Assert.Equal(1, workers.Sum(worker => worker.Jobs.Count(job => job.IsShort)));
     }
 
     [Fact]
     public void A_node_that_joins_gets_the_waiting_jobs_at_once_and_then_its_share_of_the_running_ones()
     {
-        WorkerHand first = Join("a", threads: 1, lanes: 16, isOneCore: true);
+        WorkerState first = Join("a", threads: 1, lanes: 16, isOneCore: true);
         Enqueue(24, Long);
         Assign();
-        WorkerHand second = Join("b", threads: 1, lanes: 16, isOneCore: true);
+        WorkerState second = Join("b", threads: 1, lanes: 16, isOneCore: true);
         Assign();
         Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
 
@@ -156,15 +156,15 @@ public sealed class DispatcherTests
     [Fact]
     public void A_starved_worker_loses_all_jobs_even_if_it_never_reports_them_and_gets_new_ones_once_it_has_recovered()
     {
-        WorkerHand starved = Join("a", threads: 2, lanes: 2);
+        WorkerState starved = Join("a", threads: 2, lanes: 2);
         Enqueue(1, Long);
         Enqueue(1, 1_000);
         Assign();
         starved.TakeOutbox();
-        WorkerHand other = Join("b", threads: 2, lanes: 2);
+        WorkerState other = Join("b", threads: 2, lanes: 2);
         Member well = starved.Member;
         starved.Member = new Member(well) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
-        for (int tick = 0; tick <= WorkRules.ReturnTimeoutTicks + 2; tick++)
+        for (int tick = 0; tick <= SchedulingPolicy.RevokeTimeoutTicks + 2; tick++)
         {
             Rearrange();
         }
@@ -183,7 +183,7 @@ public sealed class DispatcherTests
     [Fact]
     public void Jobs_that_have_a_thread_each_stay_where_they_are()
     {
-        WorkerHand first = Join("a", threads: 4, lanes: 16);
+        WorkerState first = Join("a", threads: 4, lanes: 16);
         Enqueue(4, Long);
         Assign();
         first.TakeOutbox();
@@ -195,21 +195,21 @@ public sealed class DispatcherTests
     [Fact]
     public void A_lone_short_job_stays_at_the_leader_and_several_spread_over_all_nodes()
     {
-        WorkerHand[] hands = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
+        WorkerState[] workers = [Join("a", 2, 16), Join("b", 2, 16, isLocal: true), Join("c", 2, 16)];
         Enqueue(1, 1_000);
         Assign();
-        Assert.Equal([0, 1, 0], hands.Select(hand => hand.Jobs.Count));
+        Assert.Equal([0, 1, 0], workers.Select(worker => worker.Jobs.Count));
         Enqueue(5, 1_000);
         Assign();
-        Assert.Equal([2, 2, 2], hands.Select(hand => hand.Jobs.Count));
+        Assert.Equal([2, 2, 2], workers.Select(worker => worker.Jobs.Count));
     }
 
     [Fact]
     public void Running_jobs_are_listed_with_their_nodes()
     {
         Enqueue(9, Long);
-        WorkerHand hand = Join("a", threads: 1, lanes: 4);
-        hand.Member.ApiAddress = "10.0.0.1:5000";
+        WorkerState worker = Join("a", threads: 1, lanes: 4);
+        worker.Member.ApiAddress = "10.0.0.1:5000";
         Assign();
         JobId[] running = _dispatcher.ListRunning();
         Assert.Equal([1, 2, 3, 4], running.Select(id => (int)id.Value));
@@ -223,9 +223,9 @@ public sealed class DispatcherTests
         Enqueue(1, 1_000);
         Enqueue(1, Long, priority: 9);
         Enqueue(1, 1_000, priority: 9);
-        WorkerHand hand = Join("a", threads: 1, lanes: 4);
+        WorkerState worker = Join("a", threads: 1, lanes: 4);
         Assign();
-        Assert.Equal([4, 3, 2, 1], hand.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
+        Assert.Equal([4, 3, 2, 1], worker.TakeOutbox()!.Assigned.Select(job => Number(job.Id)));
     }
 
     [Theory]
@@ -234,34 +234,34 @@ public sealed class DispatcherTests
     public void Clients_have_equal_shares_however_many_jobs_and_priorities_one_sends(ulong iterations, int share)
     {
         Enqueue(20_000, iterations, priority: 9, client: 1);
-        WorkerHand hand = Join("a", threads: 1, lanes: 4);
+        WorkerState worker = Join("a", threads: 1, lanes: 4);
         Assign();
         Enqueue(10, iterations, client: 2);
 
         // The assigned jobs are finished, and the next ones are assigned.
         for (int turn = 0; turn < 8; turn++)
         {
-            DispatchedJob job = hand.Jobs.MinBy(job => job.Id)!;
-            _dispatcher.Finish(hand, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
+            DispatchedJob job = worker.Jobs.MinBy(job => job.Id)!;
+            _dispatcher.Finish(worker, [new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(0) }]);
             Assign();
         }
 
-        Assert.Equal(share, hand.Jobs.Count(job => Number(job.Id.ToBytes()) > 20_000));
+        Assert.Equal(share, worker.Jobs.Count(job => Number(job.Id.ToBytes()) > 20_000));
     }
 
     [Fact]
     public void A_client_with_one_long_job_gets_a_lane_although_another_has_a_thousand()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1_000, Long, priority: 9, client: 1);
         Assign();
         Enqueue(1, Long, client: 2);
         Assign();
-        Assert.DoesNotContain(hand.Jobs, job => job.Priority == 0);
+        Assert.DoesNotContain(worker.Jobs, job => job.Priority == 0);
 
-        Advance(hand, 1, WorkRules.SliceIterations + 1);
+        Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
         Rearrange();
-        Assert.Contains(hand.Jobs, job => job.Priority == 0);
+        Assert.Contains(worker.Jobs, job => job.Priority == 0);
     }
 
     [Fact]
@@ -269,43 +269,43 @@ public sealed class DispatcherTests
     {
         Enqueue(100, 1_000, priority: 9, client: 1);
         Enqueue(1, 1_000, priority: 1, client: 2, overtakes: true);
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Assign();
-        Assert.Equal(101, Number(hand.TakeOutbox()!.Assigned[0].Id));
+        Assert.Equal(101, Number(worker.TakeOutbox()!.Assigned[0].Id));
     }
 
     [Fact]
     public void A_short_job_is_found_behind_any_number_of_long_ones()
     {
-        Enqueue(WorkRules.ReadyLow + (3 * WorkRules.JobsPerRead), Long);
+        Enqueue(SchedulingPolicy.ReadyLowWatermark + (3 * SchedulingPolicy.JobsPerRead), Long);
         Enqueue(1, 1_000);
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Assign();
-        Assert.Single(hand.Jobs, job => job.IsShort);
+        Assert.Single(worker.Jobs, job => job.IsShort);
     }
 
     [Fact]
     public void A_job_makes_room_for_a_smaller_one_after_its_slice_and_later_continues_where_it_was()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Enqueue(1, Long / 2);
         Assign();
-        hand.TakeOutbox();
+        worker.TakeOutbox();
         Rearrange();
-        Assert.Null(hand.TakeOutbox());
+        Assert.Null(worker.TakeOutbox());
 
-        Advance(hand, 1, WorkRules.SliceIterations + 1);
+        Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
         Rearrange();
-        FromLeader message = hand.TakeOutbox()!;
+        FromLeader message = worker.TakeOutbox()!;
         Assert.Equal((1, 2), (Number(Assert.Single(message.Dropped)), Number(Assert.Single(message.Assigned).Id)));
 
         // No other worker gets the job before this one has reported how far it got.
-        WorkerHand other = Join("b", threads: 1, lanes: 1);
+        WorkerState other = Join("b", threads: 1, lanes: 1);
         Assign();
         Assert.Null(other.TakeOutbox());
-        Return(hand, 5_000_000);
+        Return(worker, 5_000_000);
         Assign();
         Assert.Equal(5_000_000UL, Assert.Single(other.TakeOutbox()!.Assigned).Done);
     }
@@ -313,7 +313,7 @@ public sealed class DispatcherTests
     [Fact]
     public void A_leaving_worker_gets_nothing_new_and_its_jobs_continue_elsewhere_from_its_last_report()
     {
-        WorkerHand leaving = Join("a", threads: 1, lanes: 1);
+        WorkerState leaving = Join("a", threads: 1, lanes: 1);
         Enqueue(3, Long);
         Assign();
         Advance(leaving, 1, 2_000_000);
@@ -324,7 +324,7 @@ public sealed class DispatcherTests
         Assert.Equal(2_000_000UL, Assert.Single(Dispatcher.TakeCheckpoints(leaving, 0)).Checkpoint.Done);
 
         _dispatcher.Leave(leaving);
-        WorkerHand other = Join("b", threads: 3, lanes: 3);
+        WorkerState other = Join("b", threads: 3, lanes: 3);
         Assign();
         Assert.Equal(
             [2_000_000UL, 1UL, 1UL],
@@ -334,15 +334,15 @@ public sealed class DispatcherTests
     [Fact]
     public void A_job_with_a_proof_has_more_checkpoints()
     {
-        WorkerHand hand = Join("a", threads: 2, lanes: 2);
+        WorkerState worker = Join("a", threads: 2, lanes: 2);
         Enqueue(1, Long);
         Enqueue(1, Long, hasProof: true);
         Assign();
         var saved = new List<ulong>();
         for (ulong done = 2_000_000; done < Long; done += 2_000_000)
         {
-            Advance(hand, 1, done);
-            Advance(hand, 2, done);
+            Advance(worker, 1, done);
+            Advance(worker, 2, done);
             Rearrange();
             saved.AddRange(_decisions.Commands.ConvertAll(command => (ulong)Number(command.Checkpoint.Id)));
         }
@@ -354,10 +354,10 @@ public sealed class DispatcherTests
     [Fact]
     public void A_job_reassigned_before_it_was_sent_is_sent_only_to_its_new_worker()
     {
-        WorkerHand busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
+        WorkerState busy = Join("a", threads: 1, lanes: 4, isOneCore: true);
         Enqueue(2, Long);
         Assign();
-        WorkerHand idle = Join("b", threads: 1, lanes: 4);
+        WorkerState idle = Join("b", threads: 1, lanes: 4);
         Rearrange();
         Assign();
         Assert.Single(idle.TakeOutbox()!.Assigned);
@@ -368,7 +368,7 @@ public sealed class DispatcherTests
     [Fact]
     public void Results_of_a_worker_in_quarantine_are_ignored_and_it_gets_no_work()
     {
-        WorkerHand faulty = Join("a", threads: 1, lanes: 1);
+        WorkerState faulty = Join("a", threads: 1, lanes: 1);
         faulty.IsQuarantined = true;
         Enqueue(1, Long);
         _dispatcher.Finish(faulty, [new Job { Id = RandomCommands.Number(1), Digest = RandomCommands.Digest(0) }]);
@@ -381,12 +381,12 @@ public sealed class DispatcherTests
     [Fact]
     public void A_chain_touched_by_a_faulty_worker_restarts_and_late_reports_of_it_are_ignored()
     {
-        WorkerHand faulty = Join("a", threads: 1, lanes: 1);
+        WorkerState faulty = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
         Advance(faulty, 1, 2_000_000);
         _dispatcher.Leave(faulty);
-        WorkerHand good = Join("b", threads: 1, lanes: 1);
+        WorkerState good = Join("b", threads: 1, lanes: 1);
         Assign();
         good.TakeOutbox();
 
@@ -401,14 +401,14 @@ public sealed class DispatcherTests
     [Fact]
     public void A_checkpoint_is_due_after_ten_seconds_of_work_in_a_lane()
     {
-        WorkerHand hand = Join("a", threads: 1, lanes: 1);
+        WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
         Assign();
-        Advance(hand, 1, 9_000_000);
+        Advance(worker, 1, 9_000_000);
         Rearrange();
         Assert.Empty(_decisions.Commands);
         Assert.Equal(8_999_999, Assert.Single(_dispatcher.SinceCheckpoints()).Iterations);
-        Advance(hand, 1, 10_000_002);
+        Advance(worker, 1, 10_000_002);
         Rearrange();
         Assert.Equal(10_000_002UL, Assert.Single(_decisions.Commands).Checkpoint.Done);
         Rearrange();
@@ -418,9 +418,9 @@ public sealed class DispatcherTests
 
     private static int Number(Google.Protobuf.ByteString id) => (int)JobId.From(id).Value;
 
-    private WorkerHand Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
+    private WorkerState Join(string node, uint threads, uint lanes, bool isLocal = false, bool isOneCore = false)
     {
-        var hand = new WorkerHand(new Member
+        var worker = new WorkerState(new Member
         {
             Id = node,
             Threads = threads,
@@ -432,8 +432,8 @@ public sealed class DispatcherTests
         {
             IsLocal = isLocal,
         };
-        _dispatcher.Join(hand, [], _ => null);
-        return hand;
+        _dispatcher.Join(worker, [], _ => null);
+        return worker;
     }
 
     private void Enqueue(
@@ -462,8 +462,8 @@ public sealed class DispatcherTests
             Jobs = { Enumerable.Range(first, count).Select(RandomCommands.Number) },
             Priority = priority,
         };
-        Applied applied = _machine.Apply(new Entry { Commands = { new Command { Change = change } } });
-        applied.Events.ForEach(changed => _dispatcher.Note(changed, id => _machine.Tables.Find(id)));
+        ApplyResult applied = _machine.Apply(new Entry { Commands = { new Command { Change = change } } });
+        applied.Events.ForEach(changed => _dispatcher.OnChanged(changed, id => _machine.Tables.Find(id)));
     }
 
     private void Assign()
@@ -472,20 +472,20 @@ public sealed class DispatcherTests
         {
         }
 
-        _decisions = _dispatcher.Decide(rearranges: false);
+        _decisions = _dispatcher.Decide(rebalance: false);
     }
 
-    private void Rearrange() => _decisions = _dispatcher.Decide(rearranges: true);
+    private void Rearrange() => _decisions = _dispatcher.Decide(rebalance: true);
 
-    private void Advance(WorkerHand hand, int id, ulong done) => _dispatcher.Advance(
-        hand,
+    private void Advance(WorkerState worker, int id, ulong done) => _dispatcher.Advance(
+        worker,
         [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
         isReturn: false);
 
     /// <summary>The worker reports the progress of all jobs that were taken from it.</summary>
-    private void Return(WorkerHand hand, ulong done) => _dispatcher.Advance(
-        hand,
-        [.. hand.Returning.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
+    private void Return(WorkerState worker, ulong done) => _dispatcher.Advance(
+        worker,
+        [.. worker.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
         isReturn: true);
 
     private static WorkModel Run(int seed, double verifyShare, int wrongEvery)

@@ -25,7 +25,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
 
     private readonly Random _random = new(seed);
     private readonly List<Estimate> _estimates = [];
-    private Outlook? _outlook;
+    private EtaSnapshot? _outlook;
     private int _batches;
     private double _lastArrival;
 
@@ -41,7 +41,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
     /// <returns>How far ahead each estimate was, in seconds, and its relative error.</returns>
     public IReadOnlyList<(Subject Subject, double Ahead, double Error)> Run()
     {
-        Member[] nodes = [.. cluster.Dispatcher.Hands.Select(hand => hand.Member)];
+        Member[] nodes = [.. cluster.Dispatcher.Workers.Select(worker => worker.Member)];
         double work = nodes.Sum(node => node.FullRate) * hours * 3_600;
         double lane = nodes.Average(node => node.FullRate / node.Lanes);
         int lanes = nodes.Sum(node => (int)node.Lanes);
@@ -61,7 +61,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
     {
         for (int i = 0; i < count; i++)
         {
-            cluster.Enqueue(client, Math.Min(WorkRules.ShortIterationsMax, 2 * _random.NextDouble() * work / count) + 2);
+            cluster.Enqueue(client, Math.Min(SchedulingPolicy.MaxShortIterations, 2 * _random.NextDouble() * work / count) + 2);
         }
     }
 
@@ -106,27 +106,27 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         }
     }
 
-    private void Ask(Outlook outlook)
+    private void Ask(EtaSnapshot snapshot)
     {
         var now = TimeSpan.FromSeconds(cluster.Now);
         int[] waiting = [.. Enumerable.Range(0, cluster.Jobs.Count).Where(job => cluster.Jobs[job].EndedAt is null)];
         foreach (int job in waiting.OrderBy(_ => _random.Next()).Take(JobsPerQuestion))
         {
-            Note(Subject.Job, job, cluster.Ask(outlook, job));
+            Note(Subject.Job, job, cluster.Ask(snapshot, job));
         }
 
         foreach (int batch in waiting.Select(job => cluster.Jobs[job].Batch).Distinct().Where(batch => batch > 0))
         {
-            Note(Subject.Batch, batch, outlook.OfBatch((UInt128)batch, now));
+            Note(Subject.Batch, batch, snapshot.OfBatch((UInt128)batch, now));
         }
 
         foreach (int client in waiting.Select(job => cluster.Jobs[job].Client).Distinct())
         {
-            Note(Subject.Client, client, outlook.OfClient(client, now));
+            Note(Subject.Client, client, snapshot.OfClient(client, now));
         }
     }
 
-    private void Note(Subject subject, int number, Times times) =>
+    private void Note(Subject subject, int number, JobEta times) =>
         _estimates.Add(new Estimate(subject, number, cluster.Now, times.End));
 
     private (Subject Subject, double Ahead, double Error) Compare(Estimate estimate)

@@ -11,7 +11,7 @@ public sealed class JobOverheadTests
         var overhead = new JobOverhead();
         for (int second = 0; second < 10; second++)
         {
-            overhead.Learn(TimeSpan.FromSeconds(second), (ulong)(second / Real), 1 / (OfHashes + overhead.Seconds));
+            overhead.Update(TimeSpan.FromSeconds(second), (ulong)(second / Real), 1 / (OfHashes + overhead.Seconds));
         }
 
         Assert.InRange(OfHashes + overhead.Seconds, 0.95 * Real, 1.05 * Real);
@@ -21,9 +21,9 @@ public sealed class JobOverheadTests
     public void A_time_without_short_jobs_teaches_nothing()
     {
         var overhead = new JobOverhead();
-        overhead.Learn(TimeSpan.Zero, 0, 1_000);
-        overhead.Learn(TimeSpan.FromSeconds(10), 500, 0);
-        overhead.Learn(TimeSpan.FromSeconds(20), 1_000, 1_000);
+        overhead.Update(TimeSpan.Zero, 0, 1_000);
+        overhead.Update(TimeSpan.FromSeconds(10), 500, 0);
+        overhead.Update(TimeSpan.FromSeconds(20), 1_000, 1_000);
         Assert.Equal(0, overhead.Seconds);
     }
 }

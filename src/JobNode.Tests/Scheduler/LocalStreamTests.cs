@@ -35,7 +35,7 @@ public sealed class LocalStreamTests
         var stream = new LocalStream<int>();
         await stream.WriteAsync(1);
         Task waiting = stream.WriteAsync(2);
-        stream.End(new IOException("broken"));
+        stream.Complete(new IOException("broken"));
         await Assert.ThrowsAnyAsync<InvalidOperationException>(() => waiting);
         Assert.True(await stream.MoveNext(default));
         await Assert.ThrowsAsync<IOException>(() => stream.MoveNext(default));

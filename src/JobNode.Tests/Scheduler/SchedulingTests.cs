@@ -71,7 +71,7 @@ public sealed class SchedulingTests
         }
 
         _cluster.Run(1);
-        Assert.InRange(_cluster.Dispatcher.Jobs.All.Count(), WorkRules.ReadyLow, 3 * WorkRules.ReadyLow);
+        Assert.InRange(_cluster.Dispatcher.Jobs.All.Count(), SchedulingPolicy.ReadyLowWatermark, 3 * SchedulingPolicy.ReadyLowWatermark);
         Join(lanes: 4);
         _cluster.Run(100);
         Assert.False(_cluster.HasWork);
@@ -88,7 +88,7 @@ public sealed class SchedulingTests
         Join(Lanes);
         double size = iterations / 10;
         Enqueue(1, iterations);
-        double limit = (WorkRules.OvertakingFactor + 8) * iterations / (Lanes * Rate);
+        double limit = (SchedulingPolicy.OvertakingFactor + 8) * iterations / (Lanes * Rate);
         while (_cluster.Now < limit)
         {
             while (_cluster.Tables.Pending.Count < 20)
@@ -126,10 +126,10 @@ public sealed class SchedulingTests
         Join(lanes: 1);
         Enqueue(1, 1e10);
         _cluster.Run(60);
-        Assert.Single(_cluster.Dispatcher.Hands[1].Jobs);
+        Assert.Single(_cluster.Dispatcher.Workers[1].Jobs);
         _cluster.Slow(node: 1, 0.01);
         _cluster.Run(40);
-        Assert.Single(_cluster.Dispatcher.Hands[0].Jobs);
+        Assert.Single(_cluster.Dispatcher.Workers[0].Jobs);
         Assert.Equal(2, _cluster.Jobs[0].Assignments);
     }
 
@@ -160,7 +160,7 @@ public sealed class SchedulingTests
             var random = new Random(seed);
             var cluster = new SimulatedCluster();
             cluster.Join(threads: 2, lanes: 10, Rate, fullRate: 5 * Rate);
-            Outlook? outlook = null;
+            EtaSnapshot? snapshot = null;
             for (int round = 0; round < 4; round++)
             {
                 for (int job = random.Next(seed % 4 == 0 ? 9_000 : 200); job >= 0; job--)
@@ -171,14 +171,14 @@ public sealed class SchedulingTests
 
                 cluster.Slow(0.5 + (random.NextDouble() / 2));
                 cluster.Run(random.Next(1, 5));
-                outlook = cluster.Foresee(outlook);
+                snapshot = cluster.Foresee(snapshot);
                 var now = TimeSpan.FromSeconds(cluster.Now);
                 foreach ((int number, SimulatedJob job) in cluster.Jobs.Index().Where(job => job.Item.EndedAt is null))
                 {
-                    double end = cluster.Ask(outlook, number).End;
-                    Assert.True(end <= outlook.OfBatch((UInt128)job.Batch, now).End, $"batch, seed {seed}");
-                    Assert.True(end <= outlook.OfClient(job.Client, now).End, $"client, seed {seed}");
-                    Assert.True(end <= outlook.OfQueue(now).End, $"queue, seed {seed}");
+                    double end = cluster.Ask(snapshot, number).End;
+                    Assert.True(end <= snapshot.OfBatch((UInt128)job.Batch, now).End, $"batch, seed {seed}");
+                    Assert.True(end <= snapshot.OfClient(job.Client, now).End, $"client, seed {seed}");
+                    Assert.True(end <= snapshot.OfQueue(now).End, $"queue, seed {seed}");
                 }
             }
         }

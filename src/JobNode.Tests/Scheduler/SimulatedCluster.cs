@@ -40,7 +40,7 @@ internal sealed class SimulatedCluster
 
     public void Join(uint threads, uint lanes, double chainRate, double fullRate)
     {
-        var hand = new WorkerHand(new Member
+        var worker = new WorkerState(new Member
         {
             Id = $"node{_nodes.Count}",
             Threads = threads,
@@ -49,14 +49,14 @@ internal sealed class SimulatedCluster
             FullRate = fullRate,
             Protocol = 1,
         });
-        _nodes.Add(new SimulatedNode(hand));
-        Dispatcher.Join(hand, [], FindPending);
+        _nodes.Add(new SimulatedNode(worker));
+        Dispatcher.Join(worker, [], FindPending);
     }
 
     /// <summary>Removes the last node that joined.</summary>
     public void Lose()
     {
-        Dispatcher.Leave(_nodes[^1].Hand);
+        Dispatcher.Leave(_nodes[^1].Worker);
         _nodes.RemoveAt(_nodes.Count - 1);
     }
 
@@ -111,12 +111,12 @@ internal sealed class SimulatedCluster
                 var finished = new List<Job>();
                 node.Advance(Step, finished);
                 finished.ForEach(job => Find(job).EndedAt = Now);
-                Dispatcher.Finish(node.Hand, finished);
+                Dispatcher.Finish(node.Worker, finished);
                 hasFinished |= finished.Count > 0;
-                Dispatcher.Advance(node.Hand, node.TakeDropped(), isReturn: true);
+                Dispatcher.Advance(node.Worker, node.TakeDropped(), isReturn: true);
                 if (_steps % StepsPerReport == 0)
                 {
-                    Dispatcher.Advance(node.Hand, node.Report(TimeSpan.FromSeconds(Now)), isReturn: false);
+                    Dispatcher.Advance(node.Worker, node.Report(TimeSpan.FromSeconds(Now)), isReturn: false);
                 }
             }
 
@@ -127,27 +127,27 @@ internal sealed class SimulatedCluster
         }
     }
 
-    /// <summary>Makes a forecast as <see cref="Forecaster"/> does.</summary>
+    /// <summary>Makes a forecast as <see cref="EtaService"/> does.</summary>
     /// <param name="last">What was shown before, if anything.</param>
-    public Outlook Foresee(Outlook? last = null)
+    public EtaSnapshot Foresee(EtaSnapshot? last = null)
     {
-        var state = DispatcherState.Of(Dispatcher);
+        var state = DispatcherSnapshot.Of(Dispatcher);
         var backlog = new Backlog(state.LongJobs);
         while (backlog.Read(Tables))
         {
         }
 
-        var outlook = Outlook.Create(state, backlog, TimeSpan.FromSeconds(Now), last);
-        while (outlook.ReadBatches(Tables))
+        var snapshot = EtaSnapshot.Create(state, backlog, TimeSpan.FromSeconds(Now), last);
+        while (snapshot.ReadBatches(Tables))
         {
         }
 
-        return outlook;
+        return snapshot;
     }
 
     /// <summary>Estimates when a job starts and ends, in seconds from now.</summary>
-    public Times Ask(Outlook outlook, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
-        ? outlook.OfJob(pending, TimeSpan.FromSeconds(Now)) : Times.Unknown;
+    public JobEta Ask(EtaSnapshot snapshot, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
+        ? snapshot.OfJob(pending, TimeSpan.FromSeconds(Now)) : JobEta.Unknown;
 
     private SimulatedJob Find(Job job) => Jobs[(int)JobId.From(job.Id).Value - 1];
 
@@ -157,13 +157,13 @@ internal sealed class SimulatedCluster
         {
         }
 
-        Decisions decisions = Dispatcher.Decide(rearranges: isTick);
+        Decisions decisions = Dispatcher.Decide(rebalance: isTick);
         Apply(decisions.Commands);
         Apply([.. decisions.Results.Select(result => new Command { Complete = result.Message })]);
-        decisions.Results.ForEach(result => Dispatcher.Settle(result.Message, result.By));
+        decisions.Results.ForEach(result => Dispatcher.Acknowledge(result.Message, result.By));
         foreach (SimulatedNode node in _nodes)
         {
-            while (node.Hand.TakeOutbox() is { } message)
+            while (node.Worker.TakeOutbox() is { } message)
             {
                 node.Take(message);
                 foreach (Job job in message.Assigned)
@@ -180,7 +180,7 @@ internal sealed class SimulatedCluster
         foreach (Command[] some in commands.Chunk(CommandsPerEntry))
         {
             _machine.Apply(new Entry { TimeMs = 1 + (long)(Now * 1_000), Commands = { some } })
-                .Events.ForEach(change => Dispatcher.Note(change, FindPending));
+                .Events.ForEach(change => Dispatcher.OnChanged(change, FindPending));
         }
     }
 

@@ -6,25 +6,25 @@ using JobNode.Worker;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A worker without threads. Its chains take turns in the lanes as those of <see cref="JobsInHand"/> do: after a slice, a chain
+/// A worker without threads. Its chains take turns in the lanes as those of <see cref="LocalRunQueue"/> do: after a slice, a chain
 /// makes room for a waiting one.
 /// </summary>
-internal sealed class SimulatedNode(WorkerHand hand)
+internal sealed class SimulatedNode(WorkerState worker)
 {
-    private static readonly double _slice = JobsInHand.Slice.TotalSeconds;
+    private static readonly double _slice = LocalRunQueue.Slice.TotalSeconds;
 
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Queue<Chain> _waiting = new();
     private readonly PriorityQueue<Chain, long> _waitingShort = new();
     private readonly List<Chain> _lanes = [];
     private readonly List<Job> _dropped = [];
-    private readonly double _fullRate = hand.Member.FullRate;
-    private readonly double _chainRate = hand.Member.ChainRate;
-    private readonly RateMeter _meter = new(hand.Member.FullRate, hand.Member.ChainRate, (int)hand.Member.Threads);
+    private readonly double _fullRate = worker.Member.FullRate;
+    private readonly double _chainRate = worker.Member.ChainRate;
+    private readonly RateMeter _meter = new(worker.Member.FullRate, worker.Member.ChainRate, (int)worker.Member.Threads);
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
     private long _added;
 
-    public WorkerHand Hand => hand;
+    public WorkerState Worker => worker;
 
     /// <summary>The part of the processor time that other programs leave to its threads.</summary>
     public double Share { get; set; } = 1;
@@ -60,19 +60,19 @@ internal sealed class SimulatedNode(WorkerHand hand)
     public IEnumerable<Job> Report(TimeSpan now)
     {
         _meter.Sample(now, _work);
-        (hand.Member.FullRate, hand.Member.ChainRate) = (_meter.Full, _meter.Chain);
+        (worker.Member.FullRate, worker.Member.ChainRate) = (_meter.Full, _meter.Chain);
         return [.. _chains.Values.Select(chain => chain.Show())];
     }
 
     public void Advance(double seconds, List<Job> finished)
     {
         _lanes.RemoveAll(chain => chain.IsDropped);
-        while (_lanes.Count < hand.Member.Lanes && TakeWaiting() is { } next)
+        while (_lanes.Count < worker.Member.Lanes && TakeWaiting() is { } next)
         {
             _lanes.Add(next);
         }
 
-        double busy = seconds * Math.Min(_lanes.Count, hand.Member.Threads);
+        double busy = seconds * Math.Min(_lanes.Count, worker.Member.Threads);
         _work.Time += TimeSpan.FromSeconds(busy);
         _work.ExpectedSeconds += busy * Share;
         double rate = Share * Math.Min(_chainRate, _fullRate / Math.Max(1, _lanes.Count));
@@ -127,7 +127,7 @@ internal sealed class SimulatedNode(WorkerHand hand)
     private void LineUp(Chain chain)
     {
         _waiting.Enqueue(chain);
-        if (WorkRules.IsShort(chain.Job.Iterations))
+        if (SchedulingPolicy.IsShort(chain.Job.Iterations))
         {
             _waitingShort.Enqueue(chain, chain.Order);
         }
@@ -137,7 +137,7 @@ internal sealed class SimulatedNode(WorkerHand hand)
     {
         while (_waiting.TryDequeue(out Chain? chain))
         {
-            chain = WorkRules.IsShort(chain.Job.Iterations) ? _waitingShort.Dequeue() : chain;
+            chain = SchedulingPolicy.IsShort(chain.Job.Iterations) ? _waitingShort.Dequeue() : chain;
             if (!chain.IsDropped)
             {
                 chain.Slice = 0;

@@ -14,7 +14,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 {
     private readonly Random _random = new(seed);
     private readonly JobStateMachine _machine = new();
-    private readonly Queue<(Command Command, WorkerHand? By)> _log = new();
+    private readonly Queue<(Command Command, WorkerState? By)> _log = new();
     private readonly Dictionary<string, ModelWorker> _workers = [];
     private Dispatcher _dispatcher = null!;
     private int _jobs;
@@ -58,21 +58,21 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
 
         worker.WrongEvery = wrongEvery;
-        worker.Hand = new WorkerHand(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
-        _dispatcher.Join(worker.Hand, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
-        _dispatcher.Finish(worker.Hand, [.. worker.Unsettled.Values.Select(job => job.Clone())]);
+        worker.Worker = new WorkerState(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
+        _dispatcher.Join(worker.Worker, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
+        _dispatcher.Finish(worker.Worker, [.. worker.Unsettled.Values.Select(job => job.Clone())]);
     }
 
     public void Lose(string node)
     {
-        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.Hand is { } hand)
+        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.Worker is { } state)
         {
-            worker.Hand = null;
+            worker.Worker = null;
             worker.ToLeader.Clear();
             worker.FromLeader.Clear();
-            if (_dispatcher.Hands.Contains(hand))
+            if (_dispatcher.Workers.Contains(state))
             {
-                _dispatcher.Leave(hand);
+                _dispatcher.Leave(state);
             }
 
             if (_random.Next(2) == 0)
@@ -128,7 +128,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                 Apply(_random.Next(1, 50));
                 break;
             default:
-                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
                 {
                     Deliver(worker, _random.Next(3));
                     Compute(worker);
@@ -147,7 +147,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never end");
             Settle();
             Dispatch();
-            _workers.Values.Where(worker => worker.Hand is not null).ToList().ForEach(Compute);
+            _workers.Values.Where(worker => worker.Worker is not null).ToList().ForEach(Compute);
         }
     }
 
@@ -157,7 +157,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         do
         {
             Apply(int.MaxValue);
-            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
             {
                 Deliver(worker, int.MaxValue);
             }
@@ -166,14 +166,14 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
         while (_log.Count > 0 || _workers.Values.Any(worker => worker.FromLeader.Count + worker.ToLeader.Count > 0));
 
-        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Hand is not null))
+        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
         {
             // It may continue with a job whose result crossed the message that assigned the job again.
-            bool IsWanted(JobId id) => worker.Hand!.Checks.ContainsKey(id)
+            bool IsWanted(JobId id) => worker.Worker!.Checks.ContainsKey(id)
                 || _dispatcher.FindRunning(id) is { IsFinished: false };
-            Assert.DoesNotContain(worker.Hand!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
+            Assert.DoesNotContain(worker.Worker!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
-                worker.Hand!.Jobs.Select(job => job.ChainId).Concat(worker.Hand.Checks.Keys).Order(),
+                worker.Worker!.Jobs.Select(job => job.ChainId).Concat(worker.Worker.Checks.Keys).Order(),
                 worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
         }
     }
@@ -185,8 +185,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             Change = new Change
             {
                 Kind = kind,
-                Jobs = { Enumerable.Range(first, _jobs + 1 - first).Select(RandomCommands.Number).Take(Limits.PullTopMax) },
-                Priority = (uint)_random.Next(Limits.PriorityMax + 1),
+                Jobs = { Enumerable.Range(first, _jobs + 1 - first).Select(RandomCommands.Number).Take(Limits.MaxJobsPerCommand) },
+                Priority = (uint)_random.Next(Limits.MaxPriority + 1),
             },
         },
         null));
@@ -203,10 +203,10 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     private static bool IsWrong(Digest512 digest) => digest.Bytes[^1] != 0;
 
     /// <summary>Returns the digest after more iterations without further errors.</summary>
-    private static Digest512 Continue(ChainPiece piece)
+    private static Digest512 Continue(ChainSegment segment)
     {
-        Digest512 digest = piece.Start;
-        BitConverter.TryWriteBytes(digest.Bytes[8..], piece.EndDone);
+        Digest512 digest = segment.Start;
+        BitConverter.TryWriteBytes(digest.Bytes[8..], segment.EndDone);
         return digest;
     }
 
@@ -225,17 +225,17 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             AssertNoLaneIsIdle();
         }
 
-        foreach ((WorkerHand hand, string reason) in decisions.Faulty)
+        foreach ((WorkerState worker, string reason) in decisions.Faulty)
         {
-            Quarantined.Add(hand.Member.Id);
-            Propose([new Command { Quarantine = new Quarantine { Node = hand.Member.Id, Reason = reason } }]);
+            Quarantined.Add(worker.Member.Id);
+            Propose([new Command { Quarantine = new Quarantine { Node = worker.Member.Id, Reason = reason } }]);
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _dispatcher.Judge(dispute, Continue(dispute.Piece)));
+        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Continue(dispute.Segment)));
         decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
         SendOutboxes();
-        DispatchedJob[] held = [.. _dispatcher.Hands.SelectMany(hand => hand.Jobs)];
+        DispatchedJob[] held = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];
         Assert.Equal(held.Length, held.Distinct().Count());
     }
 
@@ -243,15 +243,15 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     {
         bool doWait = JobStateMachineTests.ListAll(Tables).Exists(job =>
             job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
-        Assert.True(!doWait || _dispatcher.Hands.TrueForAll(
-            hand => hand.IsQuarantined || hand.Jobs.Count >= hand.Member.Lanes), "a lane is idle while jobs wait");
+        Assert.True(!doWait || _dispatcher.Workers.TrueForAll(
+            worker => worker.IsQuarantined || worker.Jobs.Count >= worker.Member.Lanes), "a lane is idle while jobs wait");
     }
 
     private void SendOutboxes()
     {
         foreach (ModelWorker worker in _workers.Values)
         {
-            while (worker.Hand?.TakeOutbox() is { } message)
+            while (worker.Worker?.TakeOutbox() is { } message)
             {
                 worker.FromLeader.Enqueue(message);
             }
@@ -263,15 +263,15 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private void Apply(int max)
     {
-        for (; max > 0 && _log.TryDequeue(out (Command Command, WorkerHand? By) next); max--)
+        for (; max > 0 && _log.TryDequeue(out (Command Command, WorkerState? By) next); max--)
         {
-            Applied applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
+            ApplyResult applied = _machine.Apply(new Entry { TimeMs = 1, Commands = { next.Command } });
             if (next.By is { } worker)
             {
-                Dispatcher.Settle(next.Command.Complete, worker);
+                Dispatcher.Acknowledge(next.Command.Complete, worker);
             }
 
-            applied.Events.ForEach(change => _dispatcher.Note(change, FindPending));
+            applied.Events.ForEach(change => _dispatcher.OnChanged(change, FindPending));
         }
     }
 
@@ -284,14 +284,14 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
         {
-            _dispatcher.Advance(worker.Hand!, message.Progress, isReturn: message.Me is null);
-            _dispatcher.Finish(worker.Hand!, message.Finished);
+            _dispatcher.Advance(worker.Worker!, message.Progress, isReturn: message.Node is null);
+            _dispatcher.Finish(worker.Worker!, message.Finished);
         }
     }
 
     private void Compute(ModelWorker worker)
     {
-        var message = new FromWorker { Me = worker.Member };
+        var message = new FromWorker { Node = worker.Member };
         foreach (Job job in worker.Jobs.Values.Where(_ => _random.Next(3) > 0).ToArray())
         {
             (int id, bool isWrong) = (BitConverter.ToInt32(job.Digest.Span), job.Digest[^1] != 0);
@@ -319,7 +319,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         public int WrongEvery { get; set; }
 
         /// <summary>Null while it is not connected.</summary>
-        public WorkerHand? Hand { get; set; }
+        public WorkerState? Worker { get; set; }
 
         public Dictionary<ByteString, Job> Jobs { get; } = [];
 
@@ -333,7 +333,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         public void Take(FromLeader message)
         {
             var answer = new FromWorker();
-            message.Settled.ToList().ForEach(id => Unsettled.Remove(id));
+            message.Acked.ToList().ForEach(id => Unsettled.Remove(id));
             foreach (ByteString id in message.Dropped)
             {
                 Unsettled.Remove(id);

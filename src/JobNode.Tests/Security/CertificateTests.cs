@@ -21,13 +21,13 @@ public sealed class CertificateTests : IDisposable
     private readonly CertificateFolder _strangers = new("another CA");
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
-    private readonly Refusals _refusals = new(TimeProvider.System);
+    private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
 
     [Fact]
     public async Task Nodes_of_one_cluster_talk_over_http2()
     {
         await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
-        Assert.Equal("HTTP/2", await CallAsync(node, Open(_cluster.Make("b")).ForCallsToNodes!));
+        Assert.Equal("HTTP/2", await CallAsync(node, Open(_cluster.Make("b")).ClientOptions!));
     }
 
     [Fact]
@@ -35,7 +35,7 @@ public sealed class CertificateTests : IDisposable
     {
         await using WebApplication node = await StartAsync(
             Open(_cluster.Make("a", isBelowIntermediate: true)).UseOnClusterPort);
-        SslClientAuthenticationOptions other = Open(_cluster.Make("b", isBelowIntermediate: true)).ForCallsToNodes!;
+        SslClientAuthenticationOptions other = Open(_cluster.Make("b", isBelowIntermediate: true)).ClientOptions!;
         Assert.Equal("HTTP/2", await CallAsync(node, other));
     }
 
@@ -43,7 +43,7 @@ public sealed class CertificateTests : IDisposable
     public async Task A_stranger_is_refused_and_logged_without_control_characters()
     {
         await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
-        SslClientAuthenticationOptions stranger = Open(_strangers.Make("x\u001b[2J")).ForCallsToNodes!;
+        SslClientAuthenticationOptions stranger = Open(_strangers.Make("x\u001b[2J")).ClientOptions!;
         stranger.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
         await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, stranger));
         Assert.Contains("(CN=x [2J, issued by CN=another CA) was not signed by the cluster's CA", Assert.Single(_log.Lines));
@@ -66,7 +66,7 @@ public sealed class CertificateTests : IDisposable
     {
         await using WebApplication stranger = await StartAsync(Open(_strangers.Make("x")).UseOnClusterPort);
         await Assert.ThrowsAsync<HttpRequestException>(
-            () => CallAsync(stranger, Open(_cluster.Make("a")).ForCallsToNodes!));
+            () => CallAsync(stranger, Open(_cluster.Make("a")).ClientOptions!));
         Assert.Contains(_log.Lines, line => line.Contains("refused a node that was called: its certificate (CN=x"));
     }
 
@@ -74,8 +74,8 @@ public sealed class CertificateTests : IDisposable
     public async Task A_replaced_certificate_takes_effect_without_a_restart_unless_it_is_invalid()
     {
         TlsFiles files = _cluster.Make("a");
-        var options = new NodeOptions { DataFolder = "", ApiTls = files };
-        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
+        var options = new NodeOptions { DataDirectory = "", ApiTls = files };
+        var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
         string first = await ShownAsync(node);
 
@@ -95,8 +95,8 @@ public sealed class CertificateTests : IDisposable
     [InlineData(false)]
     public async Task A_node_with_a_certificate_also_answers_plain_HTTP_if_it_is_told_to(bool isToldTo)
     {
-        var options = new NodeOptions { DataFolder = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = isToldTo };
-        var certificates = new Certificates(options, _refusals, _time, _log.For<Certificates>());
+        var options = new NodeOptions { DataDirectory = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = isToldTo };
+        var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
         Assert.NotEmpty(await ShownAsync(node));
         var address = new UriBuilder(UrlOf(node)) { Scheme = "http" };
@@ -118,7 +118,7 @@ public sealed class CertificateTests : IDisposable
         string own = await File.ReadAllTextAsync(_cluster.PathOf("ca.pem"));
         await File.WriteAllTextAsync(files.Ca, $"{own}\n{await File.ReadAllTextAsync(_strangers.PathOf("ca.pem"))}\n");
         await using WebApplication node = await StartAsync(Open(files).UseOnClusterPort);
-        SslClientAuthenticationOptions other = Open(_strangers.Make("b")).ForCallsToNodes!;
+        SslClientAuthenticationOptions other = Open(_strangers.Make("b")).ClientOptions!;
         other.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
         using HttpClient client = ClientOf(other);
         await using Stream answer = await client.GetStreamAsync($"{UrlOf(node)}/endless");
@@ -264,7 +264,7 @@ public sealed class CertificateTests : IDisposable
     }
 
     private Certificates Open(TlsFiles cluster) =>
-        new(new NodeOptions { DataFolder = "", ClusterTls = cluster }, _refusals, _time, _log.For<Certificates>());
+        new(new NodeOptions { DataDirectory = "", ClusterTls = cluster }, _authFailures, _time, _log.For<Certificates>());
 
     private void AssertRefused(TlsFiles files, params string[] reasons)
     {

@@ -77,8 +77,8 @@ public sealed class PeerAuthenticatorTests : IDisposable
         string both = $"{current}\n{await File.ReadAllTextAsync(former.PathOf("ca.pem"))}\n";
         TlsFiles own = _cluster.Make("a"), theirs = former.Make("b");
         await Task.WhenAll(File.WriteAllTextAsync(own.Ca!, both), File.WriteAllTextAsync(theirs.Ca!, both));
-        await using WebApplication other = await StartAsync(new() { DataFolder = "", ClusterTls = theirs });
-        using HttpClient client = ClientOf(new() { DataFolder = "", ClusterTls = own }, other);
+        await using WebApplication other = await StartAsync(new() { DataDirectory = "", ClusterTls = theirs });
+        using HttpClient client = ClientOf(new() { DataDirectory = "", ClusterTls = own }, other);
         await using Stream answer = await client.GetStreamAsync("/endless");
 
         await File.WriteAllTextAsync(own.Ca!, current);
@@ -91,12 +91,12 @@ public sealed class PeerAuthenticatorTests : IDisposable
     private NodeOptions OptionsOf(string node, bool hasTls, string tokens)
     {
         File.WriteAllText(_cluster.PathOf(node), tokens);
-        return new() { DataFolder = "", JoinTokenFile = _cluster.PathOf(node), ClusterTls = hasTls ? _cluster.Make(node) : null };
+        return new() { DataDirectory = "", JoinTokenFile = _cluster.PathOf(node), ClusterTls = hasTls ? _cluster.Make(node) : null };
     }
 
     private (Certificates, JoinToken) KeysOf(NodeOptions options) => (
-        new(options, new Refusals(_time), _time, _log.For<Certificates>()),
-        new(options, new Refusals(_time), _time, _log.For<JoinToken>()));
+        new(options, new PeerAuthFailures(_time), _time, _log.For<Certificates>()),
+        new(options, new PeerAuthFailures(_time), _time, _log.For<JoinToken>()));
 
     private HttpClient ClientOf(NodeOptions options, WebApplication other)
     {

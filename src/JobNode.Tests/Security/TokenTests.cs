@@ -22,7 +22,7 @@ public sealed class TokenTests : IDisposable
     private readonly string _file = Path.GetTempFileName();
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
-    private readonly Refusals _refusals = new(TimeProvider.System);
+    private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
 
     [Theory]
     [InlineData("/open", "nobody unknown enqueue pull admin")]
@@ -40,7 +40,7 @@ public sealed class TokenTests : IDisposable
             the-token-of-pull    pull
             the-token-of-admin   admin
             """);
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
         foreach (string caller in (string[])["nobody", "unknown", "enqueue", "pull", "admin"])
         {
             HttpStatusCode expected = allowed.Split(' ').Contains(caller) ? HttpStatusCode.OK
@@ -60,7 +60,7 @@ public sealed class TokenTests : IDisposable
     {
         await File.WriteAllTextAsync(_file, file);
         await using WebApplication node = await StartAsync(
-            new NodeOptions { DataFolder = "", ApiTokenFile = file is null ? null : _file });
+            new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file });
         CallerView caller = (await CallAsync(node, "/caller", token)).Read(ApiJson.Default.CallerView);
         Assert.Equal((name, may), (caller.Name, string.Join(' ', caller.May)));
     }
@@ -78,7 +78,7 @@ public sealed class TokenTests : IDisposable
         string path, string? token, string? host, HttpStatusCode expected)
     {
         await File.WriteAllTextAsync(_file, "* enqueue,pull\nthe-token-of-the-shop enqueue the shop");
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
         using HttpResponseMessage answer = await CallAsync(node, path, token, host);
         Assert.Equal(expected, answer.StatusCode);
         Assert.Equal("the-token-of-the-shop", new TokenFile(_file, hasScopes: false).First);
@@ -88,7 +88,7 @@ public sealed class TokenTests : IDisposable
     public async Task A_changed_file_takes_effect_without_a_restart_unless_it_is_invalid()
     {
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
         Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/read", "the-first-of-the-tokens")).StatusCode);
 
         await File.WriteAllTextAsync(_file, "the-second-of-the-tokens everything");
@@ -109,7 +109,7 @@ public sealed class TokenTests : IDisposable
     public async Task A_file_with_the_time_of_the_one_before_takes_effect_too(string command)
     {
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", ApiTokenFile = _file });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
         string next = Path.GetTempFileName();
         await File.WriteAllTextAsync(next, "the-other-of-the-tokens pull");
         File.SetLastWriteTimeUtc(next, File.GetLastWriteTimeUtc(_file));
@@ -130,7 +130,7 @@ public sealed class TokenTests : IDisposable
     {
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
         await using WebApplication node = await StartAsync(
-            isOfNode ? new() { DataFolder = "", JoinTokenFile = _file } : new() { DataFolder = "", ApiTokenFile = _file });
+            isOfNode ? new() { DataDirectory = "", JoinTokenFile = _file } : new() { DataDirectory = "", ApiTokenFile = _file });
         using var client = new HttpClient();
         client.DefaultRequestHeaders.Add("Jobnode-Token", "the-first-of-the-tokens");
         client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", "the-first-of-the-tokens");
@@ -155,7 +155,7 @@ public sealed class TokenTests : IDisposable
     public async Task Without_tokens_pages_of_other_sites_cannot_use_a_node(
         string host, string? origin, HttpStatusCode expected)
     {
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "" });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "" });
         using HttpResponseMessage answer = await CallAsync(node, "/admin", null, host, origin);
         Assert.Equal(expected, answer.StatusCode);
         Assert.Equal(expected, (await CallAsync(node, "/enqueue", null, host, origin)).StatusCode);
@@ -167,7 +167,7 @@ public sealed class TokenTests : IDisposable
     public async Task Browsers_may_use_host_names_that_the_operator_allows()
     {
         await using WebApplication node = await StartAsync(
-            new NodeOptions { DataFolder = "", AllowedHosts = ["jobs.example.com"] });
+            new NodeOptions { DataDirectory = "", AllowedHosts = ["jobs.example.com"] });
         Assert.Equal(
             HttpStatusCode.OK,
             (await CallAsync(node, "/read", null, "Jobs.example.com", "https://jobs.example.com")).StatusCode);
@@ -216,7 +216,7 @@ public sealed class TokenTests : IDisposable
         static int Of(string address, string? token = null)
         {
             Caller caller = Caller.Of(IPAddress.Parse(address));
-            return (token is null ? caller : caller.With(new TokenFile.Token([], [], token, token))).Client;
+            return (token is null ? caller : caller.WithToken(new TokenFile.Token([], [], token, token))).Client;
         }
     }
 
@@ -230,9 +230,9 @@ public sealed class TokenTests : IDisposable
         var http = new DefaultHttpContext { Connection = { RemoteIpAddress = IPAddress.Parse("::ffff:10.0.0.2") } };
         http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(), null));
         http.Request.Headers.Authorization = "Bearer the-token-of-the-shop";
-        var options = new NodeOptions { DataFolder = "", ApiTokenFile = file is null ? null : _file };
+        var options = new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file };
 
-        await new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
+        await new ApiTokens(options, new ClusterMonitor(), _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
 
         Assert.Equal(name, Caller.Of(http).Name);
     }
@@ -254,12 +254,12 @@ public sealed class TokenTests : IDisposable
         http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(new RequiredScope("admin")), null));
         if (isPassedOn)
         {
-            LeaderCalls.AcceptPassedOn(http, "/backup");
+            LeaderProxy.AcceptForwarded(http, "/backup");
         }
 
-        var options = new NodeOptions { DataFolder = "", JoinTokenFile = hasJoinToken ? "token" : null };
-        var roster = new Roster { Nodes = [new KnownNode(new Member { Address = node }, TimeSpan.Zero)] };
-        var tokens = new ApiTokens(options, roster, _time, _log.For<ApiTokens>());
+        var options = new NodeOptions { DataDirectory = "", JoinTokenFile = hasJoinToken ? "token" : null };
+        var monitor = new ClusterMonitor { Nodes = [new NodeInfo(new Member { Address = node }, TimeSpan.Zero)] };
+        var tokens = new ApiTokens(options, monitor, _time, _log.For<ApiTokens>());
         await tokens.CheckAsync(http, _ => Task.CompletedTask);
         Assert.Equal(expected, http.Response.StatusCode);
     }
@@ -339,7 +339,7 @@ public sealed class TokenTests : IDisposable
     public async Task Nodes_accept_all_join_tokens_of_the_file()
     {
         await File.WriteAllTextAsync(_file, "the-old-join-token\nthe-new-join-token\n");
-        await using WebApplication node = await StartAsync(new NodeOptions { DataFolder = "", JoinTokenFile = _file });
+        await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", JoinTokenFile = _file });
         Assert.Equal(HttpStatusCode.OK, await JoinAsync("the-new-join-token"));
         Assert.Equal(HttpStatusCode.Forbidden, await JoinAsync("the-token-of-another-cluster"));
         Assert.Contains("it sent a different join token", Assert.Single(_log.Lines));
@@ -373,10 +373,10 @@ public sealed class TokenTests : IDisposable
 
     private Task<WebApplication> StartAsync(NodeOptions options) => LocalServer.StartAsync(app =>
     {
-        var tokens = new ApiTokens(options, new Roster(), _time, _log.For<ApiTokens>());
+        var tokens = new ApiTokens(options, new ClusterMonitor(), _time, _log.For<ApiTokens>());
         app.Use(tokens.CheckAsync);
         tokens.MapCaller(app);
-        app.Use(new JoinToken(options, _refusals, _time, _log.For<JoinToken>()).CheckAsync);
+        app.Use(new JoinToken(options, _authFailures, _time, _log.For<JoinToken>()).CheckAsync);
         app.MapGet("/open", () => Results.Ok()).AllowAnonymous();
         app.MapGet("/read", () => Results.Ok());
         app.MapGet("/endless", async (HttpContext http) =>
@@ -385,7 +385,7 @@ public sealed class TokenTests : IDisposable
             await Task.Delay(Timeout.Infinite, http.RequestAborted);
         });
         app.MapGet("/enqueue", () => Results.Ok()).RequireScope("enqueue");
-        app.MapGet("/cancel", () => Results.Ok()).RequireScope("enqueue", ofToken: true);
+        app.MapGet("/cancel", () => Results.Ok()).RequireScope("enqueue", needsToken: true);
         app.MapGet("/admin", () => Results.Ok()).RequireScope("admin");
     });
 }

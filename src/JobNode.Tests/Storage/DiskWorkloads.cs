@@ -116,13 +116,13 @@ internal static class DiskWorkloads
             await AppendAsync(log, 1, 1);
 
             byte[] content = LogUnderTest.EntryOf(1, size: 1_500).Content.ToArray();
-            Stored(log.Log.Store(new NewEntries { Term = 1, First = 2, Entries = { ByteString.CopyFrom(content) } }), 1);
+            Stored(log.Log.HandleAppend(new AppendRequest { Term = 1, First = 2, Entries = { ByteString.CopyFrom(content) } }), 1);
 
             Voted(await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
             long index = log.Log.AppendFirst(2, content);
-            log.Log.Agree(index);
-            await ClusterUnderTest.UntilAsync(() => log.Log.Committed == index || !disk.HasPower, "the entry is committed");
-            if (log.Log.Committed == index)
+            log.Log.AdvanceCommitIndex(index);
+            await ClusterUnderTest.UntilAsync(() => log.Log.CommitIndex == index || !disk.HasPower, "the entry is committed");
+            if (log.Log.CommitIndex == index)
             {
                 Stored(index, 2);
             }
@@ -169,7 +169,7 @@ internal static class DiskWorkloads
         protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
         {
             string outside = Path.GetFullPath(Path.Combine(log.Folder.Root, "../../.."));
-            await log.Raft.AppendAsync(SnapshotFile.FindNewest(outside)!.Remember(), 2);
+            await log.Raft.AppendAsync(SnapshotFile.FindNewest(outside)!.RecordChecksum(), 2);
             Stored(2, 2);
             await AppendAsync(log, 3, 2);
         }
@@ -186,13 +186,13 @@ internal static class DiskWorkloads
 
         public override Task RunAsync(string root, SimulatedDisk disk)
         {
-            using var folder = new DataFolder(NodeIn(root));
+            using var folder = new DataDirectory(NodeIn(root));
             Note("node-id");
-            folder.Founders = [folder.NodeId];
+            folder.BootstrapIds = [folder.NodeId];
             Note("founders");
             folder.KnownVoters = ["node-0123456789abcdef 10.0.0.2:5001"];
             Note("known-voters");
-            folder.NoteLog();
+            folder.WriteLogMarker();
             Note("log");
 
             // As DotNext does for a lone voter.
@@ -200,9 +200,9 @@ internal static class DiskWorkloads
             folder.Sync();
             Note("voters");
 
-            var logbook = new Logbook(folder, TimeProvider.System, NullLogger<Logbook>.Instance);
-            logbook.Add(new LogbookPages { Events = { new PastEvent { TimeMs = 60_000, Text = "started" } } });
-            logbook.Save();
+            var history = new EventHistory(folder, TimeProvider.System, NullLogger<EventHistory>.Instance);
+            history.Add(new EventHistoryData { Events = { new HistoryEvent { TimeMs = 60_000, Text = "started" } } });
+            history.Save();
             if (disk.HasPower)
             {
                 Note("logbook");
@@ -217,9 +217,9 @@ internal static class DiskWorkloads
 
         public override Task CheckAsync(string root)
         {
-            using var folder = new DataFolder(NodeIn(root));
-            folder.NameVoter(s_address);
-            folder.RequireIntactVoters();
+            using var folder = new DataDirectory(NodeIn(root));
+            folder.ResolveVoterName(s_address);
+            folder.VerifyVoters();
             Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(folder.Root, file.Key))));
             if (_files.ContainsKey("voters"))
             {
@@ -257,7 +257,7 @@ internal static class DiskWorkloads
         public override async Task CheckAsync(string root)
         {
             string node = NodeIn(root);
-            new DataFolder(node).Dispose();
+            new DataDirectory(node).Dispose();
             bool isOld = await File.ReadAllTextAsync(Path.Combine(node, "node-id")) == _oldId;
             Assert.False(isOld && _isDone, "the old node is back");
             Assert.Equal(isOld || KeepsJobs ? _oldJobs : "0 jobs (0 to do, 0 to pull", await DescribeAsync(root));
@@ -271,8 +271,8 @@ internal static class DiskWorkloads
 
         protected virtual Task ChangeAsync(string node)
         {
-            using var folder = new DataFolder(node);
-            return Task.FromResult(folder.SetAside());
+            using var folder = new DataDirectory(node);
+            return Task.FromResult(folder.Archive());
         }
     }
 
@@ -281,7 +281,7 @@ internal static class DiskWorkloads
     {
         protected override bool KeepsJobs => true;
 
-        protected override Task ChangeAsync(string node) => OfflineData.RecoverAsync(node, doIt: true, default);
+        protected override Task ChangeAsync(string node) => OfflineData.RecoverAsync(node, apply: true, default);
     }
 
     private sealed class Restore : DiskWorkload
@@ -331,8 +331,8 @@ internal static class DiskWorkloads
 
         public override async Task PrepareAsync(string root)
         {
-            using var data = new DataFolder(NodeIn(root));
-            await using var old = new WriteAheadLog(RaftLog.OptionsFor(data.LogNote), IStateMachine.CreateNoOp());
+            using var data = new DataDirectory(NodeIn(root));
+            await using var old = new WriteAheadLog(LogAdapter.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
             await old.InitializeAsync();
             await ((IPersistentState)old).AppendAsync(
                 new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(LogUnderTest.EntryOf(1), 3)]), 1, skipCommitted: true);

@@ -13,19 +13,19 @@ public sealed partial class DurabilityTests
     /// it.</summary>
     public static TheoryData<string, string, string> Syncs => new()
     {
-        { "JournalFile.Write Content", "", "votes and entries" },
-        { "JournalFile.WriteEndAgain File", "", "votes and entries" },
-        { "JournalFiles.Begin Folder", "", "received snapshot" },
-        { "JournalFiles.Continue Folder", "", "votes and entries" },
-        { "JournalFiles.DeleteOlder Folder", "", "received snapshot" },
+        { "JournalSegment.Write Data", "", "votes and entries" },
+        { "JournalSegment.RewriteTail File", "", "votes and entries" },
+        { "JournalSegments.Roll Directory", "", "received snapshot" },
+        { "JournalSegments.PrepareForAppend Directory", "", "votes and entries" },
+        { "JournalSegments.DeleteOlder Directory", "", "received snapshot" },
         { "SnapshotFile.ReceiveAsync File", "", "received snapshot" },
-        { "SnapshotFile.Adopt Folder", "", "received snapshot" },
-        { "DataFolder.Sync Folder", "/node$", "votes and entries" },
-        { "DataFolder.Sync Folder", "/snapshots$", "received snapshot" },
-        { "DataFolder.FinishSettingAside Folder", "", "set aside" },
-        { "DataFolder.SyncBeforeNewNode Folder", "", "recover" },
-        { "DurableFile.CreateFolder Folder", "/lib$", "restore" },
-        { "DurableFile.CreateFolder Folder", "/node$", "set aside" },
+        { "SnapshotFile.Adopt Directory", "", "received snapshot" },
+        { "DataDirectory.Sync Directory", "/node$", "votes and entries" },
+        { "DataDirectory.Sync Directory", "/snapshots$", "received snapshot" },
+        { "DataDirectory.FinishArchive Directory", "", "set aside" },
+        { "DataDirectory.SyncBeforeNewNode Directory", "", "recover" },
+        { "DurableFile.CreateDirectory Directory", "/lib$", "restore" },
+        { "DurableFile.CreateDirectory Directory", "/node$", "set aside" },
         { "DurableFile.Write File", "/snapshot-", "own snapshot" },
         { "DurableFile.Write File", "/node-id", "small files" },
         { "DurableFile.Write File", "/founders", "small files" },
@@ -33,13 +33,13 @@ public sealed partial class DurabilityTests
         { "DurableFile.Write File", "/log.new", "small files" },
         { "DurableFile.Write File", "/voters", "small files" },
         { "DurableFile.Write File", "/logbook", "small files" },
-        { "DurableFile.Write Folder", "/node$", "small files" },
-        { "DurableFile.Write Folder", "/snapshots$", "own snapshot" },
+        { "DurableFile.Write Directory", "/node$", "small files" },
+        { "DurableFile.Write Directory", "/snapshots$", "own snapshot" },
         { "DataVerbs.SaveAsync File", "", "backup" },
-        { "DataVerbs.SaveAsync Folder", "", "backup" },
-        { "OldLog.ConvertAsync Folder", "", "log of 0.2" },
-        { "OldLog.ForgetOverwritten File", "", "log of 0.2" },
-        { "OldLog.ForgetOverwritten Folder", "", "log of 0.2" },
+        { "DataVerbs.SaveAsync Directory", "", "backup" },
+        { "LegacyLog.ConvertAsync Directory", "", "log of 0.2" },
+        { "LegacyLog.ForgetOverwritten File", "", "log of 0.2" },
+        { "LegacyLog.ForgetOverwritten Directory", "", "log of 0.2" },
     };
 
     public static TheoryData<string> Workloads => [.. DiskWorkloads.All.Keys];
@@ -74,12 +74,12 @@ public sealed partial class DurabilityTests
         await cluster.UntilVotersAsync([.. cluster.Running]);
         await cluster.EnqueueAsync(0);
         int leader = await cluster.WaitForLeaderAsync();
-        byte[] voters = await File.ReadAllBytesAsync(cluster.Get<DataFolder>(leader).Voters);
+        byte[] voters = await File.ReadAllBytesAsync(cluster.Get<DataDirectory>(leader).Voters);
 
         await cluster.CrashAsync([.. cluster.Running]);
 
-        await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataFolder);
-        left.Folder.NameVoter(new Uri("http://10.0.0.1:5001/"));
+        await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory);
+        left.Folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
         Assert.Equal(voters, await File.ReadAllBytesAsync(left.Folder.Voters));
     }
 
@@ -91,8 +91,8 @@ public sealed partial class DurabilityTests
         {
             await using LogUnderTest log = await LogUnderTest.OpenAsync(folder);
             disk.Hang();
-            log.Log.Agree(log.Log.AppendFirst(log.Log.Term, []));
-            long meanwhile = log.Log.Committed;
+            log.Log.AdvanceCommitIndex(log.Log.AppendFirst(log.Log.Term, []));
+            long meanwhile = log.Log.CommitIndex;
             disk.Release();
 
             await log.Raft.WaitForApplyAsync(1);

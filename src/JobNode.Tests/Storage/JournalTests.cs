@@ -17,10 +17,10 @@ public sealed class JournalTests : IDisposable
             var random = new Random(seed);
             string folder = Path.Combine(_folder, $"{seed}");
             var expected = new List<(long Term, byte[] Content)>();
-            for (int life = 0; life < 3; life++)
+            for (int lifetime = 0; lifetime < 3; lifetime++)
             {
-                var found = new LogTail(bytesInMemoryMax: 2_000);
-                using var journal = new Journal(folder, found.Add, bytesPerFile: 5_000);
+                var found = new LogTail(maxCachedBytes: 2_000);
+                using var journal = new Journal(folder, found.Add, segmentBytes: 5_000);
                 Assert.Equal(expected, ContentsOf(found), SameEntry);
                 for (int i = 0; i < 50; i++)
                 {
@@ -32,11 +32,11 @@ public sealed class JournalTests : IDisposable
                     journal.Add(entry);
                     if (random.Next(3) == 0)
                     {
-                        await journal.SyncAsync(entry.Place);
+                        await journal.SyncAsync(entry.Offset);
                     }
                 }
 
-                await journal.SyncAsync(journal.AddVote(life, new byte[life]));
+                await journal.SyncAsync(journal.AddVote(lifetime, new byte[lifetime]));
             }
 
             var last = new LogTail();
@@ -54,8 +54,8 @@ public sealed class JournalTests : IDisposable
         {
             var entry = new JournalEntry(index, 1, isConfiguration: false, new byte[100]);
             journal.Add(entry);
-            journal.Sync(entry.Place);
-            journal.Committed = index;
+            journal.Sync(entry.Offset);
+            journal.CommitIndex = index;
             await ClusterUnderTest.UntilAsync(
                 () =>
                 {
@@ -77,7 +77,7 @@ public sealed class JournalTests : IDisposable
             }
 
             using var written = new Journal(copy, _ => { });
-            return written.Committed;
+            return written.CommitIndex;
         }
     }
 
@@ -89,15 +89,15 @@ public sealed class JournalTests : IDisposable
     {
         var time = new FakeTimeProvider();
         using var disk = new SimulatedDisk(_folder);
-        using var journal = new Journal(_folder, _ => { }, bytesPerFile: cause == "a new file" ? 1 : 1 << 20, time: time);
+        using var journal = new Journal(_folder, _ => { }, segmentBytes: cause == "a new file" ? 1 : 1 << 20, time: time);
         time.Advance(TimeSpan.FromMilliseconds(500));
-        Assert.Equal(TimeSpan.Zero, journal.WriteTime);
+        Assert.Equal(TimeSpan.Zero, journal.WriteLatency);
 
         disk.Hang();
         Task write = cause == "a snapshot" ? Task.Run(() => journal.Clear(7)) : journal.SyncAsync(journal.AddVote(1, default));
         await ClusterUnderTest.UntilAsync(() => disk.HungSyncs == 1, "the write hangs");
         time.Advance(TimeSpan.FromMilliseconds(400));
-        TimeSpan meanwhile = journal.WriteTime;
+        TimeSpan meanwhile = journal.WriteLatency;
         disk.Release();
         await write;
 
@@ -110,14 +110,14 @@ public sealed class JournalTests : IDisposable
     public async Task Its_node_and_its_cluster_are_known_after_a_power_failure(string history)
     {
         using var disk = new SimulatedDisk(Path.Combine(_folder, "node"));
-        using var folder = new DataFolder(Path.Combine(_folder, "node"));
+        using var folder = new DataDirectory(Path.Combine(_folder, "node"));
         using var journal = new Journal(folder.Journal, _ => { }, time: new FakeTimeProvider());
         await journal.ClaimAsync(folder);
-        journal.Found(history);
+        journal.SetClusterId(history);
 
         disk.CopySurvivors(Path.Combine(_folder, "left"));
         using var left = new Journal(Path.Combine(_folder, "left", "journal"), _ => { });
-        Assert.Equal((folder.NodeId, history), (left.Owner.Node, left.Owner.History));
+        Assert.Equal((folder.NodeId, history), (left.Owner.Node, left.Owner.ClusterId));
     }
 
     [Fact]
@@ -129,7 +129,7 @@ public sealed class JournalTests : IDisposable
             {
                 var entry = new JournalEntry(index, 1, isConfiguration: false, [.. Enumerable.Repeat((byte)7, 100)]);
                 journal.Add(entry);
-                await journal.SyncAsync(entry.Place);
+                await journal.SyncAsync(entry.Offset);
             }
         }
 
@@ -165,9 +165,9 @@ public sealed class JournalTests : IDisposable
     /// <summary>Returns where the last write ends. The blocks after it only say what is committed.</summary>
     internal static int FindLastWrite(byte[] journal)
     {
-        int committed = JournalBlock.Of(RecordKind.Committed, new byte[8]).Seal(1, 0).Length;
+        int committed = JournalBlock.Of(RecordKind.CommitIndex, new byte[8]).Seal(1, 0).Length;
         int last = 0;
-        for (int at = 0, size; (size = JournalBlock.SizeAt(journal, at, file: 1)) > 0; at += size)
+        for (int at = 0, size; (size = JournalBlock.SizeAt(journal, at, segment: 1)) > 0; at += size)
         {
             last = size == committed ? last : at + size;
         }
@@ -180,7 +180,7 @@ public sealed class JournalTests : IDisposable
         var block = new JournalBlock();
         block.Add(kind, 0, 0, [1, 2, 3]);
         block.Add(new JournalEntry(1, 1, isConfiguration: false, [4]));
-        return block.Seal(file: 1, position: 0).ToArray();
+        return block.Seal(segment: 1, position: 0).ToArray();
     }
 
     private static IEnumerable<(long, byte[])> ContentsOf(LogTail entries) =>

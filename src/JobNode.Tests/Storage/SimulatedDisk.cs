@@ -23,7 +23,7 @@ internal sealed partial class SimulatedDisk : IDisposable
     private readonly Inode _root;
 
     /// <summary>Guards all state. Hung syncs wait on it.</summary>
-    private readonly object _gate = new();
+    private readonly object _lock = new();
     private readonly Dictionary<string, Inode> _inodes = [];
     private bool _isHung;
     private int _hungSyncs;
@@ -78,7 +78,7 @@ internal sealed partial class SimulatedDisk : IDisposable
     /// <param name="luck">Chooses the unsynced sectors, sizes and names that survive. If it is null, none do.</param>
     public void CopySurvivors(string to, Random? luck = null)
     {
-        lock (_gate)
+        lock (_lock)
         {
             var moved = new Dictionary<Inode, bool>();
             bool IsLucky() => luck?.Next(2) == 0;
@@ -114,7 +114,7 @@ internal sealed partial class SimulatedDisk : IDisposable
     {
         s_mounted.TryRemove(KeyValuePair.Create(_path, this));
         CutPower();
-        lock (_gate)
+        lock (_lock)
         {
             foreach (Inode inode in _inodes.Values)
             {
@@ -166,27 +166,27 @@ internal sealed partial class SimulatedDisk : IDisposable
 
     private void Change(Action change)
     {
-        lock (_gate)
+        lock (_lock)
         {
             change();
-            Monitor.PulseAll(_gate);
+            Monitor.PulseAll(_lock);
         }
     }
 
     private void Sync(SyncRequest request)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _hungSyncs++;
             while (_isHung && HasPower)
             {
-                Monitor.Wait(_gate);
+                Monitor.Wait(_lock);
             }
 
             _hungSyncs--;
             if (--_syncsLeft < 0)
             {
-                throw new NotSyncedException(request.Path, InputOutputError);
+                throw new SyncFailedException(request.Path, InputOutputError);
             }
 
             if (Skips?.Invoke(request) == true)
@@ -202,7 +202,7 @@ internal sealed partial class SimulatedDisk : IDisposable
             else
             {
                 // The journal only writes at its end, and reading all of it each time would take too long.
-                SaveContent(inode, request.Kind == SyncKind.Content ? Math.Max(0, inode.End - Sector) : 0);
+                SaveContent(inode, request.Kind == SyncKind.Data ? Math.Max(0, inode.End - Sector) : 0);
             }
         }
     }
@@ -252,7 +252,7 @@ internal sealed partial class SimulatedDisk : IDisposable
         }
 
         var handle = new SafeFileHandle(descriptor, ownsHandle: true);
-        string number = UnixFile.StampOf(PathOf(handle))[..(2 * sizeof(long))];
+        string number = UnixFile.FingerprintOf(PathOf(handle))[..(2 * sizeof(long))];
         if (_inodes.TryGetValue(number, out Inode? known))
         {
             handle.Dispose();

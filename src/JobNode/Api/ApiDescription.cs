@@ -8,14 +8,14 @@ namespace JobNode.Api;
 internal static class ApiDescription
 {
     /// <summary>Clients need not say that they send lines of JSON.</summary>
-    public const string AnyType = "*/*";
+    public const string AnyMediaType = "*/*";
 
-    private const string Token = "token";
+    private const string SecuritySchemeId = "token";
 
     /// <summary>NSwag gives the fields of a form places from 100 on.</summary>
-    private const int AfterData = 1000;
+    private const int PositionAfterData = 1000;
 
-    private static readonly int[] _errors = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
+    private static readonly int[] _errorStatuses = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
 
     /// <summary>What each parameter means. Those with an exclamation mark are required.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
@@ -41,7 +41,7 @@ internal static class ApiDescription
     };
 
     /// <summary>Every call may answer with a problem.</summary>
-    public static void AddProblems(this IEndpointConventionBuilder endpoints) => endpoints.WithMetadata([.. _errors
+    public static void ProducesProblems(this IEndpointConventionBuilder endpoints) => endpoints.WithMetadata([.. _errorStatuses
         .Select(status => new ProducesResponseTypeMetadata(status, typeof(ProblemView), ["application/problem+json"]))]);
 
     public static void Configure(OpenApiOptions options)
@@ -50,7 +50,7 @@ internal static class ApiDescription
         options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_0;
         options.AddOperationTransformer((operation, context, _) =>
         {
-            Complete(operation, context.Description.RelativePath ?? "", context.Description.HttpMethod ?? "");
+            TransformOperation(operation, context.Description.RelativePath ?? "", context.Description.HttpMethod ?? "");
             return Task.CompletedTask;
         });
         options.AddDocumentTransformer((document, _, _) =>
@@ -59,19 +59,19 @@ internal static class ApiDescription
             document.Components ??= new OpenApiComponents();
             document.Components.SecuritySchemes = new Dictionary<string, IOpenApiSecurityScheme>
             {
-                [Token] = new OpenApiSecurityScheme
+                [SecuritySchemeId] = new OpenApiSecurityScheme
                 {
                     Type = SecuritySchemeType.Http,
                     Scheme = "bearer",
                     Description = "Only needed if the node has an --api-token-file.",
                 },
             };
-            document.Security = [new() { [new OpenApiSecuritySchemeReference(Token, document)] = [] }, []];
+            document.Security = [new() { [new OpenApiSecuritySchemeReference(SecuritySchemeId, document)] = [] }, []];
             return Task.CompletedTask;
         });
     }
 
-    private static void Complete(OpenApiOperation operation, string path, string method)
+    private static void TransformOperation(OpenApiOperation operation, string path, string method)
     {
         // An id must be unique, and generators make the names of methods from it.
         operation.OperationId += path == "enqueue" && method == "POST" ? "WithPost" : "";
@@ -86,25 +86,25 @@ internal static class ApiDescription
             }
         }
 
-        var bytes = new OpenApiSchema { Type = JsonSchemaType.String, Format = "binary" };
+        var binary = new OpenApiSchema { Type = JsonSchemaType.String, Format = "binary" };
         if (path == "enqueue")
         {
             // Clients that NSwag generated from earlier versions have the data last. Newer parameters must follow it.
             ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == "proof")).Extensions =
-                new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(AfterData) };
+                new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData) };
             operation.RequestBody = new OpenApiRequestBody
             {
                 Description = "The data, as it is or as the file in a form.",
                 Required = true,
                 Content = new Dictionary<string, OpenApiMediaType>
                 {
-                    ["application/octet-stream"] = new() { Schema = bytes },
+                    ["application/octet-stream"] = new() { Schema = binary },
                     ["multipart/form-data"] = new()
                     {
                         Schema = new OpenApiSchema
                         {
                             Type = JsonSchemaType.Object,
-                            Properties = new Dictionary<string, IOpenApiSchema> { ["data"] = bytes },
+                            Properties = new Dictionary<string, IOpenApiSchema> { ["data"] = binary },
                         },
                     },
                 },
@@ -112,14 +112,14 @@ internal static class ApiDescription
         }
         else if (path == "ack")
         {
-            operation.RequestBody!.Content!.Remove(AnyType);
+            operation.RequestBody!.Content!.Remove(AnyMediaType);
         }
         else if (path == "jobs" && method == "POST")
         {
-            operation.RequestBody!.Content!.Remove(AnyType);
+            operation.RequestBody!.Content!.Remove(AnyMediaType);
             operation.RequestBody.Content["multipart/form-data"] = new()
             {
-                Schema = new OpenApiSchema { Type = JsonSchemaType.Object, AdditionalProperties = bytes },
+                Schema = new OpenApiSchema { Type = JsonSchemaType.Object, AdditionalProperties = binary },
             };
         }
     }

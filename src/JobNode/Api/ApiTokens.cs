@@ -14,7 +14,7 @@ namespace JobNode.Api;
 /// page of another site, but calls with the scope admin must come from this machine. The file can also give scopes to callers
 /// without a token, and then the same is true of web pages.
 /// </summary>
-internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider time, ILogger<ApiTokens> logger)
+internal sealed class ApiTokens(NodeOptions options, ClusterMonitor monitor, TimeProvider time, ILogger<ApiTokens> logger)
 {
     private const string Bearer = "Bearer ";
 
@@ -52,17 +52,17 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
         RequiredScope? scope = endpoint.GetMetadata<RequiredScope>();
         if (_file is not null)
         {
-            return RefuseToken(http, scope, _file.Current)?.ExecuteAsync(http) ?? ServeWhileValidAsync(http, next, _file);
+            return CheckToken(http, scope, _file.Current)?.ExecuteAsync(http) ?? ServeWhileValidAsync(http, next, _file);
         }
 
         bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
-        if (Caller.Of(http).IsPassedOn)
+        if (Caller.Of(http).IsForwarded)
         {
             // The node that received the call has checked it. But if the cluster port is open, other machines can call it, too.
             return needsAdmin && options is { ClusterTls: null, JoinTokenFile: null } ? ServeNodeAsync(http, next) : next(http);
         }
 
-        Problem? problem = RefuseStrangePage(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
+        Problem? problem = CheckOrigin(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
             "Without API tokens, only programs on a node's own machine may do this. Run jobnode there, or start the nodes "
             + "with --api-token-file, and send a token with the scope admin."));
         return problem?.ExecuteAsync(http) ?? next(http);
@@ -77,21 +77,21 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
 
     private CallerView Describe(HttpContext http)
     {
-        string shown = ShownBy(http);
-        string[] scopes = _file is not null ? _file.Current.Find(shown)?.Scopes ?? []
+        string presented = BearerOf(http);
+        string[] scopes = _file is not null ? _file.Current.Find(presented)?.Scopes ?? []
             : IsLocal(http) ? ["admin"]
             : ["enqueue", "cancel", "pull"];
-        return new CallerView(Caller.Of(http).Name, [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(deed =>
+        return new CallerView(Caller.Of(http).Name, [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(action =>
             scopes.Contains("admin")
-            || scopes.Contains(deed)
-            || (deed == "cancel" && shown.Length > 0 && scopes.Contains("enqueue")))]);
+            || scopes.Contains(action)
+            || (action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue")))]);
     }
 
     private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
 
     /// <returns>The token of the call, or an empty string.</returns>
-    private static string ShownBy(HttpContext http)
+    private static string BearerOf(HttpContext http)
     {
         string header = http.Request.Headers.Authorization.ToString();
         return header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : "";
@@ -99,23 +99,23 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
 
     private async Task ServeWhileValidAsync(HttpContext http, RequestDelegate next, WatchedFiles<TokenFile> file)
     {
-        await using ITimer check = file.EndWithToken(ShownBy(http), http.Abort, time);
+        await using ITimer check = file.AbortWhenRevoked(BearerOf(http), http.Abort, time);
         await next(http);
     }
 
     private async Task ServeNodeAsync(HttpContext http, RequestDelegate next)
     {
         IPAddress? remote = http.Connection.RemoteIpAddress;
-        await (await IsOfNodeAsync(remote) ? next(http) : Problems.Forbidden(
-            $"The leader does not know {Refusals.NameOf(remote)} as the address of a node: make this call on the leader's own "
-            + $"machine, {Refusals.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with --join-token-file.")
+        await (await IsNodeAddressAsync(remote) ? next(http) : Problems.Forbidden(
+            $"The leader does not know {PeerAuthFailures.NameOf(remote)} as the address of a node: make this call on the leader's own "
+            + $"machine, {PeerAuthFailures.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with --join-token-file.")
             .ExecuteAsync(http));
     }
 
     /// <summary>Whether a node of this cluster has this address. Only the leader knows.</summary>
-    private async Task<bool> IsOfNodeAsync(IPAddress? remote)
+    private async Task<bool> IsNodeAddressAsync(IPAddress? remote)
     {
-        foreach (KnownNode node in roster.Nodes)
+        foreach (NodeInfo node in monitor.Nodes)
         {
             try
             {
@@ -138,7 +138,7 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
     /// A malicious web page can call every node that the browser showing it can reach. Such calls are recognized by their Origin
     /// header, or by a host name that is not this node's.
     /// </summary>
-    private Problem? RefuseStrangePage(HttpRequest request)
+    private Problem? CheckOrigin(HttpRequest request)
     {
         string host = request.Host.Host;
         if (host.Length > 0 && !_hosts.Contains(host) && !IPAddress.IsValid(host.AsSpan().Trim("[]")))
@@ -156,30 +156,30 @@ internal sealed class ApiTokens(NodeOptions options, Roster roster, TimeProvider
             + "host name of the other site.");
     }
 
-    private Problem? RefuseToken(HttpContext http, RequiredScope? required, TokenFile tokens)
+    private Problem? CheckToken(HttpContext http, RequiredScope? required, TokenFile tokens)
     {
-        string shown = ShownBy(http);
-        bool isShown = shown.Length > 0;
+        string presented = BearerOf(http);
+        bool hasToken = presented.Length > 0;
         string? scope = required?.Name;
-        TokenFile.Token? token = tokens.Find(shown);
+        TokenFile.Token? token = tokens.Find(presented);
         Caller caller = Caller.Of(http);
-        if (!isShown && token is not null && required?.OfToken != true && (scope is null || token.Has(scope)))
+        if (!hasToken && token is not null && required?.NeedsToken != true && (scope is null || token.HasScope(scope)))
         {
-            http.Features.Set(caller with { MayOvertake = token.Has("priority") });
-            return caller.IsPassedOn ? null : RefuseStrangePage(http.Request);
+            http.Features.Set(caller with { HasGlobalPriority = token.HasScope("priority") });
+            return caller.IsForwarded ? null : CheckOrigin(http.Request);
         }
 
-        if (!isShown || token is null)
+        if (!hasToken || token is null)
         {
-            http.Response.Headers.WWWAuthenticate = isShown ? "Bearer error=\"invalid_token\"" : "Bearer";
-            return Problems.TokenNeeded(isShown
+            http.Response.Headers.WWWAuthenticate = hasToken ? "Bearer error=\"invalid_token\"" : "Bearer";
+            return Problems.TokenNeeded(hasToken
                 ? "This token is not in the node's --api-token-file: ask whoever runs the cluster for a valid one."
                 : "This call needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file FILE "
                     + "or the variable JOBNODE_TOKEN.");
         }
 
-        http.Features.Set(caller.With(token));
-        if (scope is null || token.Has(scope))
+        http.Features.Set(caller.WithToken(token));
+        if (scope is null || token.HasScope(scope))
         {
             return null;
         }

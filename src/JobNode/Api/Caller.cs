@@ -19,13 +19,13 @@ namespace JobNode.Api;
 internal sealed record Caller(int Client, string Name)
 {
     /// <summary>Whether its priorities also apply against the jobs of other clients.</summary>
-    public bool MayOvertake { get; init; }
+    public bool HasGlobalPriority { get; init; }
 
     /// <summary>Whether calls for many jobs only change its own.</summary>
-    public bool OwnsOnly { get; init; }
+    public bool OwnJobsOnly { get; init; }
 
     /// <summary>Whether another node has received, checked and forwarded the call.</summary>
-    public bool IsPassedOn { get; init; }
+    public bool IsForwarded { get; init; }
 
     public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
 
@@ -36,29 +36,29 @@ internal sealed record Caller(int Client, string Name)
         // A machine can choose any IPv6 address within its /64 network.
         byte[] bytes = address.MapToIPv6().GetAddressBytes();
         bool isNetwork = address is { IsIPv4MappedToIPv6: false, AddressFamily: AddressFamily.InterNetworkV6 };
-        return new(NumberOf(Convert.ToHexString(isNetwork ? bytes[..8] : bytes)), Refusals.NameOf(address));
+        return new(ClientIdOf(Convert.ToHexString(isNetwork ? bytes[..8] : bytes)), PeerAuthFailures.NameOf(address));
     }
 
-    public Caller With(TokenFile.Token token) => this with
+    public Caller WithToken(TokenFile.Token token) => this with
     {
-        Client = NumberOf(token.Name),
-        Name = token.NameInLog,
-        MayOvertake = token.Has("priority"),
-        OwnsOnly = !token.Has("admin"),
+        Client = ClientIdOf(token.Name),
+        Name = token.LogName,
+        HasGlobalPriority = token.HasScope("priority"),
+        OwnJobsOnly = !token.HasScope("admin"),
     };
 
     public ClientName ToClientName() => new() { Client = (uint)Client, Name = Name };
 
-    private static int NumberOf(string name) =>
-        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.ClientsMax;
+    private static int ClientIdOf(string name) =>
+        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.MaxClients;
 }
 
 /// <summary>A scope. It may have to be that of a token, even if callers without one have it.</summary>
-internal sealed record RequiredScope(string Name, bool OfToken = false);
+internal sealed record RequiredScope(string Name, bool NeedsToken = false);
 
 internal static class ScopeExtensions
 {
     /// <summary>Requires a token with this scope (enqueue, pull or admin), or with admin.</summary>
-    public static T RequireScope<T>(this T endpoint, string scope, bool ofToken = false)
-        where T : IEndpointConventionBuilder => endpoint.WithMetadata(new RequiredScope(scope, ofToken));
+    public static T RequireScope<T>(this T endpoint, string scope, bool needsToken = false)
+        where T : IEndpointConventionBuilder => endpoint.WithMetadata(new RequiredScope(scope, needsToken));
 }

@@ -15,55 +15,55 @@ namespace JobNode.Api;
 internal static partial class Dashboard
 {
     /// <summary>Made for the first browser: most nodes never show it.</summary>
-    private static readonly Lazy<Asset> _page = new(MakePage);
+    private static readonly Lazy<Asset> _page = new(BuildPage);
 
     /// <summary>Computes on a thread of its own, so it must be a file of its own.</summary>
-    private static readonly Lazy<Asset> _worker = new(() => new("text/javascript", Read("chain.js"), "'none'", "'none'"));
+    private static readonly Lazy<Asset> _worker = new(() => new("text/javascript", ReadResource("chain.js"), "'none'", "'none'"));
 
     public static void MapDashboard(this IEndpointRouteBuilder routes)
     {
         foreach ((string path, Lazy<Asset> asset) in ((string, Lazy<Asset>)[])[("/", _page), ("/dashboard/chain.js", _worker)])
         {
-            routes.MapMethods(path, ["GET", "HEAD"], (HttpContext http) => asset.Value.Answer(http))
+            routes.MapMethods(path, ["GET", "HEAD"], (HttpContext http) => asset.Value.Serve(http))
                 .AllowAnonymous().ExcludeFromDescription();
         }
     }
 
-    private static Asset MakePage()
+    private static Asset BuildPage()
     {
         var script = new StringBuilder("\n");
         AddModule("page", [], script);
-        string style = Read("page.css");
-        string page = Read("page.html")
+        string style = ReadResource("page.css");
+        string page = ReadResource("page.html")
             .Replace("<link rel=\"stylesheet\" href=\"dashboard/page.css\">", $"<style>{style}</style>", StringComparison.Ordinal)
             .Replace(" src=\"dashboard/page.js\"></script>", $">{script}</script>", StringComparison.Ordinal);
-        return new Asset("text/html", page, HashOf($"{script}"), HashOf(style));
+        return new Asset("text/html", page, CspHash($"{script}"), CspHash(style));
     }
 
     /// <summary>Adds a module as a function that returns what it exports, after those that it imports.</summary>
-    private static void AddModule(string name, HashSet<string> known, StringBuilder script)
+    private static void AddModule(string name, HashSet<string> visited, StringBuilder script)
     {
-        string text = Read($"{name}.js");
-        foreach (Match import in Import().Matches(text))
+        string text = ReadResource($"{name}.js");
+        foreach (Match import in ImportRegex().Matches(text))
         {
-            if (known.Add(import.Groups["module"].Value))
+            if (visited.Add(import.Groups["module"].Value))
             {
-                AddModule(import.Groups["module"].Value, known, script);
+                AddModule(import.Groups["module"].Value, visited, script);
             }
         }
 
-        string exports = string.Join(", ", Export().Matches(text).Select(export => export.Groups["name"].Value));
-        text = Import().Replace(text, import => import.Groups["names"] is { Success: true } names
+        string exports = string.Join(", ", ExportRegex().Matches(text).Select(export => export.Groups["name"].Value));
+        text = ImportRegex().Replace(text, import => import.Groups["names"] is { Success: true } names
             ? $"const {names.Value} = ${import.Groups["module"].Value};"
             : "");
-        script.Append($"const ${name} = (() => {{\n{Export().Replace(text, "${what}")}return {{ {exports} }};\n}})();\n");
+        script.Append($"const ${name} = (() => {{\n{ExportRegex().Replace(text, "${what}")}return {{ {exports} }};\n}})();\n");
     }
 
     /// <summary>Allows a script or style within the page, in its security policy.</summary>
-    private static string HashOf(string text) =>
+    private static string CspHash(string text) =>
         $"'sha512-{Convert.ToBase64String(BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes)}'";
 
-    private static string Read(string file)
+    private static string ReadResource(string file)
     {
         using Stream stream = typeof(Dashboard).Assembly.GetManifestResourceStream($"JobNode.Api.Dashboard.{file}")!;
         using var reader = new StreamReader(stream);
@@ -73,54 +73,54 @@ internal static partial class Dashboard
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",
         RegexOptions.ExplicitCapture | RegexOptions.Multiline,
-        Values.MatchMillisecondsMax)]
-    private static partial Regex Import();
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex ImportRegex();
 
     [GeneratedRegex(
         @"^export (?<what>(const|class) (?<name>\w+))",
         RegexOptions.ExplicitCapture | RegexOptions.Multiline,
-        Values.MatchMillisecondsMax)]
-    private static partial Regex Export();
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex ExportRegex();
 
     /// <summary>A file for browsers.</summary>
-    /// <param name="type">Its type.</param>
+    /// <param name="contentType">Its type.</param>
     /// <param name="text">Its content.</param>
-    /// <param name="scripts">The scripts that it may run.</param>
-    /// <param name="styles">The styles that it may use.</param>
-    private sealed class Asset(string type, string text, string scripts, string styles)
+    /// <param name="scriptSrc">The scripts that it may run.</param>
+    /// <param name="styleSrc">The styles that it may use.</param>
+    private sealed class Asset(string contentType, string text, string scriptSrc, string styleSrc)
     {
         private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _plain = Tag(Encoding.UTF8.GetBytes(text));
-        private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _zipped = Tag(Zip(text));
+        private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _gzipped = Tag(Gzip(text));
 
-        public FileContentHttpResult Answer(HttpContext http)
+        public FileContentHttpResult Serve(HttpContext http)
         {
             // The page may run only its own scripts, call only its own node, and not be embedded in other pages.
             IHeaderDictionary headers = http.Response.Headers;
             headers.ContentSecurityPolicy =
-                $"default-src 'none'; script-src {scripts}; style-src {styles}; worker-src 'self'; connect-src 'self'; "
+                $"default-src 'none'; script-src {scriptSrc}; style-src {styleSrc}; worker-src 'self'; connect-src 'self'; "
                 + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
             headers.XContentTypeOptions = "nosniff";
             headers["Referrer-Policy"] = "no-referrer";
             headers.CacheControl = "no-cache";
             headers.Vary = "Accept-Encoding";
-            bool isZipped = http.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
-            headers.ContentEncoding = isZipped ? "gzip" : default;
-            (byte[] bytes, EntityTagHeaderValue tag) = isZipped ? _zipped : _plain;
-            return TypedResults.Bytes(bytes, $"{type}; charset=utf-8", entityTag: tag);
+            bool acceptsGzip = http.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
+            headers.ContentEncoding = acceptsGzip ? "gzip" : default;
+            (byte[] bytes, EntityTagHeaderValue etag) = acceptsGzip ? _gzipped : _plain;
+            return TypedResults.Bytes(bytes, $"{contentType}; charset=utf-8", entityTag: etag);
         }
 
         private static (byte[] Bytes, EntityTagHeaderValue Tag) Tag(byte[] bytes) =>
             (bytes, new($"\"{BodyHasher.Hash(bytes).ToString()[..16]}\""));
 
-        private static byte[] Zip(string text)
+        private static byte[] Gzip(string text)
         {
-            using var zipped = new MemoryStream();
-            using (var zip = new GZipStream(zipped, CompressionLevel.SmallestSize))
+            using var output = new MemoryStream();
+            using (var gzip = new GZipStream(output, CompressionLevel.SmallestSize))
             {
-                zip.Write(Encoding.UTF8.GetBytes(text));
+                gzip.Write(Encoding.UTF8.GetBytes(text));
             }
 
-            return zipped.ToArray();
+            return output.ToArray();
         }
     }
 }

@@ -11,7 +11,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
     public Problem Problem => problem;
 
     /// <summary>Middleware that turns exceptions into problems.</summary>
-    public static async Task AnswerAsync(HttpContext http, RequestDelegate next)
+    public static async Task HandleAsync(HttpContext http, RequestDelegate next)
     {
         PipeReader body = http.Request.BodyReader;
         try
@@ -20,9 +20,9 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         }
         catch (Exception error)
         {
-            Problem? problem = Explain(error, http);
-            bool isOver = http.RequestAborted.IsCancellationRequested || error is OperationCanceledException;
-            if (problem is null && !isOver)
+            Problem? problem = ToProblem(error, http);
+            bool isAborted = http.RequestAborted.IsCancellationRequested || error is OperationCanceledException;
+            if (problem is null && !isAborted)
             {
                 var logger = http.RequestServices.GetRequiredService<ILogger<ProblemException>>();
                 LogBug(logger, error, http.Request.Path.ToUriComponent());
@@ -41,15 +41,15 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
 
         if (http.Response.HasStarted && http.Response.StatusCode >= StatusCodes.Status400BadRequest)
         {
-            await http.PassOverRestAsync(body);
+            await http.DrainBodyAsync(body);
         }
     }
 
     /// <returns>Null if the exception is a bug, or the client has gone.</returns>
-    public static Problem? Explain(Exception error, HttpContext http) => error switch
+    public static Problem? ToProblem(Exception error, HttpContext http) => error switch
     {
-        ProblemException refused => refused.Problem,
-        UndecidedException undecided => undecided.MayHaveHappened ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
+        ProblemException rejected => rejected.Problem,
+        NoQuorumException undecided => undecided.MayHaveCommitted ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
 
         // An IOException, too, but not the client's fault.
         LogFailedException => Problems.OutcomeUnknown(),

@@ -30,7 +30,7 @@ internal sealed class Problem(string name, int status, string title, string deta
     public string Detail => detail;
 
     /// <summary>The same problem of one line in a body with many.</summary>
-    public Problem InLine(int line) => new(name, status, title, $"Line {line}: {detail}", retryAfterSeconds);
+    public Problem AtLine(int line) => new(name, status, title, $"Line {line}: {detail}", retryAfterSeconds);
 
     /// <summary>The body, on one line.</summary>
     public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
@@ -40,7 +40,7 @@ internal sealed class Problem(string name, int status, string title, string deta
 
     public async Task ExecuteAsync(HttpContext httpContext)
     {
-        LogMeters.Refused.AddOrUpdate(name, 1, (_, count) => count + 1);
+        LogMetrics.Refused.AddOrUpdate(name, 1, (_, count) => count + 1);
         HttpResponse response = httpContext.Response;
         byte[] body = Encoding.UTF8.GetBytes(ToJson(response) + "\n");
         response.StatusCode = status;
@@ -146,8 +146,8 @@ internal static class Problems
         $"The cluster cannot tell the jobs of {names} apart, so nothing was changed. Select them by \"batch\" or \"search\", "
         + "with a token that has the scope admin.");
 
-    public static Problem BodyTooLarge(long bytesMax) => new("body-too-large", 413, "Body too large",
-        $"The body is larger than {bytesMax} bytes, the most that this node accepts: send a smaller one, or start the "
+    public static Problem BodyTooLarge(long maxBytes) => new("body-too-large", 413, "Body too large",
+        $"The body is larger than {maxBytes} bytes, the most that this node accepts: send a smaller one, or start the "
         + "nodes with a higher --max-body.");
 
     public static Problem EncodingUnknown(string encoding) => new("encoding-unknown", 415, "Encoding unknown",
@@ -163,10 +163,10 @@ internal static class Problems
     public static Problem MembershipRefused(string detail) =>
         new("membership-refused", 409, "Membership change refused", detail);
 
-    public static Problem TooManyJobs(int jobsMax, bool isOfClient) => new("too-many-jobs", 429, "Too many jobs",
-        (isOfClient
-            ? $"You have {jobsMax} unfinished or unpulled jobs, the most that one client may have (--max-jobs-per-client)"
-            : $"The cluster has {jobsMax} unfinished or unpulled jobs, the most that this node allows (--max-jobs)")
+    public static Problem TooManyJobs(int maxJobs, bool isPerClient) => new("too-many-jobs", 429, "Too many jobs",
+        (isPerClient
+            ? $"You have {maxJobs} unfinished or unpulled jobs, the most that one client may have (--max-jobs-per-client)"
+            : $"The cluster has {maxJobs} unfinished or unpulled jobs, the most that this node allows (--max-jobs)")
         + ": pull results, then send the job again.",
         30);
 
@@ -202,12 +202,12 @@ internal static class Problems
         30);
 
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
-        $"The cluster has {Limits.BatchesMax} batches, the most that it can keep: pull the results of some, or send related "
+        $"The cluster has {Limits.MaxBatches} batches, the most that it can keep: pull the results of some, or send related "
         + "jobs as one batch.",
         30);
 
     public static Problem TooManyPauses() => new("too-many-pauses", 507, "Too many pauses",
-        $"{Limits.PausesMax} clients and batches are paused, the most that the cluster can keep: resume some of them first.", 30);
+        $"{Limits.MaxPauses} clients and batches are paused, the most that the cluster can keep: resume some of them first.", 30);
 
     public static Problem MemoryLow() => new("memory-low", 507, "Memory low",
         "A voter is short of memory, so the cluster accepts no new jobs: pull results, or try again later.",
@@ -219,7 +219,7 @@ internal static class Problems
         30);
 
     /// <summary>Adds a problem to a response that the framework would send without a body.</summary>
-    public static Task AnswerStatusAsync(HttpContext http)
+    public static Task WriteForStatusAsync(HttpContext http)
     {
         Problem problem = http.Response.StatusCode switch
         {

@@ -22,37 +22,37 @@ internal sealed class ApiClient : IDisposable
     private const string TokenVariable = "JOBNODE_TOKEN";
 
     /// <summary>Time-out for answers, except to uploads. Longer than any wait that a verb requests.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>After this time without an answer, people want to know why.</summary>
-    private static readonly TimeSpan Moment = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SlowRequestThreshold = TimeSpan.FromSeconds(1);
 
-    private readonly Uri _named;
+    private readonly Uri _seedNode;
     private readonly HttpClient _http;
     private readonly TextWriter _errors;
-    private int _hasExplained;
+    private int _hasWarned;
 
     /// <summary>The first one gets the next call. Never changed in place, since uploads run in parallel.</summary>
     private IReadOnlyList<Uri> _nodes;
 
-    private ApiClient(Uri node, string? token, X509Certificate2Collection? authorities, TextWriter errors, TimeProvider time)
+    private ApiClient(Uri node, string? token, X509Certificate2Collection? caCertificates, TextWriter errors, TimeProvider time)
     {
         Time = time;
-        _named = node;
+        _seedNode = node;
         _errors = errors;
         _nodes = [node];
-        var connections = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(5), UseProxy = false };
-        if (authorities is not null)
+        var handler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(5), UseProxy = false };
+        if (caCertificates is not null)
         {
-            connections.SslOptions.CertificateChainPolicy = new X509ChainPolicy
+            handler.SslOptions.CertificateChainPolicy = new X509ChainPolicy
             {
                 TrustMode = X509ChainTrustMode.CustomRootTrust,
                 RevocationMode = X509RevocationMode.NoCheck,
             };
-            connections.SslOptions.CertificateChainPolicy.CustomTrustStore.AddRange(authorities);
+            handler.SslOptions.CertificateChainPolicy.CustomTrustStore.AddRange(caCertificates);
         }
 
-        _http = new HttpClient(connections) { Timeout = Timeout.InfiniteTimeSpan };
+        _http = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
         _http.DefaultRequestHeaders.Accept.Add(new("application/json"));
         _http.DefaultRequestHeaders.Accept.Add(new("*/*", 0.1));
         _http.DefaultRequestHeaders.Authorization = token is null ? null : new("Bearer", token);
@@ -72,9 +72,9 @@ internal sealed class ApiClient : IDisposable
             (string text, out string? hint) =>
             {
                 hint = null;
-                return ReadNode(text, "http") is null ? null : text;
+                return ParseNode(text, "http") is null ? null : text;
             },
-            "HOST:PORT or https://HOST:PORT").Or("-n"));
+            "HOST:PORT or https://HOST:PORT").Alias("-n"));
         verb.Add(Flags.Path("--ca", "FILE", "CA certificate to check an HTTPS node's certificate with."));
         verb.Add(Flags.Path("--token-file", "FILE", $"File with the API token; or set {TokenVariable} to the token."));
 
@@ -82,11 +82,11 @@ internal sealed class ApiClient : IDisposable
         verb.Add(new Option<string?>("--token") { Hidden = true });
     }
 
-    public static ApiClient Open(ParseResult parsed)
+    public static ApiClient Create(ParseResult parsed)
     {
         string? ca = parsed.GetValue<string>("--ca");
         string node = parsed.GetValue<string>("--node") ?? "127.0.0.1:5000";
-        Uri address = ReadNode(node, ca is null ? "http" : "https")!;
+        Uri address = ParseNode(node, ca is null ? "http" : "https")!;
         if (address.Scheme == Uri.UriSchemeHttps)
         {
             CertificateFile.RequireOpenSsl();
@@ -95,7 +95,7 @@ internal sealed class ApiClient : IDisposable
         string? token = parsed.GetValue<string>("--token-file") is { } file
             ? new TokenFile(file, hasScopes: false).First
             : parsed.GetValue<string>("--token") is { Length: > 0 } text
-            ? TokenFile.Read(text) ?? throw new CliFailure(
+            ? TokenFile.ParseToken(text) ?? throw new CliException(
                 ExitCode.Usage,
                 $"{TokenVariable} is not a token: it may only have letters, digits and -._~+/=. Copy it again, or use "
                 + "--token-file.")
@@ -104,48 +104,48 @@ internal sealed class ApiClient : IDisposable
     }
 
     /// <summary>Also learns where the other nodes are.</summary>
-    public async Task<(ClusterStatus Status, string Json)> StatusAsync(CancellationToken cancellation)
+    public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
-        Uri asked = _nodes[0];
-        string json = await TextAsync(HttpMethod.Get, StatusPath, cancellation);
-        ClusterStatus status = Read(json, ApiJson.Default.ClusterStatus);
+        Uri target = _nodes[0];
+        string json = await SendAsync(HttpMethod.Get, StatusPath, cancellation);
+        ClusterStatus status = Deserialize(json, ApiJson.Default.ClusterStatus);
 
         // A new leader may not know all addresses yet, so the old ones are kept until it does.
         bool isComplete = status.Nodes.All(node => node.ApiAddress is not null);
         _nodes =
         [
-            .. status.Nodes.Select(node => node.ApiAddress is { } address ? ReadNode(address, asked.Scheme) : null)
+            .. status.Nodes.Select(node => node.ApiAddress is { } address ? ParseNode(address, target.Scheme) : null)
                 .OfType<Uri>()
                 .Concat(isComplete ? [] : _nodes)
-                .Prepend(_named)
-                .Prepend(asked)
+                .Prepend(_seedNode)
+                .Prepend(target)
                 .Distinct(),
         ];
         return (status, json);
     }
 
     /// <summary>Sends the next call to another node, if any is known.</summary>
-    public void AskAnother() => AskAnother(_nodes[0]);
+    public void FailOver() => FailOver(_nodes[0]);
 
     public async Task<T> GetAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation) =>
-        Read(await TextAsync(HttpMethod.Get, path, cancellation), type);
+        Deserialize(await SendAsync(HttpMethod.Get, path, cancellation), type);
 
     /// <summary>Returns the answer's JSON unchanged.</summary>
-    public async Task<string> TextAsync(
+    public async Task<string> SendAsync(
         HttpMethod method, string path, CancellationToken cancellation, string? key = null, HttpContent? body = null)
     {
-        using var patience = new TimeLimit(Patience, Time, cancellation);
-        Uri asked = _nodes[0];
+        using var timeout = new TimeoutTokenSource(RequestTimeout, Time, cancellation);
+        Uri target = _nodes[0];
         try
         {
-            string json = await CallAsync(
-                method, path, response => ReadAsync(asked, response, patience.Token), patience.Token, body, key);
+            string json = await SendCoreAsync(
+                method, path, response => ReadAsync(target, response, timeout.Token), timeout.Token, body, key);
             return json.TrimEnd();
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            AskAnother(asked);
-            throw new CliFailure(ExitCode.Unreachable, $"no answer from {NameOf(asked)} within {Patience.TotalSeconds} s.");
+            FailOver(target);
+            throw new CliException(ExitCode.Unreachable, $"no answer from {NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
         }
     }
 
@@ -157,32 +157,32 @@ internal sealed class ApiClient : IDisposable
         string json;
         try
         {
-            json = await TextAsync(method, path, cancellation, key);
+            json = await SendAsync(method, path, cancellation, key);
         }
-        catch (CliFailure failure) when (key is not null && failure.Code == ExitCode.Unreachable)
+        catch (CliException failure) when (key is not null && failure.Code == ExitCode.Unreachable)
         {
-            json = await TextAsync(method, path, cancellation, key);
+            json = await SendAsync(method, path, cancellation, key);
         }
 
-        await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Read(json, ApiJson.Default.Done).Detail);
+        await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Deserialize(json, ApiJson.Default.Done).Detail);
     }
 
     /// <summary>Sends a job. Returns its id, and whether an earlier call with the same key had created it.</summary>
-    public Task<(string Id, bool IsKnown)> EnqueueAsync(
+    public Task<(string Id, bool IsDuplicate)> EnqueueAsync(
         Stream body, string query, string key, CancellationToken cancellation)
     {
         var content = new StreamContent(body, 256 << 10);
         content.Headers.ContentType = new MediaTypeHeaderValue("application/octet-stream");
         return TransferAsync(
-            end => CallAsync(
+            token => SendCoreAsync(
                 HttpMethod.Put,
                 $"/enqueue?{query}",
                 async response =>
                 {
-                    string json = await response.Content.ReadAsStringAsync(end);
-                    return (Read(json, ApiJson.Default.EnqueuedJob).Id, response.Headers.Contains(JobEndpoints.ReplayedHeader));
+                    string json = await response.Content.ReadAsStringAsync(token);
+                    return (Deserialize(json, ApiJson.Default.EnqueuedJob).Id, response.Headers.Contains(JobEndpoints.ReplayedHeader));
                 },
-                end,
+                token,
                 content,
                 key),
             cancellation);
@@ -191,24 +191,24 @@ internal sealed class ApiClient : IDisposable
     /// <exception cref="IOException">The destination cannot be written.</exception>
     public Task<HttpResponseHeaders> DownloadAsync(
         string path, Stream destination, CancellationToken cancellation) => TransferAsync(
-        end => CallAsync(
+        token => SendCoreAsync(
             HttpMethod.Get,
             path,
             async response =>
             {
-                await using Stream answer = await response.Content.ReadAsStreamAsync(end);
+                await using Stream source = await response.Content.ReadAsStreamAsync(token);
                 byte[] buffer = new byte[1 << 16];
-                while (await ReadAsync(answer, buffer, end) is var count and > 0)
+                while (await ReadAsync(source, buffer, token) is var count and > 0)
                 {
-                    await destination.WriteAsync(buffer.AsMemory(0, count), end);
+                    await destination.WriteAsync(buffer.AsMemory(0, count), token);
                 }
 
                 return response.Headers;
             },
-            end),
+            token),
         cancellation);
 
-    public static T Read<T>(string json, JsonTypeInfo<T> type)
+    public static T Deserialize<T>(string json, JsonTypeInfo<T> type)
     {
         try
         {
@@ -216,7 +216,7 @@ internal sealed class ApiClient : IDisposable
         }
         catch (JsonException error)
         {
-            throw new CliFailure($"the answer is not what this version of jobnode expects: {error.Message}");
+            throw new CliException($"the answer is not what this version of jobnode expects: {error.Message}");
         }
     }
 
@@ -225,17 +225,17 @@ internal sealed class ApiClient : IDisposable
     public void Dispose() => _http.Dispose();
 
     private static Task<string> ReadAsync(Uri node, HttpResponseMessage response, CancellationToken cancellation) =>
-        response.Content.Headers.ContentType?.MediaType != OldCalls.EventStream
+        response.Content.Headers.ContentType?.MediaType != LegacyEndpoints.EventStream
             ? response.Content.ReadAsStringAsync(cancellation)
-            : throw new CliFailure(
+            : throw new CliException(
                 $"{NameOf(node)} runs an earlier version of jobnode, which keeps no events. Ask another node.");
 
     /// <summary>Reports a lost connection like one that could not be made.</summary>
-    private static async Task<int> ReadAsync(Stream answer, byte[] buffer, CancellationToken cancellation)
+    private static async Task<int> ReadAsync(Stream source, byte[] buffer, CancellationToken cancellation)
     {
         try
         {
-            return await answer.ReadAsync(buffer, cancellation);
+            return await source.ReadAsync(buffer, cancellation);
         }
         catch (IOException error)
         {
@@ -244,10 +244,10 @@ internal sealed class ApiClient : IDisposable
     }
 
     /// <summary>Reads HOST[:5000] or a URL, or returns null. A proxy may serve the API below a path.</summary>
-    private static Uri? ReadNode(string text, string scheme)
+    private static Uri? ParseNode(string text, string scheme)
     {
         string url = text.Contains("://", StringComparison.Ordinal) ? text.Trim()
-            : HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort place, out _) ? $"{scheme}://{place}"
+            : HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? $"{scheme}://{endpoint}"
             : "";
         if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node) || node.Scheme is not ("http" or "https"))
         {
@@ -265,7 +265,7 @@ internal sealed class ApiClient : IDisposable
         (node.Scheme == Uri.UriSchemeHttp && node.AbsolutePath == "/" ? node.OriginalString["http://".Length..]
             : node.OriginalString).TrimEnd('/');
 
-    private async Task<T> CallAsync<T>(
+    private async Task<T> SendCoreAsync<T>(
         HttpMethod method,
         string path,
         Func<HttpResponseMessage, Task<T>> read,
@@ -273,8 +273,8 @@ internal sealed class ApiClient : IDisposable
         HttpContent? body = null,
         string? key = null)
     {
-        Uri asked = _nodes[0];
-        using var request = new HttpRequestMessage(method, new Uri(asked, path.TrimStart('/'))) { Content = body };
+        Uri target = _nodes[0];
+        using var request = new HttpRequestMessage(method, new Uri(target, path.TrimStart('/'))) { Content = body };
 
         // A large body is sent only after the node has agreed to take it.
         request.Headers.ExpectContinue = body is { Headers.ContentLength: null or >= 1 << 20 };
@@ -285,82 +285,82 @@ internal sealed class ApiClient : IDisposable
 
         try
         {
-            Task<HttpResponseMessage> answer = _http.SendAsync(
+            Task<HttpResponseMessage> sending = _http.SendAsync(
                 request, HttpCompletionOption.ResponseHeadersRead, cancellation);
-            using (var moment = new TimeLimit(Moment, Time, cancellation))
+            using (var threshold = new TimeoutTokenSource(SlowRequestThreshold, Time, cancellation))
             {
-                await ((Task)answer.WaitAsync(moment.Token)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await ((Task)sending.WaitAsync(threshold.Token)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            if (path != StatusPath && !answer.IsCompleted)
+            if (path != StatusPath && !sending.IsCompleted)
             {
-                await ExplainAsync(asked, answer, cancellation);
+                await WarnIfNoLeaderAsync(target, sending, cancellation);
             }
 
-            using HttpResponseMessage response = await answer;
+            using HttpResponseMessage response = await sending;
             if (response.IsSuccessStatusCode)
             {
                 return await read(response);
             }
 
-            CliFailure refusal = Refusal(
-                asked, response.StatusCode, await response.Content.ReadAsStringAsync(cancellation));
-            if (refusal.Code == ExitCode.NoLeader)
+            CliException rejection = ToException(
+                target, response.StatusCode, await response.Content.ReadAsStringAsync(cancellation));
+            if (rejection.Code == ExitCode.NoLeader)
             {
-                AskAnother(asked);
+                FailOver(target);
             }
 
-            throw refusal;
+            throw rejection;
         }
         catch (HttpRequestException error)
         {
-            AskAnother(asked);
+            FailOver(target);
             string reason = (error.InnerException ?? error).Message.TrimEnd('.');
             string advice = reason.Contains(nameof(X509ChainStatusFlags.NotTimeValid), StringComparison.Ordinal)
                 ? "The node's certificate has expired, or a clock is wrong. Replace its --api-cert; no restart is needed."
                 : error.HttpRequestError == HttpRequestError.SecureConnectionError
                 ? "The node's certificate must be valid for this host name. If you use your own CA, add --ca FILE."
-                : asked.Scheme == Uri.UriSchemeHttps
+                : target.Scheme == Uri.UriSchemeHttps
                     ? "Name another node with --node."
                     : "Start a node with 'jobnode serve', or name another with --node (https://HOST:PORT for HTTPS).";
-            throw new CliFailure(ExitCode.Unreachable, $"no answer from {NameOf(asked)}: {reason}. {advice}");
+            throw new CliException(ExitCode.Unreachable, $"no answer from {NameOf(target)}: {reason}. {advice}");
         }
     }
 
     /// <summary>Makes a call that may take as long as its node is alive.</summary>
     private async Task<T> TransferAsync<T>(Func<CancellationToken, Task<T>> transfer, CancellationToken cancellation)
     {
-        Uri asked = _nodes[0];
+        Uri target = _nodes[0];
         try
         {
-            return await LongCall.WaitAsync(transfer, _http, new Uri(asked, "livez"), Time, cancellation);
+            return await TransferWatchdog.RunAsync(transfer, _http, new Uri(target, "livez"), Time, cancellation);
         }
         catch (TimeoutException)
         {
-            AskAnother(asked);
-            throw new CliFailure(ExitCode.Unreachable, $"{NameOf(asked)} does not answer any more.");
+            FailOver(target);
+            throw new CliException(ExitCode.Unreachable, $"{NameOf(target)} does not answer any more.");
         }
     }
 
     /// <summary>Says once that there is no leader, if that is why a call takes so long. A node waits for one, and verbs try
     /// again.</summary>
-    private async Task ExplainAsync(Uri asked, Task answer, CancellationToken cancellation)
+    private async Task WarnIfNoLeaderAsync(Uri target, Task sending, CancellationToken cancellation)
     {
-        if (Interlocked.Exchange(ref _hasExplained, 1) != 0)
+        if (Interlocked.Exchange(ref _hasWarned, 1) != 0)
         {
             return;
         }
 
-        using var patience = new TimeLimit(Moment, Time, cancellation);
+        using var timeout = new TimeoutTokenSource(SlowRequestThreshold, Time, cancellation);
         try
         {
-            string json = await _http.GetStringAsync(new Uri(asked, StatusPath[1..]), patience.Token);
-            if (Read(json, ApiJson.Default.ClusterStatus) is { Leader: null } status && !answer.IsCompleted)
+            string json = await _http.GetStringAsync(new Uri(target, StatusPath[1..]), timeout.Token);
+            if (Deserialize(json, ApiJson.Default.ClusterStatus) is { Leader: null } status && !sending.IsCompleted)
             {
-                await _errors.WriteLineAsync($"jobnode: waiting for {NameOf(asked)}, which has no leader. {status.Verdict}");
+                await _errors.WriteLineAsync($"jobnode: waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
             }
         }
-        catch (Exception error) when (error is HttpRequestException or CliFailure
+        catch (Exception error) when (error is HttpRequestException or CliException
             || (error is OperationCanceledException && !cancellation.IsCancellationRequested))
         {
             // The call itself will say what is wrong.
@@ -368,7 +368,7 @@ internal sealed class ApiClient : IDisposable
     }
 
     /// <summary>Moves a node that failed to the end of the list, unless another call already did.</summary>
-    private void AskAnother(Uri failed)
+    private void FailOver(Uri failed)
     {
         IReadOnlyList<Uri> nodes = _nodes;
         if (nodes[0] == failed)
@@ -377,7 +377,7 @@ internal sealed class ApiClient : IDisposable
         }
     }
 
-    private static CliFailure Refusal(Uri node, HttpStatusCode status, string json)
+    private static CliException ToException(Uri node, HttpStatusCode status, string json)
     {
         ProblemView? problem = null;
         try
@@ -389,7 +389,7 @@ internal sealed class ApiClient : IDisposable
             // Not a jobnode, so there is only the status to report.
         }
 
-        return new CliFailure(
+        return new CliException(
             status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed,
             json.Contains("HTTP/2 only endpoint", StringComparison.Ordinal)
                 ? $"{NameOf(node)} is the port for the other nodes of the cluster. --node needs the API port "

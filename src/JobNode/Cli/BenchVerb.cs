@@ -22,15 +22,15 @@ internal static class BenchVerb
             Flags.Number("--threads", "Number of threads (default 1).", 1, 4096),
             Flags.Switch("--json", "Print a line of JSON."),
         }
-        .Runs(RunAsync),
+        .WithAction(RunAsync),
     };
 
     private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
     {
-        var time = TimeSpan.FromSeconds(parsed.GetValue<int?>("--seconds") ?? 1);
+        var duration = TimeSpan.FromSeconds(parsed.GetValue<int?>("--seconds") ?? 1);
         int threads = parsed.GetValue<int?>("--threads") ?? 1;
         HashBenchmarkReport report = await Task
-            .Run(() => HashBenchmark.Run(time, threads, parsed.Error.WriteLine), cancellation)
+            .Run(() => HashBenchmark.Run(duration, threads, parsed.Error.WriteLine), cancellation)
             .WaitAsync(cancellation);
         if (parsed.AsJson)
         {
@@ -38,25 +38,25 @@ internal static class BenchVerb
             return;
         }
 
-        var table = new FittingTable("KERNEL", ">LANES", ">HASHES/S", ">TO OPENSSL", ">OF LIMIT", ">GB/S", "~NOTE");
+        var table = new ResponsiveTable("KERNEL", ">LANES", ">HASHES/S", ">TO OPENSSL", ">OF LIMIT", ">GB/S", "~NOTE");
         foreach (HashBenchmarkRow row in report.Rows)
         {
             table.AddRow(
                 Style.Plain,
                 row.Path,
                 $"{row.Lanes}",
-                row.IterationsPerSecond is { } rate ? Figures.Short(rate) : "-",
-                Text(row.RatioToOpenSsl, "0.00"),
-                Text(row.ShareOfLimit, "P0"),
-                Text(row.BytesPerSecond / 1e9, "0.00"),
+                row.IterationsPerSecond is { } rate ? HumanFormat.Compact(rate) : "-",
+                Format(row.RatioToOpenSsl, "0.00"),
+                Format(row.ShareOfLimit, "P0"),
+                Format(row.BytesPerSecond / 1e9, "0.00"),
                 row.Note);
         }
 
         await parsed.Out.WriteLineAsync(
-            $"{report.Machine}, {Figures.Count(report.Threads, "thread")}, all figures per core");
+            $"{report.Machine}, {HumanFormat.Count(report.Threads, "thread")}, all figures per core");
         Terminal.Open(parsed.Out).Write(table);
     }
 
-    private static string Text(double? value, string format) =>
+    private static string Format(double? value, string format) =>
         value?.ToString(format, CultureInfo.InvariantCulture) ?? "-";
 }

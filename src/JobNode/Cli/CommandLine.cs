@@ -24,10 +24,10 @@ internal static class ExitCode
 }
 
 /// <summary>Ends a verb with an error message and an exit code.</summary>
-internal sealed class CliFailure(int code, string sentence) : Exception(sentence)
+internal sealed class CliException(int code, string message) : Exception(message)
 {
-    public CliFailure(string sentence)
-        : this(ExitCode.Failed, sentence)
+    public CliException(string message)
+        : this(ExitCode.Failed, message)
     {
     }
 
@@ -40,31 +40,31 @@ internal sealed class Verb(string name, string description, params string[] exam
     public IReadOnlyList<string> Examples { get; } = examples;
 
     /// <summary>Adds the flags for connecting to a node, and gives the action a client.</summary>
-    public Verb Calls(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
+    public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
     {
         ApiClient.AddFlags(this);
-        return Runs(async (parsed, cancellation) =>
+        return WithAction(async (parsed, cancellation) =>
         {
-            using ApiClient client = ApiClient.Open(parsed);
+            using ApiClient client = ApiClient.Create(parsed);
             return await action(parsed, client, cancellation);
         });
     }
 
     /// <summary>For an action that either succeeds or throws.</summary>
-    public Verb Calls(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
-        Calls(async (parsed, client, cancellation) =>
+    public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
+        WithApiAction(async (parsed, client, cancellation) =>
         {
             await action(parsed, client, cancellation);
             return 0;
         });
 
-    public Verb Runs(Func<ParseResult, CancellationToken, Task<int>> action)
+    public Verb WithAction(Func<ParseResult, CancellationToken, Task<int>> action)
     {
         SetAction(action);
         return this;
     }
 
-    public Verb Runs(Func<ParseResult, CancellationToken, Task> action)
+    public Verb WithAction(Func<ParseResult, CancellationToken, Task> action)
     {
         SetAction(action);
         return this;
@@ -85,22 +85,22 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private const string EndOfFlags = "--";
 
     /// <summary>An argument such as @list is the name of a file, and not of one with more arguments.</summary>
-    private static readonly ParserConfiguration AsWritten = new() { ResponseFileTokenReplacer = null };
+    private static readonly ParserConfiguration NoResponseFiles = new() { ResponseFileTokenReplacer = null };
 
     public TextWriter Output { get; init; } = Console.Out;
 
     public TextWriter Error { get; init; } = Console.Error;
 
-    public Variables Variables { get; init; } = Variables.OfProcess();
+    public Variables Variables { get; init; } = Variables.FromEnvironment();
 
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
     public async Task<int> RunAsync(IReadOnlyList<string> arguments)
     {
-        const int MomentMs = 500;
+        const int SignalDebounceMs = 500;
         using var stop = new CancellationTokenSource();
         long stoppedAt = 0;
-        void Stop(PosixSignalContext signal)
+        void OnSignal(PosixSignalContext signal)
         {
             // The first Ctrl-C stops the verb gracefully, the second ends the process. 'timeout' sends each signal twice at once.
             signal.Cancel = true;
@@ -109,18 +109,18 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
                 stoppedAt = Time.GetTimestamp();
                 stop.Cancel();
             }
-            else if (Time.GetElapsedTime(stoppedAt).TotalMilliseconds > MomentMs)
+            else if (Time.GetElapsedTime(stoppedAt).TotalMilliseconds > SignalDebounceMs)
             {
                 Environment.Exit(ExitCode.Interrupted);
             }
         }
 
-        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
-        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
+        using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
 
         // The terminal has gone. A node has its own way with this signal.
         using PosixSignalRegistration? hangUp =
-            arguments is ["serve", ..] ? null : PosixSignalRegistration.Create(PosixSignal.SIGHUP, Stop);
+            arguments is ["serve", ..] ? null : PosixSignalRegistration.Create(PosixSignal.SIGHUP, OnSignal);
         try
         {
             // A script with Windows line ends leaves one after the last word.
@@ -140,7 +140,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         {
             return ExitCode.Interrupted;
         }
-        catch (IOException error) when (StandardOutput.HasNoReader(error))
+        catch (IOException error) when (StandardOutput.IsBrokenPipe(error))
         {
             // As in 'jobnode jobs | head': it has all that it wanted.
             return 0;
@@ -150,12 +150,12 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             await Error.WriteLineAsync("jobnode: " + error switch
             {
                 FileNotFoundException { FileName: null } => "the current directory no longer exists. Run this in another one.",
-                CliFailure or IOException or InvalidDataException or UnauthorizedAccessException
+                CliException or IOException or InvalidDataException or UnauthorizedAccessException
                     or PlatformNotSupportedException or Win32Exception => error.Message,
                 _ => $"this should not have happened: {error.Message.ReplaceLineEndings(" ").TrimEnd('.')}. "
                     + "Please report it with the command and the output of 'jobnode version'.",
             });
-            return (error as CliFailure)?.Code ?? ExitCode.Failed;
+            return (error as CliException)?.Code ?? ExitCode.Failed;
         }
     }
 
@@ -174,10 +174,10 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             JobVerbs.CreateJobs(),
             PullVerb.Create(),
             JobVerbs.CreateWait(),
-            ManyJobsVerbs.CreateCancel(),
-            ManyJobsVerbs.CreatePause(),
-            ManyJobsVerbs.CreateResume(),
-            ManyJobsVerbs.CreatePrioritize(),
+            BulkVerbs.CreateCancel(),
+            BulkVerbs.CreatePause(),
+            BulkVerbs.CreateResume(),
+            BulkVerbs.CreatePrioritize(),
             VerifyVerb.Create(),
             LockVerb.Create(),
             UnlockVerb.Create(),
@@ -195,7 +195,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             ShellVerbs.CreateMan(),
             ShellVerbs.CreateVersion(),
         };
-        OldNames.AddTo(root);
+        LegacyNames.AddTo(root);
         HelpOption help = root.Options.OfType<HelpOption>().Single();
 
         // These are flags on Windows, and paths here.
@@ -208,16 +208,16 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private async Task<int> RunVerbAsync(string[] arguments, CancellationToken cancellation)
     {
         RootCommand root = BuildTree();
-        (string[] all, List<(string Name, string Value)> variables) = AddVariables(arguments, root.Parse(arguments, AsWritten));
-        ParseResult parsed = root.Parse(all, AsWritten);
-        foreach (string? warning in OldNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)))
+        (string[] all, List<(string Name, string Value)> variables) = AddVariables(arguments, root.Parse(arguments, NoResponseFiles));
+        ParseResult parsed = root.Parse(all, NoResponseFiles);
+        foreach (string? warning in LegacyNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)))
         {
             await Error.WriteAsync(warning is null ? "" : $"jobnode: {warning}\n");
         }
 
         if (parsed.Action is not ParseErrorAction errors)
         {
-            RequireKnownFlags(parsed, all);
+            RejectUnknownFlags(parsed, all);
             var settings = new VerbInvocation(Time)
             {
                 Output = Output,
@@ -229,11 +229,11 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             {
                 return await parsed.InvokeAsync(settings, cancellation);
             }
-            catch (Exception error) when (error is CliFailure or IOException
-                && FindCause(error, variables) is { Name: not null } cause)
+            catch (Exception error) when (error is CliException or IOException
+                && FindRelatedVariable(error, variables) is { Name: not null } cause)
             {
-                throw new CliFailure(
-                    (error as CliFailure)?.Code ?? ExitCode.Failed,
+                throw new CliException(
+                    (error as CliException)?.Code ?? ExitCode.Failed,
                     $"{error.Message.TrimEnd('.')}. The variable {cause.Name} says {cause.Value}: change it, or run 'unset "
                     + $"{cause.Name}'.");
             }
@@ -263,29 +263,29 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         var flags = new List<string>();
         var used = new List<(string Name, string Value)>();
         foreach (Option option in command.Options.Where(
-            option => option is not (HelpOption or OldFlag) && parsed.GetResult(option) is null or { Implicit: true }))
+            option => option is not (HelpOption or LegacyFlag) && parsed.GetResult(option) is null or { Implicit: true }))
         {
             string name = Variables.NameOf(option);
-            if ((OldNames.FindBefore(option, parsed, Variables) ?? Variables.Find(name)) is { } value)
+            if ((LegacyNames.FindLegacyValue(option, parsed, Variables) ?? Variables.Find(name)) is { } value)
             {
                 flags.Add($"{option.Name}={value}");
                 used.Add((name, value));
             }
         }
 
-        int verbs = PathOf(command).Count(letter => letter == ' ');
-        IEnumerable<string> all = [.. arguments.Take(verbs), .. flags, .. arguments.Skip(verbs)];
+        int depth = PathOf(command).Count(c => c == ' ');
+        IEnumerable<string> all = [.. arguments.Take(depth), .. flags, .. arguments.Skip(depth)];
         int count = all.TakeWhile(argument => argument != EndOfFlags).Count();
-        return ([.. all.Take(count).Select(argument => ReadSwitch(argument, command)), .. all.Skip(count)], used);
+        return ([.. all.Take(count).Select(argument => NormalizeSwitch(argument, command)), .. all.Skip(count)], used);
     }
 
     /// <summary>Finds a variable with the address or path that an error is about. It may have been set long ago.</summary>
-    private static (string? Name, string Value) FindCause(Exception error, List<(string Name, string Value)> variables) =>
+    private static (string? Name, string Value) FindRelatedVariable(Exception error, List<(string Name, string Value)> variables) =>
         variables.Find(
             used => used.Value.AsSpan().ContainsAny(':', '/') && error.Message.Contains(used.Value, StringComparison.Ordinal));
 
     /// <summary>System.CommandLine takes a misspelled flag for a file or an id.</summary>
-    private static void RequireKnownFlags(ParseResult parsed, string[] arguments)
+    private static void RejectUnknownFlags(ParseResult parsed, string[] arguments)
     {
         string[] maybeFlags = [.. arguments.TakeWhile(argument => argument != EndOfFlags)];
         string? unknown = parsed.CommandResult.Children.OfType<ArgumentResult>()
@@ -294,7 +294,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             .FirstOrDefault(word => word.Length > 1 && word[0] == '-' && maybeFlags.Contains(word));
         if (unknown is not null)
         {
-            throw new CliFailure(
+            throw new CliException(
                 ExitCode.Usage,
                 $"Unknown flag {unknown}. For a file of that name, write ./{unknown}. Run "
                 + $"'{PathOf(parsed.CommandResult.Command)} --help' for usage.");
@@ -302,28 +302,28 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     }
 
     /// <summary>System.CommandLine understands only --insecure=true, and takes "yes" for another argument.</summary>
-    private static string ReadSwitch(string argument, Command command)
+    private static string NormalizeSwitch(string argument, Command command)
     {
         string[] parts = argument.Split('=', 2);
         Option? option = parts.Length < 2 ? null : command.Options.FirstOrDefault(
             option => option.ValueType == typeof(bool) && option.Aliases.Append(option.Name).Contains(parts[0]));
         return option is null ? argument
-            : Values.TryReadSwitch(parts[1], out bool isOn) ? $"{parts[0]}={isOn}"
-            : throw new CliFailure(
+            : InputParser.TryParseBool(parts[1], out bool value) ? $"{parts[0]}={value}"
+            : throw new CliException(
                 ExitCode.Usage,
                 $"Invalid value '{parts[1]}' for {option.Name} ({Variables.NameOf(option)}): expected yes or no.");
     }
 
     /// <summary>For example <c>jobnode members remove</c>.</summary>
-    public static string PathOf(Command command) => command.Parents.OfType<Command>().FirstOrDefault() is { } above
-        ? $"{PathOf(above)} {command.Name}"
+    public static string PathOf(Command command) => command.Parents.OfType<Command>().FirstOrDefault() is { } parent
+        ? $"{PathOf(parent)} {command.Name}"
         : "jobnode";
 }
 
 /// <summary>The usual help, followed by examples.</summary>
 internal sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLineAction
 {
-    private static readonly string[] General =
+    private static readonly string[] RootExamples =
     [
         "jobnode serve                                   # start a cluster of one",
         "jobnode enqueue file.bin --iterations 3 --wait  # send a job, print its result",
@@ -339,7 +339,7 @@ internal sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLine
     public override int Invoke(ParseResult parseResult)
     {
         help.Invoke(parseResult);
-        IReadOnlyList<string> examples = (parseResult.CommandResult.Command as Verb)?.Examples ?? General;
+        IReadOnlyList<string> examples = (parseResult.CommandResult.Command as Verb)?.Examples ?? RootExamples;
         parseResult.Out.WriteLine(
             $"""
             Examples:

@@ -20,14 +20,14 @@ internal static class DataVerbs
         },
         Flags.Switch("--json", "Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}."),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         string file = parsed.GetRequiredValue<string>("FILE");
         if (file is "-" or "/dev/stdout" or "/dev/fd/1" or "/proc/self/fd/1")
         {
             if (!Console.IsOutputRedirected)
             {
-                throw new CliFailure(ExitCode.Usage, "a backup is not text: name a file, or send the output to one.");
+                throw new CliException(ExitCode.Usage, "a backup is not text: name a file, or send the output to one.");
             }
 
             await StreamAsync(new StandardOutput(), client, cancellation);
@@ -37,7 +37,7 @@ internal static class DataVerbs
         string path = Path.GetFullPath(file);
         if (Directory.Exists(path))
         {
-            throw new CliFailure(ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup.");
+            throw new CliException(ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup.");
         }
 
         if (Path.Exists(path) && !UnixFile.Of(path).IsRegular)
@@ -61,12 +61,12 @@ internal static class DataVerbs
     {
         new Argument<string>("FILE") { Description = "Made by 'jobnode backup' of any version; - is standard input." },
         Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required(),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Runs((parsed, _) => ChangeAsync(
+    .WithAction((parsed, _) => RunOfflineAsync(
         parsed,
         parsed.GetRequiredValue<string>("--data-dir"),
-        folder => OfflineData.RestoreAsync(parsed.GetRequiredValue<string>("FILE"), folder)));
+        dir => OfflineData.RestoreAsync(parsed.GetRequiredValue<string>("FILE"), dir)));
 
     public static Verb CreateRecover() => new Verb(
         "recover",
@@ -75,12 +75,12 @@ internal static class DataVerbs
     {
         Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required(),
         Flags.Switch("--yes", "Do it. Without this flag, only explain what would happen."),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Runs((parsed, cancellation) => ChangeAsync(
+    .WithAction((parsed, cancellation) => RunOfflineAsync(
         parsed,
         parsed.GetRequiredValue<string>("--data-dir"),
-        folder => OfflineData.RecoverAsync(folder, parsed.GetValue<bool>("--yes"), cancellation)));
+        dir => OfflineData.RecoverAsync(dir, parsed.GetValue<bool>("--yes"), cancellation)));
 
     public static Verb CreateCheck() => new Verb(
         "check",
@@ -89,12 +89,12 @@ internal static class DataVerbs
     {
         new Argument<string>("DIR") { Description = "The node's data directory." },
         Flags.Switch("--yes", "If it has jobs of version 0.1, give it back to that version."),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Runs((parsed, cancellation) => ChangeAsync(
+    .WithAction((parsed, cancellation) => RunOfflineAsync(
         parsed,
         parsed.GetRequiredValue<string>("DIR"),
-        folder => OfflineData.CheckAsync(folder, cancellation, parsed.GetValue<bool>("--yes"))));
+        dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue<bool>("--yes"))));
 
     /// <summary>Writes to a pipe. Prints nothing, because the output may go to the same pipe.</summary>
     private static async Task StreamAsync(Stream pipe, ApiClient client, CancellationToken cancellation)
@@ -115,25 +115,25 @@ internal static class DataVerbs
     /// <summary>Writes to a file of its own, so that several backups to the same path do not mix.</summary>
     private static async Task<SavedBackup> SaveAsync(string path, ApiClient client, CancellationToken cancellation)
     {
-        string partial = $"{path}.{Path.GetRandomFileName()}";
+        string tempPath = $"{path}.{Path.GetRandomFileName()}";
         try
         {
-            HttpResponseHeaders about;
-            await using (FileStream file = DurableFile.Create(partial))
+            HttpResponseHeaders headers;
+            await using (FileStream file = DurableFile.Create(tempPath))
             {
-                about = await client.DownloadAsync("/backup", file, cancellation);
+                headers = await client.DownloadAsync("/backup", file, cancellation);
                 DurableFile.Sync(file);
             }
 
-            File.Move(partial, path, overwrite: true);
-            DurableFile.SyncFolder(Path.GetDirectoryName(path)!);
-            string? Find(string name) => about.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
+            File.Move(tempPath, path, overwrite: true);
+            DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
+            string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
             return new SavedBackup(
                 path,
                 new FileInfo(path).Length,
-                long.TryParse(Find(ClusterEndpoints.IndexHeader), out long index) ? index : null,
-                Find(ClusterEndpoints.DigestHeader),
-                int.TryParse(Find(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null);
+                long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null,
+                GetHeader(ClusterEndpoints.DigestHeader),
+                int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null);
         }
         catch (IOException error)
         {
@@ -143,39 +143,39 @@ internal static class DataVerbs
         }
         finally
         {
-            if (File.Exists(partial))
+            if (File.Exists(tempPath))
             {
-                File.Delete(partial);
+                File.Delete(tempPath);
             }
         }
     }
 
     /// <summary>Does something to a data directory and prints the result. Root often does this for a service that runs as another
     /// user, so the files get the owner of the directory, or of its parent if the directory is new.</summary>
-    private static async Task ChangeAsync(ParseResult parsed, string folder, Func<string, Task<string>> change)
+    private static async Task RunOfflineAsync(ParseResult parsed, string dir, Func<string, Task<string>> action)
     {
-        string changed = Path.GetFullPath(folder);
-        string existing = changed;
+        string root = Path.GetFullPath(dir);
+        string existing = root;
         while (!Directory.Exists(existing))
         {
-            (changed, existing) = (existing, Path.GetDirectoryName(existing)!);
+            (root, existing) = (existing, Path.GetDirectoryName(existing)!);
         }
 
-        if (existing == changed)
+        if (existing == root)
         {
             UnixFile.RequireAccess(existing);
         }
 
-        UnixFile owned = UnixFile.Of(existing);
+        UnixFile owner = UnixFile.Of(existing);
         try
         {
-            await parsed.WriteDetailAsync(await change(folder));
+            await parsed.WriteDetailAsync(await action(dir));
         }
         finally
         {
-            if (Environment.IsPrivilegedProcess && DataFolder.Exists(folder))
+            if (Environment.IsPrivilegedProcess && DataDirectory.Exists(dir))
             {
-                owned.ShareOwner(changed);
+                owner.ChownTree(root);
             }
         }
     }

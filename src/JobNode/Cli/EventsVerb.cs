@@ -15,29 +15,29 @@ internal static class EventsVerb
         "jobnode events --last 12h",
         "jobnode events --json                    # also how busy it was, by minute")
     {
-        Flags.Time("--last", "Only what happened in this time, such as 12h (default: the last 500 events).", needsUnit: true),
+        Flags.Duration("--last", "Only what happened in this time, such as 12h (default: the last 500 events).", needsUnit: true),
         Flags.Switch("--json", "Print the answer to GET /events, a line of JSON."),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         string query = parsed.GetValue<TimeSpan?>("--last") is { } last
             ? string.Create(CultureInfo.InvariantCulture, $"?last={last.TotalSeconds}s")
             : "";
-        string json = await client.TextAsync(HttpMethod.Get, $"/events{query}", cancellation);
+        string json = await client.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
         if (parsed.AsJson)
         {
             await parsed.Out.WriteLineAsync(json);
             return;
         }
 
-        var table = new FittingTable("TIME", "?SEEN BY", "~EVENT");
-        foreach (EventView happened in ApiClient.Read(json, ApiJson.Default.PastDay).Events)
+        var table = new ResponsiveTable("TIME", "?SEEN BY", "~EVENT");
+        foreach (EventView entry in ApiClient.Deserialize(json, ApiJson.Default.PastDay).Events)
         {
             table.AddRow(
-                happened.Kind is "lost" or "refusing" ? new Style(Color.Yellow) : Style.Plain,
-                Terminal.Local(happened.Time, "yyyy-MM-dd HH:mm:ss"),
-                happened.SeenBy,
-                happened.Text);
+                entry.Kind is "lost" or "refusing" ? new Style(Color.Yellow) : Style.Plain,
+                Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
+                entry.SeenBy,
+                entry.Text);
         }
 
         Terminal.Open(parsed.Out).Write(table);

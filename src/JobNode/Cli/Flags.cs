@@ -11,19 +11,19 @@ internal static class Flags
 {
     public static Option<bool> Switch(string name, string description) => new(name) { Description = description };
 
-    public static Option<bool> JsonOfDetail() => Switch("--json", "Print a line of JSON: {\"detail\"}.");
+    public static Option<bool> JsonDetail() => Switch("--json", "Print a line of JSON: {\"detail\"}.");
 
     public static Option<string?> Text(string name, string valueName, string description) =>
         new(name) { HelpName = valueName, Description = description };
 
     /// <summary>An idempotency key.</summary>
-    public static Option<string?> Key(string description)
+    public static Option<string?> IdempotencyKey(string description)
     {
         Option<string?> key = Text("--idempotency-key", "KEY", description);
         key.Validators.Add(result =>
         {
             // It becomes a header.
-            if (result.Tokens.Any(token => token.Value.Any(letter => letter is < ' ' or > '~')))
+            if (result.Tokens.Any(token => token.Value.Any(c => c is < ' ' or > '~')))
             {
                 result.AddError("--idempotency-key can only have letters from a to z, digits and punctuation.");
             }
@@ -36,7 +36,7 @@ internal static class Flags
         name,
         valueName,
         description,
-        (string text, out string? hint) => Values.TryReadPath(text, out string path, out hint) ? path : null,
+        (string text, out string? hint) => InputParser.TryParsePath(text, out string path, out hint) ? path : null,
         "a path, such as /etc/jobnode/ca.pem");
 
     public static Option<string?> Choice(string name, string description, params string[] choices)
@@ -61,49 +61,49 @@ internal static class Flags
             name,
             "N",
             description,
-            (string text, out string? hint) => Values.TryReadCount(text, out ulong count, out hint)
+            (string text, out string? hint) => InputParser.TryParseCount(text, out ulong count, out hint)
                 && count >= ulong.CreateTruncating(min) && count <= ulong.CreateTruncating(max) ? T.CreateChecked(count) : null,
             $"a whole number from {min} to {max}{example}");
 
     public static Option<ulong?> Iterations(string name, string description) =>
-        Number(name, description, 1UL, Limits.IterationsMax, ", such as 1000, 5M or 1e9");
+        Number(name, description, 1UL, Limits.MaxIterations, ", such as 1000, 5M or 1e9");
 
-    public static Option<TimeSpan?> Time(string name, string description, bool needsUnit = false) => Value<TimeSpan?>(
+    public static Option<TimeSpan?> Duration(string name, string description, bool needsUnit = false) => Value<TimeSpan?>(
         name,
         "TIME",
         description,
-        (string text, out string? hint) => Values.TryReadTime(text, needsUnit, out TimeSpan time, out hint) ? time : null,
-        $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {Values.TimeMax.TotalDays}d");
+        (string text, out string? hint) => InputParser.TryParseDuration(text, needsUnit, out TimeSpan time, out hint) ? time : null,
+        $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {InputParser.MaxDuration.TotalDays}d");
 
     public static Option<long?> Size(string name, string description) => Value<long?>(
         name,
         "SIZE",
         description,
-        (string text, out string? hint) => Values.TryReadSize(text, out long bytes, out hint) ? bytes : null,
+        (string text, out string? hint) => InputParser.TryParseSize(text, out long bytes, out hint) ? bytes : null,
         "a size such as 64KiB, 10MB or 2GiB");
 
-    public static Option<double?> Share(string name, string description) => Value<double?>(
+    public static Option<double?> Percent(string name, string description) => Value<double?>(
         name,
         "PERCENT",
         description,
-        (string text, out string? hint) => Values.TryReadShare(text, out double share, out hint) ? share : null,
+        (string text, out string? hint) => InputParser.TryParsePercent(text, out double share, out hint) ? share : null,
         "a percentage from 0% to 100%, such as 0.1%");
 
     /// <summary>Whole seconds, with or without a unit.</summary>
-    public static Option<int?> Seconds(string name, string description, int max, int? otherwise = null) => Value<int?>(
+    public static Option<int?> Seconds(string name, string description, int max, int? implicitValue = null) => Value<int?>(
         name,
         "SECONDS",
         description,
-        (string text, out string? hint) => Values.TryReadTime(text, needsUnit: false, out TimeSpan time, out hint)
+        (string text, out string? hint) => InputParser.TryParseDuration(text, needsUnit: false, out TimeSpan time, out hint)
             && time.TotalSeconds >= 1 && time.TotalSeconds <= max ? (int)time.TotalSeconds : null,
         $"seconds from 1 to {max}",
-        otherwise);
+        implicitValue);
 
     public static Option<HostPort?> Address(string name, int? defaultPort, string description) => Value<HostPort?>(
         name,
         defaultPort is null ? "HOST:PORT" : $"HOST[:{defaultPort}]",
         description,
-        (string text, out string? hint) => HostPort.TryParse(text, defaultPort, out HostPort place, out hint) ? place : null,
+        (string text, out string? hint) => HostPort.TryParse(text, defaultPort, out HostPort endpoint, out hint) ? endpoint : null,
         "an address, such as 10.0.0.1:5000 or [2001:db8::1]:5000");
 
     /// <summary>Several addresses that one can connect to, separated by commas, semicolons or spaces.</summary>
@@ -114,27 +114,27 @@ internal static class Flags
         AllowMultipleArgumentsPerToken = true,
         CustomParser = result =>
         {
-            var places = new List<HostPort>();
+            var endpoints = new List<HostPort>();
             foreach (string text in result.Tokens.SelectMany(
                 token => token.Value.Split([.. ",; \t\r\n\"'"], StringSplitOptions.RemoveEmptyEntries)))
             {
-                if (HostPort.TryParse(text, defaultPort, out HostPort place, out string? hint)
-                    && place is { IsWildcard: false, Port: not 0 })
+                if (HostPort.TryParse(text, defaultPort, out HostPort endpoint, out string? hint)
+                    && endpoint is { IsWildcard: false, Port: not 0 })
                 {
-                    places.Add(place);
+                    endpoints.Add(endpoint);
                 }
                 else
                 {
-                    Refuse(result, name, text, hint, $"addresses such as a:{defaultPort},b:{defaultPort}");
+                    Reject(result, name, text, hint, $"addresses such as a:{defaultPort},b:{defaultPort}");
                 }
             }
 
-            return [.. places.Distinct()];
+            return [.. endpoints.Distinct()];
         },
     };
 
     /// <summary>Adds a short form, such as -i.</summary>
-    public static Option<T> Or<T>(this Option<T> option, string alias)
+    public static Option<T> Alias<T>(this Option<T> option, string alias)
     {
         option.Aliases.Add(alias);
         return option;
@@ -146,38 +146,38 @@ internal static class Flags
         return option;
     }
 
-    /// <summary>A flag that must have a value, unless <paramref name="otherwise"/> says what it means without one.</summary>
+    /// <summary>A flag that must have a value, unless <paramref name="implicitValue"/> says what it means without one.</summary>
     public static Option<T?> Value<T>(
-        string name, string valueName, string description, Reader<T> read, string expected, T? otherwise = default) => new(name)
+        string name, string valueName, string description, ValueParser<T> parse, string expected, T? implicitValue = default) => new(name)
         {
             HelpName = valueName,
             Description = description,
-            Arity = otherwise is null ? ArgumentArity.ExactlyOne : ArgumentArity.ZeroOrOne,
+            Arity = implicitValue is null ? ArgumentArity.ExactlyOne : ArgumentArity.ZeroOrOne,
             CustomParser = result =>
             {
                 if (result.Tokens.Count == 0)
                 {
-                    return otherwise;
+                    return implicitValue;
                 }
 
                 string text = result.Tokens[0].Value;
-                T? value = read(text, out string? hint);
+                T? value = parse(text, out string? hint);
                 if (value is null)
                 {
-                    Refuse(result, name, text, hint, expected);
+                    Reject(result, name, text, hint, expected);
                 }
 
                 return value;
             },
         };
 
-    private static void Refuse(ArgumentResult result, string name, string text, string? hint, string expected)
+    private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected)
     {
         // A line end in the text would break the sentence.
-        string shown = string.Concat(text.Select(c => char.IsControl(c) ? '?' : c));
-        result.AddError($"Invalid value '{shown}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
+        string printable = string.Concat(text.Select(c => char.IsControl(c) ? '?' : c));
+        result.AddError($"Invalid value '{printable}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
     }
 
-    /// <summary>Returns null if the text is invalid (<see cref="Values"/>).</summary>
-    public delegate T? Reader<T>(string text, out string? hint);
+    /// <summary>Returns null if the text is invalid (<see cref="InputParser"/>).</summary>
+    public delegate T? ValueParser<T>(string text, out string? hint);
 }

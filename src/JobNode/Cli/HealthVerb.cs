@@ -13,26 +13,26 @@ internal static class HealthVerb
     {
         Flags.Address("--listen", null, "The node's own --listen (default 127.0.0.1:5000)."),
         Flags.Path("--api-cert", "FILE", "The node's own --api-cert, if it has one."),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Runs(async (parsed, cancellation) =>
+    .WithAction(async (parsed, cancellation) =>
     {
         HostPort listen = parsed.GetValue<HostPort?>("--listen") ?? new("127.0.0.1", HostPort.DefaultApiPort);
         HostPort node = listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen;
         string scheme = parsed.GetValue<string>("--api-cert") is null ? "http" : "https";
-        using var connections = new SocketsHttpHandler { UseProxy = false };
+        using var handler = new SocketsHttpHandler { UseProxy = false };
 
         // The certificate is for the node's name, not for this address. The call contains no secret.
-        connections.SslOptions.RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is not null;
-        using var client = new HttpClient(connections) { Timeout = TimeSpan.FromSeconds(10) };
+        handler.SslOptions.RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is not null;
+        using var client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(10) };
         try
         {
-            string answer = await client.GetStringAsync(new Uri($"{scheme}://{node}/livez"), cancellation);
-            await parsed.WriteDetailAsync(answer.TrimEnd());
+            string response = await client.GetStringAsync(new Uri($"{scheme}://{node}/livez"), cancellation);
+            await parsed.WriteDetailAsync(response.TrimEnd());
         }
         catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
         {
-            throw new CliFailure(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
+            throw new CliException(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
         }
     });
 }

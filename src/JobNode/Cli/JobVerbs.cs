@@ -9,12 +9,12 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode jobs</c> and <c>jobnode wait</c>.</summary>
 internal static class JobVerbs
 {
-    private const int LimitDefault = 50;
+    private const int DefaultLimit = 50;
 
     /// <summary>The largest page that a node returns.</summary>
-    private const int PageMax = 1000;
+    private const int MaxPageSize = 1000;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
     public static Verb CreateJobs() => new Verb(
         "jobs",
@@ -34,44 +34,44 @@ internal static class JobVerbs
             "completed",
             "pulled",
             "cancelled"),
-        Batch("Only jobs of this batch."),
+        BatchFlag("Only jobs of this batch."),
         Flags.Text("--client", "NAME", "Only jobs of this client: the name of its token, or its address."),
         Flags.Text("--search", "TEXT", "Only jobs whose name contains this text."),
-        Flags.Number("--limit", $"At most this many jobs (default {LimitDefault}).", 1, PageMax),
+        Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize),
         Flags.Switch("--all", "List all jobs."),
         Flags.Switch("--json", "Print the answer to GET /jobs, a line of JSON per page."),
     }
-    .Calls(ListAsync);
+    .WithApiAction(ListAsync);
 
     public static Verb CreateWait() => new Verb(
         "wait",
         "Wait for jobs to finish and print their results.",
         "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m")
     {
-        Ids(ArgumentArity.OneOrMore),
-        Flags.Time("--timeout", "Give up after this long (default: never)."),
+        IdsArgument(ArgumentArity.OneOrMore),
+        Flags.Duration("--timeout", "Give up after this long (default: never)."),
         Flags.Switch("--json", "Print the answer to GET /jobs/ID, a line of JSON."),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         // Fails at once if there is no cluster, and learns about other nodes in case this one fails.
-        await client.StatusAsync(cancellation);
+        await client.GetStatusAsync(cancellation);
         string[] ids = parsed.GetRequiredValue<string[]>("ID");
         long started = client.Time.GetTimestamp();
         return await ForEachAsync(parsed, ids, async id =>
         {
-            TimeSpan? left = parsed.GetValue<TimeSpan?>("--timeout") - client.Time.GetElapsedTime(started);
-            JobView job = await WaitAsync(parsed, client, id, left, cancellation);
+            TimeSpan? remaining = parsed.GetValue<TimeSpan?>("--timeout") - client.Time.GetElapsedTime(started);
+            JobView job = await WaitAsync(parsed, client, id, remaining, cancellation);
             await parsed.Out.WriteLineAsync(parsed.AsJson
-                ? await client.TextAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation)
+                ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation)
                 : job.Result);
         });
     });
 
     /// <summary>Selects a batch. An empty name mostly comes from an unset variable, and would select all of them.</summary>
-    public static Option<string?> Batch(string description)
+    public static Option<string?> BatchFlag(string description)
     {
-        Option<string?> batch = Flags.Text("--batch", "NAME", description).Or("-b");
+        Option<string?> batch = Flags.Text("--batch", "NAME", description).Alias("-b");
         batch.Validators.Add(result =>
         {
             if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
@@ -98,7 +98,7 @@ internal static class JobVerbs
         }
     }
 
-    public static Argument<string[]> Ids(ArgumentArity arity) =>
+    public static Argument<string[]> IdsArgument(ArgumentArity arity) =>
         new("ID") { Description = "The ids of the jobs, as enqueue printed them.", Arity = arity };
 
     /// <summary>If this fails for one job, the others still get their turn.</summary>
@@ -111,10 +111,10 @@ internal static class JobVerbs
             {
                 await action(name);
             }
-            catch (CliFailure failure) when (failure.Code == ExitCode.Failed && names.Length > 1)
+            catch (CliException failure) when (failure.Code == ExitCode.Failed && names.Length > 1)
             {
-                string about = failure.Message.Contains(name, StringComparison.Ordinal) ? "" : $"{name}: ";
-                await parsed.Error.WriteLineAsync($"jobnode: {about}{failure.Message}");
+                string prefix = failure.Message.Contains(name, StringComparison.Ordinal) ? "" : $"{name}: ";
+                await parsed.Error.WriteLineAsync($"jobnode: {prefix}{failure.Message}");
                 code = ExitCode.Failed;
             }
         }
@@ -126,10 +126,10 @@ internal static class JobVerbs
         ParseResult parsed, ApiClient client, string id, TimeSpan? timeout, CancellationToken cancellation)
     {
         long started = client.Time.GetTimestamp();
-        bool IsOver() => client.Time.GetElapsedTime(started) > timeout;
+        bool HasTimedOut() => client.Time.GetElapsedTime(started) > timeout;
         return await parsed.WithProgressAsync(id, 1, async progress =>
         {
-            bool isSilent = false;
+            bool hasWarned = false;
             while (true)
             {
                 JobView job;
@@ -137,23 +137,23 @@ internal static class JobVerbs
                 {
                     job = await client.GetAsync(
                         $"/jobs/{Uri.EscapeDataString(id)}?wait=1s", ApiJson.Default.JobView, cancellation);
-                    isSilent = false;
+                    hasWarned = false;
                 }
-                catch (CliFailure failure) when (failure.Code != ExitCode.Failed && !IsOver())
+                catch (CliException failure) when (failure.Code != ExitCode.Failed && !HasTimedOut())
                 {
-                    if (!isSilent)
+                    if (!hasWarned)
                     {
                         await parsed.Error.WriteLineAsync($"jobnode: {failure.Message} Still waiting: no job is lost.");
                     }
 
-                    isSilent = true;
-                    await Task.Delay(Pause, client.Time, cancellation);
+                    hasWarned = true;
+                    await Task.Delay(RetryDelay, client.Time, cancellation);
                     continue;
                 }
 
                 progress.Value = job.Progress;
-                progress.Description = Markup.Escape(job.EtaSeconds is { } left
-                    ? $"{id}, {(job.State == "running" ? "" : "waits, about ")}{Figures.Duration(left)} left"
+                progress.Description = Markup.Escape(job.EtaSeconds is { } remaining
+                    ? $"{id}, {(job.State == "running" ? "" : "waits, about ")}{HumanFormat.Duration(remaining)} left"
                     : id);
                 if (job.Result is not null)
                 {
@@ -162,16 +162,16 @@ internal static class JobVerbs
 
                 if (job.State == "cancelled")
                 {
-                    throw new CliFailure($"job {id} was cancelled.");
+                    throw new CliException($"job {id} was cancelled.");
                 }
 
-                if (IsOver())
+                if (HasTimedOut())
                 {
-                    throw new CliFailure($"job {id} is not finished yet: {Figures.Percent(job.Progress)} done.");
+                    throw new CliException($"job {id} is not finished yet: {HumanFormat.Percent(job.Progress)} done.");
                 }
             }
         },
-        estimates: false);
+        showEta: false);
     }
 
     private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
@@ -181,10 +181,10 @@ internal static class JobVerbs
         int? limit = parsed.GetValue<int?>("--limit");
         if (isAll && limit is not null)
         {
-            throw new CliFailure(ExitCode.Usage, "--all and --limit cannot be used together.");
+            throw new CliException(ExitCode.Usage, "--all and --limit cannot be used together.");
         }
 
-        string query = $"/jobs?limit={(isAll ? PageMax : limit ?? LimitDefault)}"
+        string query = $"/jobs?limit={(isAll ? MaxPageSize : limit ?? DefaultLimit)}"
             + (parsed.GetValue<string>("--state") is { } state ? $"&state={state}" : "")
             + (batch is null ? "" : $"&batch={Uri.EscapeDataString(batch)}")
             + (parsed.GetValue<string>("--client") is { } sender ? $"&client={Uri.EscapeDataString(sender)}" : "")
@@ -199,15 +199,15 @@ internal static class JobVerbs
         do
         {
             string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
-            string json = await client.TextAsync(HttpMethod.Get, query + next, cancellation);
-            JobPage page = ApiClient.Read(json, ApiJson.Default.JobPage);
+            string json = await client.SendAsync(HttpMethod.Get, query + next, cancellation);
+            JobPage page = ApiClient.Deserialize(json, ApiJson.Default.JobPage);
             if (parsed.AsJson)
             {
                 await parsed.Out.WriteLineAsync(json);
             }
             else
             {
-                Write(parsed.Out, page, hasHead: cursor is null);
+                Write(parsed.Out, page, hasHeader: cursor is null);
             }
 
             cursor = page.NextCursor;
@@ -224,54 +224,54 @@ internal static class JobVerbs
         ParseResult parsed, ApiClient client, string name, CancellationToken cancellation)
     {
         List<BatchView> batches = await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation);
-        BatchView batch = batches.Find(batch => batch.Name == name || batch.Name == Query.Name(name)) ?? throw new CliFailure(
+        BatchView batch = batches.Find(batch => batch.Name == name || batch.Name == Query.NormalizeName(name)) ?? throw new CliException(
             $"there is no batch {name}. Batches: {string.Join(", ", batches.Select(b => b.Name))}.");
         int done = batch.Completed + batch.Pulled;
-        int all = done + batch.Pending + batch.Cancelled;
+        int total = done + batch.Pending + batch.Cancelled;
         await parsed.Out.WriteLineAsync(
-            $"{name}: {Figures.Percent(batch.Progress)}, {done} of {Figures.Count(all, "job")} done, "
+            $"{name}: {HumanFormat.Percent(batch.Progress)}, {done} of {HumanFormat.Count(total, "job")} done, "
             + $"{batch.Completed} to pull, {batch.Pending} to do, {batch.Cancelled} cancelled"
-            + (batch.EtaSeconds is { } left ? $", about {Figures.Duration(left)} left\n" : "\n"));
+            + (batch.EtaSeconds is { } remaining ? $", about {HumanFormat.Duration(remaining)} left\n" : "\n"));
     }
 
     /// <summary>On a terminal, each page is a table that fits. Elsewhere, the columns have fixed widths, so that all pages line
     /// up.</summary>
-    private static void Write(TextWriter output, JobPage page, bool hasHead)
+    private static void Write(TextWriter output, JobPage page, bool hasHeader)
     {
         IAnsiConsole console = Terminal.Open(output);
         if (console.Profile.Out.IsTerminal)
         {
-            console.Write(TableOf(page.Jobs));
+            console.Write(BuildTable(page.Jobs));
             return;
         }
 
-        if (hasHead)
+        if (hasHeader)
         {
             output.WriteLine($"{"ID",-36}  {"STATE",-9}  {"DONE",6}  {"OF",6}  NAME");
         }
 
         foreach (JobView job in page.Jobs)
         {
-            output.WriteLine($"{job.Id,-36}  {job.State,-9}  {Figures.Percent(job.Progress),6}  "
-                + $"{Figures.Short(job.Iterations),6}  {job.Name}");
+            output.WriteLine($"{job.Id,-36}  {job.State,-9}  {HumanFormat.Percent(job.Progress),6}  "
+                + $"{HumanFormat.Compact(job.Iterations),6}  {job.Name}");
         }
     }
 
-    internal static FittingTable TableOf(IEnumerable<JobView> jobs)
+    internal static ResponsiveTable BuildTable(IEnumerable<JobView> jobs)
     {
-        var table = new FittingTable("ID", "STATE", ">DONE", "?>OF", "?>LEFT", "?BATCH", "+?CLIENT", "?SENT", "~NAME");
+        var table = new ResponsiveTable("ID", "STATE", ">DONE", "?>OF", "?>LEFT", "?BATCH", "+?CLIENT", "?SENT", "~NAME");
         foreach (JobView job in jobs)
         {
             table.AddRow(
                 Style.Plain,
                 job.Id,
                 job.Paused ? "paused" : job.State,
-                Figures.Percent(job.Progress),
-                Figures.Short(job.Iterations),
-                job.EtaSeconds is { } seconds ? Figures.Duration(seconds) : "",
+                HumanFormat.Percent(job.Progress),
+                HumanFormat.Compact(job.Iterations),
+                job.EtaSeconds is { } seconds ? HumanFormat.Duration(seconds) : "",
                 job.Batch ?? "",
                 job.Client ?? "",
-                Terminal.Local(job.EnqueuedAt, "yyyy-MM-dd HH:mm"),
+                Terminal.ToLocalTime(job.EnqueuedAt, "yyyy-MM-dd HH:mm"),
                 job.Name ?? "");
         }
 

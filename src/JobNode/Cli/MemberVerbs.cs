@@ -11,7 +11,7 @@ namespace JobNode.Cli;
 internal static class MemberVerbs
 {
     /// <summary>A drain takes 10 seconds at most, so after this time something is wrong.</summary>
-    private static readonly TimeSpan DrainMax = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(1);
 
     public static Verb CreateMembers() => new Verb(
         "members",
@@ -24,7 +24,7 @@ internal static class MemberVerbs
         CreateChange(
             "release", "End a node's quarantine, so that it gets work again.", HttpMethod.Post, "/members/{0}/release"),
     }
-    .Calls(ListAsync);
+    .WithApiAction(ListAsync);
 
     public static Verb CreateTransfer() => new Verb(
         "transfer",
@@ -33,12 +33,12 @@ internal static class MemberVerbs
         "jobnode transfer --to 10.0.0.2:5000")
     {
         Flags.Text("--to", "ID", "The next leader: its id, the beginning of it, or its address (default: any voter)."),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         string path = parsed.GetValue<string>("--to") is { } to
-            ? $"/transfer?to={Find((await client.StatusAsync(cancellation)).Status.Nodes, to).Id}"
+            ? $"/transfer?to={FindMember((await client.GetStatusAsync(cancellation)).Status.Nodes, to).Id}"
             : "/transfer";
         await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
     });
@@ -50,18 +50,18 @@ internal static class MemberVerbs
         "jobnode drain --leave --node 10.0.0.3:5000      # for good")
     {
         Flags.Switch("--leave", "Also remove the node from the cluster."),
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         bool isLeaving = parsed.GetValue<bool>("--leave");
-        NodeStatus node = (await client.StatusAsync(cancellation)).Status.Node;
+        NodeStatus node = (await client.GetStatusAsync(cancellation)).Status.Node;
         await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
-        await WaitUntilGoneAsync(client, cancellation);
-        if (isLeaving && (await client.StatusAsync(cancellation)).Status.Nodes.Any(
+        await WaitUntilStoppedAsync(client, cancellation);
+        if (isLeaving && (await client.GetStatusAsync(cancellation)).Status.Nodes.Any(
             other => other.Id == node.Id && other.Role != "worker"))
         {
-            throw new CliFailure(
+            throw new CliException(
                 $"{node.ApiAddress} has stopped but is still a voter: run 'jobnode members remove {node.Id} --node "
                 + $"{client.Node}'.");
         }
@@ -70,16 +70,16 @@ internal static class MemberVerbs
     });
 
     /// <summary>Finds the one node with this id, beginning of an id, or address.</summary>
-    public static MemberStatus Find(IReadOnlyList<MemberStatus> nodes, string text)
+    public static MemberStatus FindMember(IReadOnlyList<MemberStatus> nodes, string text)
     {
         string name = text.Trim();
-        string? address = HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort place, out _) ? place.ToString() : null;
+        string? address = HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
         MemberStatus[] found =
         [
             .. nodes.Where(node => new[] { node.Address, node.ApiAddress }.Any(known => known == name || known == address)
                 || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
         ];
-        return found.Length == 1 ? found[0] : throw new CliFailure(
+        return found.Length == 1 ? found[0] : throw new CliException(
             (found.Length == 0 ? $"no node has the id or address '{text}'" : $"'{text}' matches {found.Length} nodes")
             + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
     }
@@ -91,39 +91,39 @@ internal static class MemberVerbs
         $"jobnode members {name} 1f2e                     # the beginning of its id")
     {
         new Argument<string>("ID") { Description = "The node's id, the beginning of it, or its address." },
-        Flags.JsonOfDetail(),
+        Flags.JsonDetail(),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
-        ClusterStatus status = (await client.StatusAsync(cancellation)).Status;
-        MemberStatus node = Find(status.Nodes, parsed.GetRequiredValue<string>("ID"));
+        ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+        MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue<string>("ID"));
         string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
         await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
     });
 
-    private static async Task WaitUntilGoneAsync(ApiClient client, CancellationToken cancellation)
+    private static async Task WaitUntilStoppedAsync(ApiClient client, CancellationToken cancellation)
     {
         long started = client.Time.GetTimestamp();
         try
         {
-            while (client.Time.GetElapsedTime(started) < DrainMax)
+            while (client.Time.GetElapsedTime(started) < DrainTimeout)
             {
-                await client.TextAsync(HttpMethod.Get, "/livez", cancellation);
+                await client.SendAsync(HttpMethod.Get, "/livez", cancellation);
                 await Task.Delay(TimeSpan.FromMilliseconds(200), client.Time, cancellation);
             }
         }
-        catch (CliFailure failure) when (failure.Code == ExitCode.Unreachable)
+        catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
         {
             return;
         }
 
-        throw new CliFailure(
-            $"{client.Node} is still running after {DrainMax.TotalSeconds} s. Its log says what it is waiting for.");
+        throw new CliException(
+            $"{client.Node} is still running after {DrainTimeout.TotalSeconds} s. Its log says what it is waiting for.");
     }
 
     private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
     {
-        (ClusterStatus status, string json) = await client.StatusAsync(cancellation);
+        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
         if (parsed.AsJson)
         {
             using JsonDocument document = JsonDocument.Parse(json);
@@ -131,7 +131,7 @@ internal static class MemberVerbs
             return;
         }
 
-        var table = new FittingTable("ID", "NODE", "ROLE", "?ZONE", "?VERSION", "?>THREADS", ">BEHIND");
+        var table = new ResponsiveTable("ID", "NODE", "ROLE", "?ZONE", "?VERSION", "?>THREADS", ">BEHIND");
         foreach (MemberStatus node in status.Nodes)
         {
             table.AddRow(

@@ -13,41 +13,41 @@ namespace JobNode.Cli;
 /// </remarks>
 internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiClient client)
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
     private readonly TimeSpan _lease = TimeSpan.FromSeconds(parsed.GetValue<int?>("--lease") ?? 60);
 
     public async Task RunAsync(CancellationToken cancellation)
     {
-        ReceiveSigPipe();
-        long left = parsed.GetValue<long?>("--count") ?? long.MaxValue;
-        while (left > 0 && !cancellation.IsCancellationRequested)
+        RestoreSigPipe();
+        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
             string key = PullVerb.NewKey();
-            List<PulledJob> found;
+            List<PulledJob> jobs;
             try
             {
-                found = await UntilAnsweredAsync(() => PullAsync(key, "10s", cancellation), cancellation);
+                jobs = await RetryAsync(() => PullAsync(key, "10s", cancellation), cancellation);
             }
             catch (OperationCanceledException)
             {
                 return;
             }
 
-            foreach (PulledJob job in found)
+            foreach (PulledJob job in jobs)
             {
                 if (job.Deliveries is null)
                 {
-                    throw new CliFailure(
+                    throw new CliException(
                         $"{client.Node} runs an earlier version of jobnode, which has no leases: update it. "
-                            + pull.AdviceFor(key));
+                            + pull.RetryHint(key));
                 }
 
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {
-                    await UntilAnsweredAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
-                    left--;
+                    await RetryAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
+                    remaining--;
                 }
                 else
                 {
@@ -60,10 +60,10 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
 
     /// <summary>.NET ignores this signal, and a command would inherit that: a loop that writes to 'head -1' would never end.
     /// A signal that has a handler is as usual in other programs, so it gets a function that does nothing.</summary>
-    private static void ReceiveSigPipe()
+    private static void RestoreSigPipe()
     {
-        const int BrokenPipe = 13;
-        _ = SetHandler(BrokenPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getppid"));
+        const int SigPipe = 13;
+        _ = SetHandler(SigPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getppid"));
     }
 
     [LibraryImport("libc", EntryPoint = "signal")]
@@ -90,10 +90,10 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
             })!;
 
         // A second Ctrl-C ends this program at once, and the command with it.
-        bool isEnding = false;
-        AppDomain.CurrentDomain.ProcessExit += End;
-        using var isOver = new CancellationTokenSource();
-        Task renewing = RenewAsync(job.Id, key, isOver.Token);
+        bool isExiting = false;
+        AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
+        using var renewal = new CancellationTokenSource();
+        Task renewing = RenewLeaseAsync(job.Id, key, renewal.Token);
         try
         {
             await using Stream input = command.StandardInput.BaseStream;
@@ -105,10 +105,10 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         }
 
         await command.WaitForExitAsync();
-        AppDomain.CurrentDomain.ProcessExit -= End;
-        await isOver.CancelAsync();
+        AppDomain.CurrentDomain.ProcessExit -= OnProcessExit;
+        await renewal.CancelAsync();
         await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (isEnding)
+        if (isExiting)
         {
             // Otherwise, the exit code would be that of a success.
             await Task.Delay(Timeout.Infinite, CancellationToken.None);
@@ -116,20 +116,20 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
 
         return command.ExitCode;
 
-        void End(object? sender, EventArgs exit)
+        void OnProcessExit(object? sender, EventArgs exit)
         {
-            isEnding = true;
+            isExiting = true;
             command.Kill(entireProcessTree: true);
         }
     }
 
     /// <summary>Renews the lease until it is over, or has been lost.</summary>
-    private async Task RenewAsync(string id, string key, CancellationToken isOver)
+    private async Task RenewLeaseAsync(string id, string key, CancellationToken token)
     {
         for (bool isHeld = true; isHeld;)
         {
-            await Task.Delay(_lease / 3, client.Time, isOver);
-            isHeld = (await UntilAnsweredAsync(() => PullAsync(key, "0", isOver), isOver)).Exists(job => job.Id == id);
+            await Task.Delay(_lease / 3, client.Time, token);
+            isHeld = (await RetryAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
         }
     }
 
@@ -137,12 +137,12 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
     private async Task<List<PulledJob>> PullAsync(string key, string wait, CancellationToken cancellation)
     {
         // Learns about new nodes.
-        await client.StatusAsync(cancellation);
+        await client.GetStatusAsync(cancellation);
         string json = await pull.PullAsync(1, key, cancellation, $"&lease={_lease.TotalSeconds}s&wait={wait}");
-        return ApiClient.Read(json, ApiJson.Default.ListPulledJob);
+        return ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
     }
 
-    private Task<string> AcknowledgeAsync(string id, string key) => client.TextAsync(
+    private Task<string> AcknowledgeAsync(string id, string key) => client.SendAsync(
         HttpMethod.Post,
         "/ack",
         CancellationToken.None,
@@ -150,25 +150,25 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         new StringContent($"[\"{id}\"]", Encoding.UTF8, "application/json"));
 
     /// <summary>Repeats a call until a node answers.</summary>
-    private async Task<T> UntilAnsweredAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
+    private async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
     {
-        for (bool isSilent = false; ; isSilent = true)
+        for (bool hasWarned = false; ; hasWarned = true)
         {
             string node = client.Node;
             try
             {
                 return await call();
             }
-            catch (CliFailure failure) when (failure.Code != ExitCode.Failed)
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
             {
-                if (!isSilent)
+                if (!hasWarned)
                 {
                     await parsed.Error.WriteLineAsync(
                         $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
                 }
             }
 
-            await Task.Delay(Pause, client.Time, cancellation);
+            await Task.Delay(RetryDelay, client.Time, cancellation);
         }
     }
 }

@@ -14,17 +14,17 @@ namespace JobNode.Cli;
 /// </remarks>
 internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 {
-    private const int TopDefault = 10;
-    private const int TopOfFollow = 1000;
-    private const int LeaseSecondsMax = 12 * 60 * 60;
+    private const int DefaultTop = 10;
+    private const int DefaultFollowTop = 1000;
+    private const int MaxLeaseSeconds = 12 * 60 * 60;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Enough for <c>head</c> to end after it has read what it wants.</summary>
-    private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ReaderExitTimeout = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Null if the output goes elsewhere.</summary>
-    private readonly StandardOutput? _standard = parsed.Out == Console.Out ? new StandardOutput() : null;
+    private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
 
     public static Verb Create() => new Verb(
         "pull",
@@ -35,12 +35,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         "jobnode pull --follow --count 1000 --json >results.ndjson",
         "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'")
     {
-        Flags.Number("--top", $"At most this many results (default {TopDefault}).", 1, int.MaxValue),
+        Flags.Number("--top", $"At most this many results (default {DefaultTop}).", 1, int.MaxValue),
         Flags.Choice("--order", "Which results first (default oldest).", "oldest", "newest"),
-        JobVerbs.Batch("Only results of this batch."),
-        Flags.Key("If an answer gets lost, pull again with the same key to get the same results. Begin it with once: to make an "
+        JobVerbs.BatchFlag("Only results of this batch."),
+        Flags.IdempotencyKey("If an answer gets lost, pull again with the same key to get the same results. Begin it with once: to make an "
             + "empty answer final, too."),
-        Flags.Switch("--follow", "Keep taking results until Ctrl-C. No result is lost if a node fails.").Or("-f"),
+        Flags.Switch("--follow", "Keep taking results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
         Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue),
         Flags.Text(
             "--exec",
@@ -49,18 +49,18 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             + "variables JOB_ID, JOB_RESULT, JOB_ITERATIONS, JOB_NAME, JOB_COMPLETED_AT and JOB_DELIVERIES. If it fails, the "
             + "result comes back."),
         Flags.Seconds("--lease", "With --exec: how soon a result comes back if its command failed or this program died "
-            + "(default 60).", LeaseSecondsMax),
+            + "(default 60).", MaxLeaseSeconds),
         Flags.Switch("--json", "Print the answer to POST /pullCompleted, a line of JSON; with --follow, a line "
             + "per result."),
     }
-    .Calls((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
+    .WithApiAction((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
 
     private async Task RunAsync(CancellationToken cancellation)
     {
         string? key = parsed.GetValue<string>("--idempotency-key");
         string? command = parsed.GetValue<string>("--exec");
         bool isFollowing = parsed.GetValue<bool>("--follow");
-        string? mistake =
+        string? usageError =
             isFollowing && key is not null ? "--follow chooses its own keys: remove --idempotency-key."
             : !isFollowing && parsed.GetValue<long?>("--count") is not null
                 ? "--count needs --follow. To limit a single pull, use --top."
@@ -71,13 +71,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             : !isFollowing ? "--exec needs --follow. For a single result, add --count 1, too."
             : parsed.GetValue<int?>("--top") is not null ? "--exec takes one result at a time: remove --top."
             : null;
-        if (mistake is not null)
+        if (usageError is not null)
         {
-            throw new CliFailure(ExitCode.Usage, mistake);
+            throw new CliException(ExitCode.Usage, usageError);
         }
 
         // Fails before anything is taken if there is no cluster, and learns about other nodes in case this one fails.
-        await client.StatusAsync(cancellation);
+        await client.GetStatusAsync(cancellation);
         await (command is not null ? new PullExec(this, parsed, client).RunAsync(cancellation)
             : isFollowing ? FollowAsync(cancellation)
             : PullOnceAsync(key ?? NewKey(), cancellation));
@@ -87,120 +87,120 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     {
         if (!HasReader())
         {
-            throw new CliFailure("the output cannot be written, so no results were taken.");
+            throw new CliException("the output cannot be written, so no results were taken.");
         }
 
         string json;
         try
         {
-            json = await PullAsync(parsed.GetValue<int?>("--top") ?? TopDefault, key, cancellation);
+            json = await PullAsync(parsed.GetValue<int?>("--top") ?? DefaultTop, key, cancellation);
         }
-        catch (CliFailure failure) when (failure.Code != ExitCode.Failed)
+        catch (CliException failure) when (failure.Code != ExitCode.Failed)
         {
-            throw new CliFailure(failure.Code, $"{failure.Message} {AdviceFor(key)}");
+            throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
         }
         catch (OperationCanceledException)
         {
-            throw new CliFailure(ExitCode.Interrupted, $"stopped before the answer arrived. {AdviceFor(key)}");
+            throw new CliException(ExitCode.Interrupted, $"stopped before the answer arrived. {RetryHint(key)}");
         }
 
-        int count = Print(json, key, asAnswer: parsed.AsJson);
-        HasReader(count, key, Moment);
+        int count = Print(json, key, raw: parsed.AsJson);
+        HasReader(count, key, ReaderExitTimeout);
     }
 
     private async Task FollowAsync(CancellationToken cancellation)
     {
         string? key = null;
         string lastKey = "";
-        int got = 0;
-        bool isSilent = false;
-        long left = parsed.GetValue<long?>("--count") ?? long.MaxValue;
-        while (left > 0 && !cancellation.IsCancellationRequested)
+        int lastCount = 0;
+        bool hasWarned = false;
+        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
-            if (!HasReader(got, lastKey))
+            if (!HasReader(lastCount, lastKey))
             {
                 return;
             }
 
-            int top = (int)Math.Min(parsed.GetValue<int?>("--top") ?? TopOfFollow, left);
-            int now = 0;
+            int top = (int)Math.Min(parsed.GetValue<int?>("--top") ?? DefaultFollowTop, remaining);
+            int count = 0;
             string node = client.Node;
             try
             {
                 // Ask first whether there are results, because every pull writes to the log, even if it finds nothing.
-                (ClusterStatus status, _) = await client.StatusAsync(cancellation);
+                (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
                 if (status.Leader is null)
                 {
-                    client.AskAnother();
+                    client.FailOver();
                 }
                 else if (key is not null || status.Queue.Completed > 0)
                 {
                     // Ctrl-C must not discard an answer that is on its way.
                     key ??= NewKey();
-                    now = Print(await PullAsync(top, key, CancellationToken.None), key, asAnswer: false);
-                    if (now > 0)
+                    count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
+                    if (count > 0)
                     {
-                        (got, lastKey) = (now, key);
-                        left -= now;
+                        (lastCount, lastKey) = (count, key);
+                        remaining -= count;
                     }
 
                     key = null;
                 }
 
-                isSilent = false;
+                hasWarned = false;
             }
-            catch (CliFailure failure) when (failure.Code != ExitCode.Failed)
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
             {
-                if (!isSilent)
+                if (!hasWarned)
                 {
                     await parsed.Error.WriteLineAsync(
                         $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
                 }
 
-                isSilent = true;
+                hasWarned = true;
             }
             catch (OperationCanceledException)
             {
                 break;
             }
 
-            if (now < top && left > 0)
+            if (count < top && remaining > 0)
             {
-                await Task.Delay(Pause, client.Time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(PollInterval, client.Time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
-        HasReader(got, lastKey);
+        HasReader(lastCount, lastKey);
         if (key is not null)
         {
-            throw new CliFailure(ExitCode.Unreachable, $"the last pull got no answer. {AdviceFor(key)}");
+            throw new CliException(ExitCode.Unreachable, $"the last pull got no answer. {RetryHint(key)}");
         }
     }
 
-    public Task<string> PullAsync(int top, string key, CancellationToken cancellation, string more = "") => client.TextAsync(
+    public Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "") => client.SendAsync(
         HttpMethod.Post,
-        $"/pullCompleted?top={Math.Min(top, Limits.PullTopMax)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
-            + $"&batch={Uri.EscapeDataString(parsed.GetValue<string>("--batch") ?? "")}{more}",
+        $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
+            + $"&batch={Uri.EscapeDataString(parsed.GetValue<string>("--batch") ?? "")}{extraQuery}",
         cancellation,
         key);
 
     /// <summary>A key whose first answer is final, so that a late copy of its call takes nothing.</summary>
-    public static string NewKey() => PullCall.OncePrefix + ApiClient.NewKey();
+    public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
 
     /// <returns>The number of results.</returns>
-    private int Print(string json, string key, bool asAnswer)
+    private int Print(string json, string key, bool raw)
     {
-        List<PulledJob> jobs = ApiClient.Read(json, ApiJson.Default.ListPulledJob);
-        string text = asAnswer ? json + "\n" : string.Concat(jobs.Select(job => parsed.AsJson
+        List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
+        string text = raw ? json + "\n" : string.Concat(jobs.Select(job => parsed.AsJson
             ? JsonSerializer.Serialize(job, ApiJson.Default.PulledJob) + "\n"
             : $"{job.Result}  {job.Name ?? job.Id}\n"));
         try
         {
-            parsed.WriteOrFail(Encoding.UTF8.GetBytes(text));
+            parsed.WriteOrThrow(Encoding.UTF8.GetBytes(text));
         }
         catch (IOException error)
         {
-            throw new CliFailure($"the results could not be written: {error.Message.TrimEnd('.')}. {AdviceFor(key)}");
+            throw new CliException($"the results could not be written: {error.Message.TrimEnd('.')}. {RetryHint(key)}");
         }
 
         return jobs.Count;
@@ -210,9 +210,9 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     /// Whether something reads the output. If not, it may have ended before it had read all of the last results, so this says how
     /// to get them again.
     /// </summary>
-    private bool HasReader(int count = 0, string key = "", TimeSpan patience = default)
+    private bool HasReader(int count = 0, string key = "", TimeSpan timeout = default)
     {
-        if (_standard?.HasReader(count > 1 ? patience : TimeSpan.Zero) != false)
+        if (_stdout?.HasReader(count > 1 ? timeout : TimeSpan.Zero) != false)
         {
             return true;
         }
@@ -221,13 +221,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         {
             parsed.Error.WriteLine(
                 $"jobnode: the program or terminal that got these {count} results has gone, perhaps before all were read. "
-                + AdviceFor(key));
+                + RetryHint(key));
         }
 
         return false;
     }
 
-    public string AdviceFor(string key) =>
+    public string RetryHint(string key) =>
         $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}"
-        + (parsed.GetValue<string>("--batch") is { } batch ? $" --batch {Values.ForShell(batch)}" : "");
+        + (parsed.GetValue<string>("--batch") is { } batch ? $" --batch {InputParser.ShellQuote(batch)}" : "");
 }

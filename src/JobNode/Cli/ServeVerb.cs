@@ -8,10 +8,10 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode serve</c>: reads the options and refuses dangerous or useless combinations.</summary>
 internal static class ServeVerb
 {
-    private const int ZoneCharactersMax = 64;
+    private const int MaxZoneLength = 64;
 
     /// <summary>Long enough for a restart.</summary>
-    private static readonly TimeSpan ReplaceAfterMin = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MinReplaceAfter = TimeSpan.FromSeconds(5);
 
     public static Verb Create(Func<NodeOptions, CancellationToken, Task<int>> serve) => new Verb(
         "serve",
@@ -39,10 +39,10 @@ internal static class ServeVerb
             "--bootstrap-expect", "Form a new cluster only once --peers names this many nodes.", 1, 100),
         Flags.Text("--zone", "NAME", "This node's availability zone. Voters are spread across zones."),
         Flags.Switch("--compute-only", "Compute but never vote: for machines that can vanish, such as spot instances."),
-        Flags.Time("--replace-after", "Replace a voter with a worker after this long without contact (default 2m)."),
+        Flags.Duration("--replace-after", "Replace a voter with a worker after this long without contact (default 2m)."),
         Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing).", 0, 4096),
         Flags.Choice("--isa", "Force a hash kernel (default: the fastest).", ChainKernel.Names),
-        Flags.Share("--verify", "Share of jobs that another node spot-checks (default 0.1%)."),
+        Flags.Percent("--verify", "Share of jobs that another node spot-checks (default 0.1%)."),
         Flags.Choice("--log-format", "Format of the log (default text).", "text", "json"),
         Flags.Path("--cluster-ca", "FILE", "The cluster's CA: only nodes with a certificate it signed may join."),
         Flags.Path("--cluster-cert", "FILE", "This node's certificate; 'jobnode certs' creates one."),
@@ -60,11 +60,11 @@ internal static class ServeVerb
         Flags.Switch("--insecure", "Allow other machines to reach this node without TLS or tokens."),
         Flags.Number(
             "--max-jobs",
-            $"Refuse new jobs while the cluster has this many unfinished or unpulled ones (default {Limits.JobsHeldMax}).",
+            $"Refuse new jobs while the cluster has this many unfinished or unpulled ones (default {Limits.MaxJobs}).",
             1,
-            Limits.JobsHeldMax),
+            Limits.MaxJobs),
         Flags.Number(
-            "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.JobsHeldMax),
+            "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.MaxJobs),
         Flags.Number("--max-connections", "Most API connections at a time (default: 4096, or a third of the limit on open "
             + "files if that is lower).", 8, 1_000_000),
         Flags.Size("--max-memory", "Refuse new jobs while this node uses more memory; 0: no limit (default: 80% of the "
@@ -72,21 +72,21 @@ internal static class ServeVerb
         Flags.Size("--max-body", "Largest job body accepted; 0: no limit (default 1TiB)."),
         Flags.Iterations("--max-iterations", "Most iterations a job may have (default 1e19)."),
         Flags.Size("--min-free-disk", "Refuse new jobs while most voters have less free space (default 256MiB)."),
-        Flags.Time("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true),
-        Flags.Time("--retention-unpulled", "Delete results not pulled after this long (default 0: never).", needsUnit: true),
-        Flags.Time("--drain-target", "Target time to empty the queue; 'jobnode status' shows how many nodes that takes "
+        Flags.Duration("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true),
+        Flags.Duration("--retention-unpulled", "Delete results not pulled after this long (default 0: never).", needsUnit: true),
+        Flags.Duration("--drain-target", "Target time to empty the queue; 'jobnode status' shows how many nodes that takes "
             + "(default 10m)."),
     }
-    .Runs((parsed, cancellation) => serve(Check(Read(parsed)), cancellation));
+    .WithAction((parsed, cancellation) => serve(Validate(ReadOptions(parsed)), cancellation));
 
-    private static NodeOptions Read(ParseResult parsed)
+    private static NodeOptions ReadOptions(ParseResult parsed)
     {
         if (!Directory.Exists("."))
         {
-            throw new CliFailure("The current directory has been deleted. Change to another one, such as: cd /");
+            throw new CliException("The current directory has been deleted. Change to another one, such as: cd /");
         }
 
-        var defaults = new NodeOptions { DataFolder = Path.GetFullPath(PathOf("--data-dir") ?? "jobnode-data") };
+        var defaults = new NodeOptions { DataDirectory = Path.GetFullPath(PathOf("--data-dir") ?? "jobnode-data") };
         return defaults with
         {
             Listen = parsed.GetValue<HostPort?>("--listen") ?? defaults.Listen,
@@ -107,14 +107,14 @@ internal static class ServeVerb
             ApiAlsoPlain = parsed.GetValue<bool>("--api-http"),
             ApiTokenFile = PathOf("--api-token-file"),
             Insecure = parsed.GetValue<bool>("--insecure"),
-            AllowedHosts = [.. (parsed.GetValue<HostPort[]>("--allow-host") ?? []).Select(place => place.Host)],
-            ClientJobsMax = parsed.GetValue<int?>("--max-jobs-per-client"),
-            ConnectionsMax = parsed.GetValue<int?>("--max-connections"),
-            MemoryBytesMax = LimitOf("--max-memory"),
-            JobsMax = parsed.GetValue<int?>("--max-jobs") ?? defaults.JobsMax,
-            BodyBytesMax = LimitOf("--max-body") ?? defaults.BodyBytesMax,
-            IterationsMax = parsed.GetValue<ulong?>("--max-iterations") ?? defaults.IterationsMax,
-            FreeDiskBytesMin = parsed.GetValue<long?>("--min-free-disk") ?? defaults.FreeDiskBytesMin,
+            AllowedHosts = [.. (parsed.GetValue<HostPort[]>("--allow-host") ?? []).Select(endpoint => endpoint.Host)],
+            MaxClientJobs = parsed.GetValue<int?>("--max-jobs-per-client"),
+            MaxConnections = parsed.GetValue<int?>("--max-connections"),
+            MaxMemoryBytes = LimitOf("--max-memory"),
+            MaxJobs = parsed.GetValue<int?>("--max-jobs") ?? defaults.MaxJobs,
+            MaxBodyBytes = LimitOf("--max-body") ?? defaults.MaxBodyBytes,
+            MaxIterations = parsed.GetValue<ulong?>("--max-iterations") ?? defaults.MaxIterations,
+            MinFreeDiskBytes = parsed.GetValue<long?>("--min-free-disk") ?? defaults.MinFreeDiskBytes,
             Retention = parsed.GetValue<TimeSpan?>("--retention") ?? defaults.Retention,
             RetentionUnpulled = parsed.GetValue<TimeSpan?>("--retention-unpulled") ?? defaults.RetentionUnpulled,
             DrainTarget = parsed.GetValue<TimeSpan?>("--drain-target") ?? defaults.DrainTarget,
@@ -131,14 +131,14 @@ internal static class ServeVerb
             string[] missing = [.. flags.Where(flag => PathOf(flag) is null)];
             return missing.Length == 0
                 ? new TlsFiles(ca is null ? null : PathOf(ca), PathOf(certificate)!, PathOf(key)!)
-                : missing.Length == flags.Length ? null : throw new CliFailure(
+                : missing.Length == flags.Length ? null : throw new CliException(
                     ExitCode.Usage,
                     $"{string.Join(", ", flags)} must be given together: add {string.Join(" and ", missing)}.");
         }
     }
 
     /// <summary>Refuses ports left open by accident, and peers that could never reach this node.</summary>
-    private static NodeOptions Check(NodeOptions options)
+    private static NodeOptions Validate(NodeOptions options)
     {
         string? problem = options switch
         {
@@ -167,12 +167,12 @@ internal static class ServeVerb
                 "--compute-only is for a node that joins a cluster: name voting nodes with --peers.",
             { ComputeOnly: true, Threads: 0 } =>
                 "--compute-only with --threads 0 leaves this node nothing to do: drop one of them.",
-            { Zone.Length: > ZoneCharactersMax } =>
-                $"--zone is longer than {ZoneCharactersMax} characters: use a shorter name.",
-            _ when options.ReplaceAfter < ReplaceAfterMin =>
+            { Zone.Length: > MaxZoneLength } =>
+                $"--zone is longer than {MaxZoneLength} characters: use a shorter name.",
+            _ when options.ReplaceAfter < MinReplaceAfter =>
                 "--replace-after is less than 5s, so a voter could be replaced while it restarts: use 30s or 2m.",
             _ => null,
         };
-        return problem is null ? options : throw new CliFailure(ExitCode.Usage, problem);
+        return problem is null ? options : throw new CliException(ExitCode.Usage, problem);
     }
 }

@@ -62,7 +62,7 @@ internal static class ShellVerbs
         {
             shell,
         }
-        .Runs((parsed, _) => parsed.Out.WriteLineAsync(parsed.GetValue(shell) switch
+        .WithAction((parsed, _) => parsed.Out.WriteLineAsync(parsed.GetValue(shell) switch
         {
             "bash" => Bash,
             "zsh" => Zsh,
@@ -71,13 +71,13 @@ internal static class ShellVerbs
     }
 
     public static Verb CreateMan() => new Verb("man", "Print the man page.", "jobnode man | man -l -")
-        .Runs((parsed, _) => parsed.Out.WriteAsync(ManPage(parsed.RootCommandResult.Command)));
+        .WithAction((parsed, _) => parsed.Out.WriteAsync(ManPage(parsed.RootCommandResult.Command)));
 
     public static Verb CreateVersion() => new Verb("version", "Print the version.", "jobnode version")
     {
         Flags.Switch("--json", "Print a line of JSON: {\"version\"}."),
     }
-    .Runs((parsed, _) =>
+    .WithAction((parsed, _) =>
     {
         string version = typeof(ShellVerbs).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
             .InformationalVersion;
@@ -98,9 +98,9 @@ internal static class ShellVerbs
             command.Parse("--help").Invoke(new() { Output = help });
             string text = help.ToString().Replace("\\", "\\e").Replace("-", "\\-").Replace("\n.", "\n\\&.");
             page.Append($".SH {CommandLine.PathOf(command)}\n.nf\n{text}\n");
-            foreach (Command below in command.Subcommands.Where(below => !below.Hidden))
+            foreach (Command subcommand in command.Subcommands.Where(subcommand => !subcommand.Hidden))
             {
-                Append(below);
+                Append(subcommand);
             }
         }
     }

@@ -7,8 +7,8 @@ namespace JobNode.Cli;
 /// Standard output for what must not get lost. Unlike <see cref="Console"/>, it fails once nothing reads it any more.
 /// </summary>
 /// <param name="descriptor">The number of the open file.</param>
-/// <param name="mayFail">If false, what cannot be written is dropped.</param>
-internal sealed partial class StandardOutput(int descriptor = 1, bool mayFail = true) : Stream
+/// <param name="throwOnError">If false, what cannot be written is dropped.</param>
+internal sealed partial class StandardOutput(int descriptor = 1, bool throwOnError = true) : Stream
 {
     public override bool CanRead => false;
 
@@ -21,37 +21,37 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool mayFail = 
     public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
 
     /// <summary>Lets <see cref="Console"/> write in this way, too. Errors that nobody can see stop nothing.</summary>
-    /// <param name="mayFail">False for a node, which works without its log.</param>
-    public static void Install(bool mayFail)
+    /// <param name="throwOnError">False for a node, which works without its log.</param>
+    public static void Install(bool throwOnError)
     {
         const int StandardError = 2;
-        const string Terminal = "TERM";
-        string? terminal = Environment.GetEnvironmentVariable(Terminal);
+        const string TermVariable = "TERM";
+        string? terminal = Environment.GetEnvironmentVariable(TermVariable);
 
         // If .NET knows the terminal, it gives the arrow keys another meaning when it first uses one, and leaves them so.
-        Environment.SetEnvironmentVariable(Terminal, null);
+        Environment.SetEnvironmentVariable(TermVariable, null);
         _ = Console.WindowWidth;
-        Environment.SetEnvironmentVariable(Terminal, terminal);
-        Console.SetOut(new StreamWriter(new StandardOutput(mayFail: mayFail), Console.Out.Encoding) { AutoFlush = true });
+        Environment.SetEnvironmentVariable(TermVariable, terminal);
+        Console.SetOut(new StreamWriter(new StandardOutput(throwOnError: throwOnError), Console.Out.Encoding) { AutoFlush = true });
         Console.SetError(
-            new StreamWriter(new StandardOutput(StandardError, mayFail: false), Console.Error.Encoding) { AutoFlush = true });
+            new StreamWriter(new StandardOutput(StandardError, throwOnError: false), Console.Error.Encoding) { AutoFlush = true });
     }
 
     /// <summary>Whether writing failed because the program that read the output has ended.</summary>
-    public static bool HasNoReader(IOException error)
+    public static bool IsBrokenPipe(IOException error)
     {
         const int BrokenPipe = 32;
         return error.HResult == BrokenPipe;
     }
 
     /// <summary>Whether the terminal is open, or a program still reads the pipe. Files always have a reader.</summary>
-    /// <param name="patience">How long to wait for the reader of a pipe to end.</param>
-    public bool HasReader(TimeSpan patience = default)
+    /// <param name="timeout">How long to wait for the reader of a pipe to end.</param>
+    public bool HasReader(TimeSpan timeout = default)
     {
-        const int FileType = 0xF000;
-        const int Pipe = 0x1000;
-        bool isPipe = patience > TimeSpan.Zero && (UnixFile.Of($"/proc/self/fd/{descriptor}").Mode & FileType) == Pipe;
-        return Write(descriptor, [], 0) == 0 && !HasEvent(0, isPipe ? (int)patience.TotalMilliseconds : 0);
+        const int FileTypeMask = 0xF000;
+        const int Fifo = 0x1000;
+        bool isPipe = timeout > TimeSpan.Zero && (UnixFile.Of($"/proc/self/fd/{descriptor}").Mode & FileTypeMask) == Fifo;
+        return Write(descriptor, [], 0) == 0 && !WaitForEvent(0, isPipe ? (int)timeout.TotalMilliseconds : 0);
     }
 
     /// <exception cref="IOException">Nothing reads the output, or the disk is full.</exception>
@@ -59,7 +59,7 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool mayFail = 
     {
         const int Interrupted = 4;
         const int TryAgain = 11;
-        const short CanWriteMore = 4;
+        const short PollOut = 4;
         while (!buffer.IsEmpty)
         {
             nint written = Write(descriptor, buffer, buffer.Length);
@@ -67,11 +67,11 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool mayFail = 
             int error = written < 0 ? Marshal.GetLastPInvokeError() : 0;
             if (error == TryAgain)
             {
-                HasEvent(CanWriteMore, milliseconds: -1);
+                WaitForEvent(PollOut, timeoutMs: -1);
             }
             else if (error is not (0 or Interrupted))
             {
-                if (mayFail)
+                if (throwOnError)
                 {
                     throw new IOException(Marshal.GetPInvokeErrorMessage(error), error);
                 }
@@ -95,24 +95,24 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool mayFail = 
     public override void SetLength(long value) => throw new NotSupportedException();
 
     /// <summary>Waits for one of these events, or for an error.</summary>
-    private bool HasEvent(short events, int milliseconds)
+    private bool WaitForEvent(short events, int timeoutMs)
     {
-        var wanted = new Events { Descriptor = descriptor, Wanted = events };
-        return Poll(ref wanted, 1, milliseconds) > 0;
+        var pollFd = new PollFd { Descriptor = descriptor, RequestedEvents = events };
+        return Poll(ref pollFd, 1, timeoutMs) > 0;
     }
 
     [LibraryImport("libc", EntryPoint = "write", SetLastError = true)]
     private static partial nint Write(int descriptor, ReadOnlySpan<byte> buffer, nint count);
 
     [LibraryImport("libc", EntryPoint = "poll")]
-    private static partial int Poll(ref Events events, nuint count, int milliseconds);
+    private static partial int Poll(ref PollFd fds, nuint count, int timeoutMs);
 
     /// <summary><c>struct pollfd</c>.</summary>
     [StructLayout(LayoutKind.Sequential)]
-    private struct Events
+    private struct PollFd
     {
         public int Descriptor;
-        public short Wanted;
-        public short Happened;
+        public short RequestedEvents;
+        public short ReturnedEvents;
     }
 }

@@ -10,10 +10,10 @@ namespace JobNode.Cli;
 /// <summary>What <c>status</c> and <c>top</c> show on a terminal.</summary>
 internal static class StatusText
 {
-    private const int BarCells = 16;
+    private const int BarWidth = 16;
 
     /// <summary>Those with the most jobs.</summary>
-    private const int ClientsMax = 10;
+    private const int MaxClients = 10;
 
     private static readonly Style Green = new(Color.Green);
     private static readonly Style Yellow = new(Color.Yellow);
@@ -34,7 +34,7 @@ internal static class StatusText
             .. verdict.Findings.Select(finding => new Text($"- {finding}")),
             new Text(""),
             new Text($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
-            .. WorkOf(status).Select(line => new Text(line)),
+            .. DescribeWork(status).Select(line => new Text(line)),
         ];
         if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
         {
@@ -43,24 +43,24 @@ internal static class StatusText
         }
 
         parts.Add(new Text(""));
-        parts.Add(NodesOf(status));
+        parts.Add(NodeTable(status));
         ClientView[] busy = [.. (clients ?? []).Where(client => client.Pending > 0)];
         if (busy.Length > 1)
         {
             parts.Add(new Text(""));
-            parts.Add(ClientsOf(busy));
+            parts.Add(ClientTable(busy));
         }
 
         if (jobs.Count > 0)
         {
             parts.Add(new Text(""));
-            parts.Add(JobsOf(jobs));
+            parts.Add(JobTable(jobs));
         }
 
         return new Rows(parts);
     }
 
-    private static IEnumerable<string> WorkOf(ClusterStatus status)
+    private static IEnumerable<string> DescribeWork(ClusterStatus status)
     {
         QueueStatus queue = status.Queue;
         if (queue.Pending < 0)
@@ -69,12 +69,12 @@ internal static class StatusText
             yield break;
         }
 
-        string left = $"{Figures.Short(status.IterationsRemaining)} iterations left";
+        string remaining = $"{HumanFormat.Compact(status.IterationsRemaining)} iterations left";
         if (queue.LastKnown)
         {
             yield return $"queue   {queue.Pending + queue.Running} unfinished, {queue.Completed} completed, "
                 + $"{queue.Pulled} pulled, {queue.Cancelled} cancelled, as last known to this node";
-            yield return $"work    {left}";
+            yield return $"work    {remaining}";
             yield break;
         }
 
@@ -82,22 +82,22 @@ internal static class StatusText
             + $"{queue.Pulled} pulled, {queue.Cancelled} cancelled";
         if (queue.Paused > 0 || queue.PausedWork is not null)
         {
-            yield return $"paused  {Figures.Count(queue.Paused, "job")}"
+            yield return $"paused  {HumanFormat.Count(queue.Paused, "job")}"
                 + (queue.PausedWork is null ? "" : $", and later jobs {queue.PausedWork}");
         }
 
-        yield return $"work    {left}, {Figures.Short(status.IterationsPerSecondNow)}/s now, "
-            + $"{Figures.Short(status.IterationsPerSecond)}/s at full load";
+        yield return $"work    {remaining}, {HumanFormat.Compact(status.IterationsPerSecondNow)}/s now, "
+            + $"{HumanFormat.Compact(status.IterationsPerSecond)}/s at full load";
     }
 
-    private static FittingTable NodesOf(ClusterStatus status)
+    private static ResponsiveTable NodeTable(ClusterStatus status)
     {
-        var table = new FittingTable(
+        var table = new ResponsiveTable(
             "NODE", "ROLE", "STATE", "?KERNEL", ">LANES", ">JOBS", ">NOW/S", "?>FULL/S", "+?VERSION", "+?ZONE");
         foreach (MemberStatus node in status.Nodes)
         {
             // A voter that nobody has heard from since the last start of the leader.
-            string Known(string text) => node.Version.Length > 0 ? text : "";
+            string IfKnown(string text) => node.Version.Length > 0 ? text : "";
             string state = node switch
             {
                 { Alive: false, Draining: true } => "drained",
@@ -118,10 +118,10 @@ internal static class StatusText
                 node.Role,
                 state,
                 node.Isa,
-                Known($"{node.LanesBusy}/{node.Lanes}"),
-                Known($"{node.JobsHeld}"),
-                Known(Figures.Short(node.IterationsPerSecondNow)),
-                Known(Figures.Short(node.IterationsPerSecond)),
+                IfKnown($"{node.LanesBusy}/{node.Lanes}"),
+                IfKnown($"{node.JobsHeld}"),
+                IfKnown(HumanFormat.Compact(node.IterationsPerSecondNow)),
+                IfKnown(HumanFormat.Compact(node.IterationsPerSecond)),
                 node.Version,
                 node.Zone);
         }
@@ -129,36 +129,36 @@ internal static class StatusText
         return table;
     }
 
-    private static FittingTable ClientsOf(IEnumerable<ClientView> clients)
+    private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients)
     {
-        var table = new FittingTable("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
-        foreach (ClientView client in clients.OrderByDescending(client => client.Pending).Take(ClientsMax))
+        var table = new ResponsiveTable("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
+        foreach (ClientView client in clients.OrderByDescending(client => client.Pending).Take(MaxClients))
         {
             table.AddRow(
                 Style.Plain,
                 client.Name ?? "unknown",
                 $"{client.Pending}",
                 $"{client.Completed}",
-                client.EtaSeconds is { } seconds ? $"about {Figures.Duration(seconds)}" : "");
+                client.EtaSeconds is { } seconds ? $"about {HumanFormat.Duration(seconds)}" : "");
         }
 
         return table;
     }
 
-    private static FittingTable JobsOf(IReadOnlyList<JobView> jobs)
+    private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs)
     {
-        var table = new FittingTable("?JOB", "PROGRESS", ">OF", ">LEFT", "+?BATCH", "+~NAME");
+        var table = new ResponsiveTable("?JOB", "PROGRESS", ">OF", ">LEFT", "+?BATCH", "+~NAME");
         foreach (JobView job in jobs)
         {
-            int full = (int)(job.Progress * BarCells);
+            int filled = (int)(job.Progress * BarWidth);
             table.AddRow(
                 Style.Plain,
                 job.Id,
                 job.State == "running"
-                    ? $"{new string('#', full)}{new string('.', BarCells - full)} {Figures.Percent(job.Progress),6}"
+                    ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
                     : job.State,
-                Figures.Short(job.Iterations),
-                job.EtaSeconds is { } seconds ? Figures.Duration(seconds) : "",
+                HumanFormat.Compact(job.Iterations),
+                job.EtaSeconds is { } seconds ? HumanFormat.Duration(seconds) : "",
                 job.Batch ?? "",
                 job.Name ?? job.Id);
         }

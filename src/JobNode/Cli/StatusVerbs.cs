@@ -8,12 +8,12 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode status</c> and <c>jobnode top</c>.</summary>
 internal static class StatusVerbs
 {
-    private const int SecondsDefault = 2;
-    private const int SecondsMax = 86_400;
-    private const int JobsMax = 40;
+    private const int DefaultRefreshSeconds = 2;
+    private const int MaxRefreshSeconds = 86_400;
+    private const int MaxJobs = 40;
 
     /// <summary>Lines that <c>top</c> needs besides those for nodes and jobs.</summary>
-    private const int LinesAround = 15;
+    private const int ReservedLines = 15;
 
     private sealed record Frame(ClusterStatus Status, IReadOnlyList<JobView> Jobs, string Json)
     {
@@ -28,12 +28,12 @@ internal static class StatusVerbs
         "jobnode status --json --node 10.0.0.2:5000")
     {
         Flags.Seconds(
-            "--watch", $"Keep refreshing (default: every {SecondsDefault} seconds).", SecondsMax, otherwise: SecondsDefault),
+            "--watch", $"Keep refreshing (default: every {DefaultRefreshSeconds} seconds).", MaxRefreshSeconds, implicitValue: DefaultRefreshSeconds),
         Flags.Switch("--json", "Print the answer to GET /status, a line of JSON; with --watch, a line each time."),
     }
-    .Calls((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
-        ? WatchAsync(parsed, client, seconds, () => LookAsync(client, null, cancellation), cancellation)
-        : ShowAsync(parsed, LookAsync(client, null, cancellation)));
+    .WithApiAction((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
+        ? WatchAsync(parsed, client, seconds, () => FetchAsync(client, null, cancellation), cancellation)
+        : ShowAsync(parsed, FetchAsync(client, null, cancellation)));
 
     public static Verb CreateTop() => new Verb(
         "top",
@@ -41,23 +41,23 @@ internal static class StatusVerbs
         "jobnode top",
         "jobnode top --every 5 --node 10.0.0.2:5000")
     {
-        Flags.Seconds("--every", $"Seconds between updates (default {SecondsDefault}).", SecondsMax),
+        Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds),
         Flags.Switch("--json", "Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}."),
     }
-    .Calls((parsed, client, cancellation) => new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal
+    .WithApiAction((parsed, client, cancellation) => new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal
             && !parsed.AsJson
         ? WatchAsync(
             parsed,
             client,
-            parsed.GetValue<int?>("--every") ?? SecondsDefault,
-            () => LookAsync(client, terminal.Height, cancellation),
+            parsed.GetValue<int?>("--every") ?? DefaultRefreshSeconds,
+            () => FetchAsync(client, terminal.Height, cancellation),
             cancellation)
-        : ShowAsync(parsed, LookAsync(client, int.MaxValue, cancellation)));
+        : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
 
     /// <summary>Also shows jobs if it gets a number of lines for everything.</summary>
-    private static async Task<Frame> LookAsync(ApiClient client, int? lines, CancellationToken cancellation)
+    private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
     {
-        (ClusterStatus status, string json) = await client.StatusAsync(cancellation);
+        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
         if (lines is null)
         {
             return new Frame(status, [], json) { Clients = await ReadClientsAsync(client, status, cancellation) };
@@ -69,11 +69,11 @@ internal static class StatusVerbs
             return new Frame(status, [], $"{{\"status\":{json},\"jobs\":{{\"jobs\":[],\"nextCursor\":null}}}}");
         }
 
-        int room = Math.Clamp(lines.Value - LinesAround - status.Nodes.Count, 1, JobsMax);
-        string page = await client.TextAsync(HttpMethod.Get, $"/jobs?state=pending&limit={room}", cancellation);
+        int limit = Math.Clamp(lines.Value - ReservedLines - status.Nodes.Count, 1, MaxJobs);
+        string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
         return new Frame(
             status,
-            [.. ApiClient.Read(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != "running")],
+            [.. ApiClient.Deserialize(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != "running")],
             $"{{\"status\":{json},\"jobs\":{page}}}");
     }
 
@@ -81,22 +81,22 @@ internal static class StatusVerbs
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient client, ClusterStatus status, CancellationToken cancellation)
     {
-        using var moment = new TimeLimit(TimeSpan.FromSeconds(1), client.Time, cancellation);
+        using var timeout = new TimeoutTokenSource(TimeSpan.FromSeconds(1), client.Time, cancellation);
         try
         {
             return status.Leader is null || status.Queue.Pending + status.Queue.Running <= 0
                 ? []
-                : await client.GetAsync("/clients", ApiJson.Default.ListClientView, moment.Token);
+                : await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
         }
-        catch (Exception error) when (error is CliFailure or OperationCanceledException && !cancellation.IsCancellationRequested)
+        catch (Exception error) when (error is CliException or OperationCanceledException && !cancellation.IsCancellationRequested)
         {
             return [];
         }
     }
 
-    private static async Task<int> ShowAsync(ParseResult parsed, Task<Frame> look)
+    private static async Task<int> ShowAsync(ParseResult parsed, Task<Frame> fetch)
     {
-        Frame frame = await look;
+        Frame frame = await fetch;
         if (parsed.AsJson)
         {
             await parsed.Out.WriteLineAsync(frame.Json);
@@ -113,31 +113,31 @@ internal static class StatusVerbs
     /// On a terminal, redraws the screen; elsewhere, prints a line each time. If a node stops answering, asks another.
     /// </summary>
     private static async Task<int> WatchAsync(
-        ParseResult parsed, ApiClient client, int seconds, Func<Task<Frame>> look, CancellationToken cancellation)
+        ParseResult parsed, ApiClient client, int seconds, Func<Task<Frame>> fetch, CancellationToken cancellation)
     {
         IAnsiConsole console = Terminal.Open(parsed.Out);
         if (!console.Profile.Out.IsTerminal || parsed.AsJson)
         {
-            return await RepeatAsync(
-                (head, frame) => parsed.Out.WriteLine(
-                    parsed.AsJson ? frame.Json : $"{head}  {frame.Status.Verdict}"),
-                (trouble, _) => parsed.Error.WriteLine(trouble));
+            return await PollAsync(
+                (header, frame) => parsed.Out.WriteLine(
+                    parsed.AsJson ? frame.Json : $"{header}  {frame.Status.Verdict}"),
+                (error, _) => parsed.Error.WriteLine(error));
         }
 
-        using var left = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        cancellation = left.Token;
-        _ = LeaveAtKeyAsync(left, client.Time);
+        using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        cancellation = quit.Token;
+        _ = WatchQuitKeyAsync(quit, client.Time);
         return await console.Live(new Text("")).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom)
             .StartAsync(live =>
             {
                 // As for progress bars.
                 console.Cursor.Show();
-                void Draw(string head, Frame frame) =>
-                    live.UpdateTarget(new Rows(new Text(head), StatusText.Render(frame.Status, frame.Jobs, frame.Clients)));
-                return RepeatAsync(Draw, Draw);
+                void Draw(string header, Frame frame) =>
+                    live.UpdateTarget(new Rows(new Text(header), StatusText.Render(frame.Status, frame.Jobs, frame.Clients)));
+                return PollAsync(Draw, Draw);
             });
 
-        async Task<int> RepeatAsync(Action<string, Frame> show, Action<string, Frame> showTrouble)
+        async Task<int> PollAsync(Action<string, Frame> show, Action<string, Frame> showError)
         {
             Frame? last = null;
             while (!cancellation.IsCancellationRequested)
@@ -146,17 +146,17 @@ internal static class StatusVerbs
                 string now = $"{DateTime.Now:HH:mm:ss}";
                 try
                 {
-                    last = await look();
+                    last = await fetch();
                     show($"{now}  {node}", last);
                     if (last.Status.Leader is null)
                     {
                         // Perhaps only this node is cut off.
-                        client.AskAnother();
+                        client.FailOver();
                     }
                 }
-                catch (CliFailure failure) when (last is not null && failure.Code != ExitCode.Failed)
+                catch (CliException failure) when (last is not null && failure.Code != ExitCode.Failed)
                 {
-                    showTrouble($"{now}  no answer from {node}, trying {client.Node} next", last);
+                    showError($"{now}  no answer from {node}, trying {client.Node} next", last);
                 }
                 catch (OperationCanceledException)
                 {
@@ -172,13 +172,13 @@ internal static class StatusVerbs
     }
 
     /// <summary>Ends the live view when q is pressed.</summary>
-    private static async Task LeaveAtKeyAsync(CancellationTokenSource view, TimeProvider time)
+    private static async Task WatchQuitKeyAsync(CancellationTokenSource quit, TimeProvider time)
     {
-        while (!Console.IsInputRedirected && !view.IsCancellationRequested)
+        while (!Console.IsInputRedirected && !quit.IsCancellationRequested)
         {
             if (Console.KeyAvailable && Console.ReadKey(intercept: true).KeyChar == 'q')
             {
-                await view.CancelAsync();
+                await quit.CancelAsync();
             }
 
             await Task.Delay(TimeSpan.FromMilliseconds(100), time);

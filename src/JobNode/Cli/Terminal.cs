@@ -12,7 +12,7 @@ namespace JobNode.Cli;
 internal static class Terminal
 {
     /// <summary>Wide enough for any line of a table.</summary>
-    public const int WidthElsewhere = 1000;
+    public const int RedirectedWidth = 1000;
 
     extension(ParseResult parsed)
     {
@@ -25,7 +25,7 @@ internal static class Terminal
         public bool AsJson => parsed.GetValue<bool>("--json");
 
         /// <summary>Writes to standard output, and fails if nothing reads it any more, or the disk is full.</summary>
-        public void WriteOrFail(byte[] bytes)
+        public void WriteOrThrow(byte[] bytes)
         {
             if (parsed.Out == Console.Out)
             {
@@ -41,14 +41,14 @@ internal static class Terminal
         public Task WriteAsync<T>(string text, T value, JsonTypeInfo<T> type) =>
             parsed.Out.WriteLineAsync(parsed.AsJson ? JsonSerializer.Serialize(value, type) : text);
 
-        /// <summary>Prints a sentence, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonOfDetail"/>).</summary>
-        public Task WriteDetailAsync(string sentence) =>
-            parsed.WriteAsync(sentence, new Done(sentence), ApiJson.Default.Done);
+        /// <summary>Prints a sentence, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonDetail"/>).</summary>
+        public Task WriteDetailAsync(string detail) =>
+            parsed.WriteAsync(detail, new Done(detail), ApiJson.Default.Done);
 
         /// <summary>Shows a progress bar while <paramref name="action"/> runs, if standard error is a terminal. Where a node
         /// estimates the time left, show its estimate instead.</summary>
         public Task<T> WithProgressAsync<T>(
-            string description, double total, Func<ProgressTask, Task<T>> action, bool estimates = true)
+            string description, double total, Func<ProgressTask, Task<T>> action, bool showEta = true)
         {
             IAnsiConsole console = Open(parsed.Error);
             return new Progress(console.Profile.Out.IsTerminal ? console : Open(TextWriter.Null))
@@ -59,7 +59,7 @@ internal static class Terminal
                     new TaskDescriptionColumn(),
                     new ProgressBarColumn(),
                     new PercentageColumn(),
-                    .. estimates ? [new RemainingTimeColumn()] : Array.Empty<ProgressColumn>(),
+                    .. showEta ? [new RemainingTimeColumn()] : Array.Empty<ProgressColumn>(),
                 ])
                 .StartAsync(progress =>
                 {
@@ -85,13 +85,13 @@ internal static class Terminal
         });
         if (!output.IsTerminal)
         {
-            console.Profile.Width = WidthElsewhere;
+            console.Profile.Width = RedirectedWidth;
         }
 
         return console;
     }
 
     /// <summary>A time of the API, in the time zone of this terminal.</summary>
-    public static string Local(string time, string format) =>
+    public static string ToLocalTime(string time, string format) =>
         DateTimeOffset.Parse(time, CultureInfo.InvariantCulture).ToLocalTime().ToString(format, CultureInfo.InvariantCulture);
 }

@@ -11,7 +11,7 @@ namespace JobNode.Cli;
 internal static class UnlockVerb
 {
     /// <summary>About 3,000 years. The calendar of .NET ends in the year 9999.</summary>
-    private const double SecondsMax = 1e11;
+    private const double MaxEtaSeconds = 1e11;
 
     public static Verb Create() => new Verb(
         "unlock",
@@ -20,56 +20,56 @@ internal static class UnlockVerb
     {
         new Argument<string>("FILE") { Description = "Made by 'jobnode lock'; - is standard input." },
     }
-    .Runs(RunAsync);
+    .WithAction(RunAsync);
 
     private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
     {
         string path = parsed.GetRequiredValue<string>("FILE");
-        var place = new PlaceFile($"{path}.place", parsed);
-        var locked = TimeLock.Parse(await Task.Run(() => TextFile.Read(path), cancellation).WaitAsync(cancellation));
-        LockOpening opening = place.Read() is not { } saved
-            ? new LockOpening(locked)
-            : LockOpening.Parse(saved, locked) ?? throw new CliFailure(
+        var checkpoint = new CheckpointFile($"{path}.place", parsed);
+        var timeLock = TimeLock.Parse(await Task.Run(() => TextFile.Read(path), cancellation).WaitAsync(cancellation));
+        UnlockState state = checkpoint.Read() is not { } saved
+            ? new UnlockState(timeLock)
+            : UnlockState.Parse(saved, timeLock) ?? throw new CliException(
                 $"{path}.place is damaged, or from the work on another lock. Move it away to open {path} from the beginning.");
-        place.Begin($"{opening}", "Copy the lock to a directory where you may write, and open it there.");
+        checkpoint.SaveInitial($"{state}", "Copy the lock to a directory where you may write, and open it there.");
 
-        var lanes = new OwnLanes(OwnLanes.CreateKernel(), parsed.Time);
-        double work = (double)locked.Chains * locked.Iterations;
-        double seconds = Math.Min(SecondsMax, (1 - opening.Progress) * work / lanes.ChainIterationsPerSecond);
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
+        double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
+        double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
         await parsed.Error.WriteLineAsync(
-            $"jobnode: {path} will be open in about {Figures.Duration(seconds)}, on "
+            $"jobnode: {path} will be open in about {HumanFormat.Duration(seconds)}, on "
             + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If this is stopped, run it again to go on.");
         try
         {
-            parsed.WriteOrFail(await parsed.WithProgressAsync(path, work, OpenAsync, estimates: false));
+            parsed.WriteOrThrow(await parsed.WithProgressAsync(path, totalIterations, OpenAsync, showEta: false));
         }
         catch (OperationCanceledException)
         {
-            throw place.Stop($"{opening}", opening.Progress);
+            throw checkpoint.SaveOnInterrupt($"{state}", state.Progress);
         }
 
-        place.Delete();
+        checkpoint.Delete();
 
         async Task<byte[]> OpenAsync(ProgressTask progress)
         {
             while (true)
             {
-                ChainPart[] copies = [.. Enumerable.Repeat(opening.Rest, opening.IsRepeating ? Environment.ProcessorCount : 1)];
-                Digest512[] ends = await lanes.ComputeAsync(
+                ChainPart[] copies = [.. Enumerable.Repeat(state.Remaining, state.IsRetrying ? Environment.ProcessorCount : 1)];
+                Digest512[] ends = await hasher.ComputeAsync(
                     copies,
                     () =>
                     {
-                        opening.Rest = copies[0];
-                        lanes.ShowProgress(progress, path, opening.Progress * progress.MaxValue);
-                        place.Keep(() => $"{opening}");
+                        state.Remaining = copies[0];
+                        hasher.UpdateProgress(progress, path, state.Progress * progress.MaxValue);
+                        checkpoint.SaveIfDue(() => $"{state}");
                     },
                     cancellation);
-                if (opening.Accept(ends) is { } secret)
+                if (state.CompleteChain(ends) is { } secret)
                 {
                     return secret;
                 }
 
-                if (opening.IsRepeating)
+                if (state.IsRetrying)
                 {
                     await parsed.Error.WriteLineAsync(
                         "jobnode: a chain has a wrong end, so it is computed again, on every core. To find out whether this "

@@ -2,23 +2,23 @@ namespace JobNode.Cli;
 
 /// <summary>
 /// Flow control for uploads. A node needs dozens of concurrent uploads to fill its SIMD lanes, but on a slow link so many would
-/// starve each other and time out. So beyond <see cref="Min"/> uploads, the bytes in flight are limited to those delivered in the
+/// starve each other and time out. So beyond <see cref="MinUploads"/> uploads, the bytes in flight are limited to those delivered in the
 /// last second, which grows like TCP's slow start.
 /// </summary>
 /// <remarks>A cancellation must end all uploads, because the window does not account for cancelled waiters.</remarks>
 internal sealed class UploadWindow(TimeProvider time)
 {
     /// <summary>Enough to hide the latency of the cluster and its disks.</summary>
-    public const int Min = 4;
+    public const int MinUploads = 4;
 
     /// <summary>The 16 lanes of AVX-512 on two cores, and as many uploads that wait for the log.</summary>
-    public const int Max = 64;
+    public const int MaxUploads = 64;
 
     /// <summary>Headers, so that empty files count, too.</summary>
     private const long OverheadBytes = 1 << 10;
 
     /// <summary>Of a larger upload, most may have been delivered before the last second.</summary>
-    private const long CreditBytesMax = 1 << 20;
+    private const long MaxCreditBytes = 1 << 20;
 
     private static readonly TimeSpan RateInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan BackoffTime = TimeSpan.FromSeconds(10);
@@ -27,7 +27,7 @@ internal sealed class UploadWindow(TimeProvider time)
 
     /// <summary>Guards what follows. Waiters continue on other threads, so nothing runs under it.</summary>
     private readonly Lock _lock = new();
-    private readonly PriorityQueue<(long Bytes, TaskCompletionSource Admitted), int> _waiting = new();
+    private readonly PriorityQueue<(long Bytes, TaskCompletionSource Admitted), int> _waiters = new();
     private readonly Queue<(long At, long Bytes)> _deliveries = new();
     private long _deliveredBytes;
     private long _inFlightBytes;
@@ -35,7 +35,7 @@ internal sealed class UploadWindow(TimeProvider time)
     private long? _failedAt;
 
     /// <summary>Waits until there is room for an upload. The lowest <paramref name="order"/> goes first.</summary>
-    public async Task<Slot> EnterAsync(int order, long bytes, CancellationToken cancellation)
+    public async Task<Slot> AcquireAsync(int order, long bytes, CancellationToken cancellation)
     {
         await Enqueue(order, bytes + OverheadBytes).WaitAsync(cancellation);
         return new Slot(this, order, bytes + OverheadBytes);
@@ -46,7 +46,7 @@ internal sealed class UploadWindow(TimeProvider time)
         var admitted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (_lock)
         {
-            _waiting.Enqueue((bytes, admitted), order);
+            _waiters.Enqueue((bytes, admitted), order);
             Admit();
         }
 
@@ -60,11 +60,11 @@ internal sealed class UploadWindow(TimeProvider time)
             _deliveredBytes -= _deliveries.Dequeue().Bytes;
         }
 
-        int limit = _failedAt is { } failedAt && _time.GetElapsedTime(failedAt) < BackoffTime ? Min : Max;
-        while (_waiting.TryPeek(out (long Bytes, TaskCompletionSource Admitted) next, out _)
-            && (_inFlight < Min || (_inFlight < limit && _inFlightBytes + next.Bytes <= _deliveredBytes)))
+        int limit = _failedAt is { } failedAt && _time.GetElapsedTime(failedAt) < BackoffTime ? MinUploads : MaxUploads;
+        while (_waiters.TryPeek(out (long Bytes, TaskCompletionSource Admitted) next, out _)
+            && (_inFlight < MinUploads || (_inFlight < limit && _inFlightBytes + next.Bytes <= _deliveredBytes)))
         {
-            _waiting.Dequeue();
+            _waiters.Dequeue();
             _inFlight++;
             _inFlightBytes += next.Bytes;
             next.Admitted.SetResult();
@@ -75,9 +75,9 @@ internal sealed class UploadWindow(TimeProvider time)
     internal sealed class Slot(UploadWindow window, int order, long bytes) : IDisposable
     {
         /// <summary>Records that a node has received the upload. One that the cluster already has may never be sent.</summary>
-        public void Delivered()
+        public void OnDelivered()
         {
-            long credit = Math.Min(bytes, CreditBytesMax);
+            long credit = Math.Min(bytes, MaxCreditBytes);
             lock (window._lock)
             {
                 window._deliveries.Enqueue((window._time.GetTimestamp(), credit));

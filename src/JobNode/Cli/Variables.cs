@@ -14,8 +14,8 @@ internal sealed partial class Variables
     private const string Prefix = "JOBNODE_";
 
     /// <summary>Used by the installer, the scripts and tests.</summary>
-    private static readonly string[] Others =
-        ["JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", .. OldNames.LoadVariables];
+    private static readonly string[] NonFlagVariables =
+        ["JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", .. LegacyNames.BenchLoadVariables];
 
     private readonly Dictionary<string, string> _values = new(StringComparer.OrdinalIgnoreCase);
 
@@ -24,15 +24,15 @@ internal sealed partial class Variables
     {
         foreach ((string name, string value) in environment.OrderBy(variable => variable.Name, StringComparer.Ordinal))
         {
-            string plain = Values.Unwrap(name);
-            if (plain.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) && !IsOfContainers().IsMatch($"{plain}={value}"))
+            string unquoted = InputParser.Unwrap(name);
+            if (unquoted.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) && !ServiceLinkRegex().IsMatch($"{unquoted}={value}"))
             {
-                _values.TryAdd(plain, Values.Unwrap(value));
+                _values.TryAdd(unquoted, InputParser.Unwrap(value));
             }
         }
     }
 
-    public static Variables OfProcess() => new(
+    public static Variables FromEnvironment() => new(
         Environment.GetEnvironmentVariables().Cast<DictionaryEntry>().Select(entry => ((string)entry.Key, $"{entry.Value}")));
 
     public static string NameOf(Option option) =>
@@ -44,10 +44,10 @@ internal sealed partial class Variables
     /// <summary>Names the variables that no command uses, or returns null.</summary>
     public string? FindUnknown(ParseResult parsed)
     {
-        string[] flags = [.. OptionsOf(parsed.RootCommandResult.Command).Select(option => NameOf(option)[Prefix.Length..])];
+        string[] flags = [.. AllOptions(parsed.RootCommandResult.Command).Select(option => NameOf(option)[Prefix.Length..])];
         string[] unknown =
         [
-            .. _values.Keys.Except([.. flags.Select(flag => Prefix + flag), .. Others], StringComparer.OrdinalIgnoreCase)
+            .. _values.Keys.Except([.. flags.Select(flag => Prefix + flag), .. NonFlagVariables], StringComparer.OrdinalIgnoreCase)
                 .Select(name => Spelling.FindNearest(name[Prefix.Length..], flags) is { } nearest
                     ? $"{name} (did you mean {Prefix}{nearest}?)"
                     : name),
@@ -57,13 +57,13 @@ internal sealed partial class Variables
             : $"ignored unknown variables: {string.Join(", ", unknown)}";
     }
 
-    private static IEnumerable<Option> OptionsOf(Command command) =>
-        command.Options.Concat(command.Subcommands.SelectMany(OptionsOf));
+    private static IEnumerable<Option> AllOptions(Command command) =>
+        command.Options.Concat(command.Subcommands.SelectMany(AllOptions));
 
     // Kubernetes and Docker describe a service or container called "jobnode", or "jobnode-a", by variables of these forms.
     [GeneratedRegex(
         @"^JOBNODE_(\w+_)?(SERVICE_(HOST|PORT\w*)=|PORT_\d+_\w+=|PORT=\w+://|NAME=/|ENV_)",
         RegexOptions.ExplicitCapture,
-        Values.MatchMillisecondsMax)]
-    private static partial Regex IsOfContainers();
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex ServiceLinkRegex();
 }

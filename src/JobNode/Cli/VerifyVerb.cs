@@ -28,38 +28,38 @@ internal static class VerifyVerb
         Flags.Switch("--json", "Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
             + "\"equal\"}, and \"error\" if the proof is wrong."),
     }
-    .Calls(async (parsed, client, cancellation) =>
+    .WithApiAction(async (parsed, client, cancellation) =>
     {
         string file = parsed.GetRequiredValue<string>("FILE");
         string? proof = parsed.GetValue<string>("--proof-file") is { } saved
             ? await Task.Run(() => ReadProofFile(saved), cancellation).WaitAsync(cancellation)
             : null;
-        VerifiedFile claim;
+        VerifiedFile share;
         if (parsed.GetValue<string?>("ID") is { } id)
         {
-            claim = await ReadJobAsync(file, id, client, cancellation);
-            proof ??= await ReadProofAsync(claim.Id!, client, cancellation);
+            share = await ReadJobAsync(file, id, client, cancellation);
+            proof ??= await ReadProofAsync(share.Id!, client, cancellation);
         }
         else
         {
-            claim = ReadClaim(file, proof, parsed);
+            share = ReadClaim(file, proof, parsed);
         }
 
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
 
         // A read from a pipe ignores the token.
         Digest512 first = await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation).AsTask().WaitAsync(cancellation);
-        var lanes = new OwnLanes(OwnLanes.CreateKernel(parsed.GetValue<string>("--isa")), parsed.Time);
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(parsed.GetValue<string>("--isa")), parsed.Time);
         VerifiedFile verified = await parsed.WithProgressAsync(
             file,
-            claim.Iterations,
+            share.Iterations,
             progress => CheckAsync(
-                claim,
+                share,
                 proof,
                 first,
-                parts => lanes.ComputeAsync(
-                    parts, () => lanes.ShowProgress(progress, file, lanes.Iterations), cancellation)),
-            estimates: false);
+                parts => hasher.ComputeAsync(
+                    parts, () => hasher.UpdateProgress(progress, file, hasher.Iterations), cancellation)),
+            showEta: false);
         await parsed.WriteAsync(Describe(verified), verified, CliJson.Default.VerifiedFile);
         return verified.Equal ? 0 : ExitCode.Failed;
     });
@@ -70,7 +70,7 @@ internal static class VerifyVerb
         JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
         return job.Result is not null
             ? new VerifiedFile(file, job.Id, job.Iterations, job.Result, null, false)
-            : throw new CliFailure($"job {id} is {job.State} and has no result yet. To wait for it, run 'jobnode wait {id}'.");
+            : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run 'jobnode wait {id}'.");
     }
 
     private static VerifiedFile ReadClaim(string file, string? proof, ParseResult parsed)
@@ -78,13 +78,13 @@ internal static class VerifyVerb
         string? result = parsed.GetValue<string>("--result")?.ToLowerInvariant();
         if (parsed.GetValue<ulong?>("--iterations") is not { } iterations || (proof ?? result) is null)
         {
-            throw new CliFailure(
+            throw new CliException(
                 ExitCode.Usage, "name a job by its ID, or say what to check: --iterations with --proof-file, --result or both.");
         }
 
         return result is null || Digest512.TryParse(result, out _)
             ? new VerifiedFile(file, null, iterations, result, null, false)
-            : throw new CliFailure(ExitCode.Usage, "--result must have 128 hex digits, as 'jobnode wait' prints it.");
+            : throw new CliException(ExitCode.Usage, "--result must have 128 hex digits, as 'jobnode wait' prints it.");
     }
 
     private static string ReadProofFile(string path) =>
@@ -98,7 +98,7 @@ internal static class VerifyVerb
         {
             await client.DownloadAsync($"/jobs/{id}/proof", proof, cancellation);
         }
-        catch (CliFailure failure) when (failure.Code == ExitCode.Failed)
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
         {
             return null;
         }
@@ -108,43 +108,43 @@ internal static class VerifyVerb
     }
 
     private static async Task<VerifiedFile> CheckAsync(
-        VerifiedFile claim, string? text, Digest512 first, Func<ChainPart[], Task<Digest512[]>> compute)
+        VerifiedFile share, string? proofText, Digest512 first, Func<ChainPart[], Task<Digest512[]>> compute)
     {
-        if (text is null)
+        if (proofText is null)
         {
-            Digest512[] ends = await compute([new ChainPart(first, 1, claim.Iterations)]);
+            Digest512[] ends = await compute([new ChainPart(first, 1, share.Iterations)]);
             string computed = ends[0].ToString();
-            return claim with { Computed = computed, Equal = computed == claim.Result };
+            return share with { Computed = computed, Equal = computed == share.Result };
         }
 
         try
         {
-            var proof = new ChainProof(text);
-            Digest512? result = Digest512.TryParse(claim.Result, out Digest512 expected) ? expected : null;
-            proof.Check(await compute(proof.PartsOf(first, claim.Iterations, result)));
-            return claim with { Result = $"{proof.Result}", Computed = $"{proof.Result}", Equal = true };
+            var proof = new ChainProof(proofText);
+            Digest512? result = Digest512.TryParse(share.Result, out Digest512 expected) ? expected : null;
+            proof.Verify(await compute(proof.GetParts(first, share.Iterations, result)));
+            return share with { Result = $"{proof.Result}", Computed = $"{proof.Result}", Equal = true };
         }
-        catch (ProofException wrong)
+        catch (ProofException invalid)
         {
-            return claim with { Error = wrong.Message };
+            return share with { Error = invalid.Message };
         }
     }
 
     private static string Describe(VerifiedFile verified)
     {
-        string all = $"SHA-512 applied {verified.Iterations} times to {verified.File}";
+        string summary = $"SHA-512 applied {verified.Iterations} times to {verified.File}";
         string result = verified.Id is { } id ? $"the result of job {id}" : $"{verified.Result}";
         return verified switch
         {
-            { Equal: true } => $"Right: {all} gives {result}.",
+            { Equal: true } => $"Right: {summary} gives {result}.",
             { Error: { } error, Result: null } => $"WRONG: {error}.",
             { Error: { } error } => $"""
                 WRONG: {error}.
                 To check the result without the proof, run:
-                jobnode verify {Values.ForShell(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
+                jobnode verify {InputParser.ShellQuote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
                 """,
             _ => $"""
-                WRONG: {all} does not give {result}.
+                WRONG: {summary} does not give {result}.
                 Either the job was created from different data, or a machine computes wrong results.
                 expected  {verified.Result}
                 computed  {verified.Computed}

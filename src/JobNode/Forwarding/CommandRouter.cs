@@ -14,38 +14,38 @@ namespace JobNode.Forwarding;
 internal sealed class CommandRouter : IDisposable
 {
     /// <summary>Long enough for two elections in a row.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CommandTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan PauseBetweenTries = TimeSpan.FromMilliseconds(20);
 
     private readonly IRaftCluster _raft;
-    private readonly LeaderFinder _leaders;
+    private readonly LeaderDiscovery _discovery;
     private readonly Proposer _proposer;
     private readonly ClusterNetwork _network;
     private readonly CommandConnector _connect;
     private readonly NodeAddress _self;
-    private readonly NodeProgress _progress;
-    private readonly Deadlines _deadlines;
+    private readonly StallTracker _stalls;
+    private readonly SharedTimeout _deadlines;
     private readonly TimeProvider _time;
-    private readonly ConcurrentDictionary<string, LeaderStream> _streams = new();
+    private readonly ConcurrentDictionary<string, CommandStreamClient> _streams = new();
 
     /// <summary>Held while a stream is looked up or opened, so that callers share it.</summary>
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
 
     public CommandRouter(
         IRaftCluster raft,
-        LeaderFinder leaders,
+        LeaderDiscovery discovery,
         Proposer proposer,
         ClusterNetwork network,
         CommandConnector connect,
         NodeAddress self,
-        NodeProgress progress,
+        StallTracker stalls,
         IHostApplicationLifetime node,
         TimeProvider time)
     {
-        (_raft, _leaders, _proposer, _network, _connect, _self, _time) = (raft, leaders, proposer, network, connect, self, time);
-        _progress = progress;
-        _deadlines = new Deadlines(Patience, time, node.ApplicationStopping);
+        (_raft, _discovery, _proposer, _network, _connect, _self, _time) = (raft, discovery, proposer, network, connect, self, time);
+        _stalls = stalls;
+        _deadlines = new SharedTimeout(CommandTimeout, time, node.ApplicationStopping);
 
         // A machine that vanishes does not close its connections. So when there is a new leader, close them here, to send pending
         // commands there at once.
@@ -58,12 +58,12 @@ internal sealed class CommandRouter : IDisposable
         };
     }
 
-    /// <exception cref="UndecidedException">No majority answered in time.</exception>
+    /// <exception cref="NoQuorumException">No majority answered in time.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token)
     {
-        CancellationToken deadline = _deadlines.For(_time.GetTimestamp());
-        string? leader = _leaders.Current;
+        CancellationToken deadline = _deadlines.TokenAt(_time.GetTimestamp());
+        string? leader = _discovery.Current;
         bool isPull = (command.Pull ?? command.Lease?.Pull) is not null;
 
         // A pull must end with its client, or it may take results. Other commands end soon anyway, if there is a leader.
@@ -73,12 +73,12 @@ internal sealed class CommandRouter : IDisposable
         CancellationToken end = either?.Token ?? deadline;
         bool mayBeLogged = false;
         bool isUnderWay = false;
-        _progress.BeginCommand();
+        _stalls.BeginCommand();
         try
         {
             for (bool isRetry = false; ; (leader, isRetry) = (null, true))
             {
-                leader ??= await _leaders.FindAsync(end);
+                leader ??= await _discovery.FindAsync(end);
                 token.ThrowIfCancellationRequested();
                 Command sent = isPull ? CopyPull(command, isRetry) : command;
                 try
@@ -87,31 +87,31 @@ internal sealed class CommandRouter : IDisposable
                     Outcome outcome = leader == _self.Cluster
                         ? (await _proposer.ProposeAsync([sent], end))[0]
                         : await StreamTo(leader).SendAsync(sent, end);
-                    _progress.NoteAnswer();
+                    _stalls.OnReply();
                     return outcome;
                 }
                 catch (LeaderLostException lost)
                 {
                     isUnderWay = false;
                     mayBeLogged |= lost.MayBeLogged;
-                    _leaders.Forget(leader);
+                    _discovery.Suspect(leader);
                     await Task.Delay(PauseBetweenTries, _time, end);
                 }
             }
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            throw new UndecidedException(mayBeLogged || isUnderWay);
+            throw new NoQuorumException(mayBeLogged || isUnderWay);
         }
         finally
         {
-            _progress.EndCommand();
+            _stalls.EndCommand();
         }
     }
 
     public void Dispose()
     {
-        foreach (LeaderStream stream in _streams.Values)
+        foreach (CommandStreamClient stream in _streams.Values)
         {
             stream.Dispose();
         }
@@ -131,21 +131,21 @@ internal sealed class CommandRouter : IDisposable
         return command;
     }
 
-    private LeaderStream StreamTo(string leader)
+    private CommandStreamClient StreamTo(string leader)
     {
-        using Lock.Scope gate = _gate.EnterScope();
-        return _streams.TryGetValue(leader, out LeaderStream? known) && !known.HasEnded ? known : _streams[leader] = Open(leader);
+        using Lock.Scope scope = _lock.EnterScope();
+        return _streams.TryGetValue(leader, out CommandStreamClient? known) && !known.IsClosed ? known : _streams[leader] = Open(leader);
     }
 
     /// <summary>A plain connection is faster, but does not notice a leader that is frozen. So it is only for voters, which hear
     /// of the next leader from raft.</summary>
-    private LeaderStream Open(string leader) =>
+    private CommandStreamClient Open(string leader) =>
         new(_network.ClientOf(leader), _raft.Leader is null ? null : token => _connect(leader, token));
 }
 
 /// <summary>No majority of the cluster answered in time.</summary>
-/// <param name="mayHaveHappened">False if the command was certainly not executed, so that it is safe to repeat.</param>
-internal sealed class UndecidedException(bool mayHaveHappened) : Exception("the cluster did not decide in time")
+/// <param name="mayHaveCommitted">False if the command was certainly not executed, so that it is safe to repeat.</param>
+internal sealed class NoQuorumException(bool mayHaveCommitted) : Exception("the cluster did not decide in time")
 {
-    public bool MayHaveHappened => mayHaveHappened;
+    public bool MayHaveCommitted => mayHaveCommitted;
 }

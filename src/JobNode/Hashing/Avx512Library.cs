@@ -15,13 +15,13 @@ internal static partial class Avx512Library
     private const uint Executable = 16;
 
     /// <summary>Whether the processor has the instructions of the library, and the system saves their registers.</summary>
-    public static bool IsUsable
+    public static bool IsSupported
     {
         get
         {
-            string[] flags = ProcessorInfo("flags").Split(' ');
+            string[] flags = ReadCpuInfo("flags").Split(' ');
             string[] needed = ["avx512f", "avx512bw", "avx512cd", "avx512dq", "avx512vl"];
-            return needed.All(flags.Contains) && SavesRegisters(X86Base.CpuId);
+            return needed.All(flags.Contains) && IsEnabledByOs(X86Base.CpuId);
         }
     }
 
@@ -33,7 +33,7 @@ internal static partial class Avx512Library
     /// .NET cannot read XCR0. But leaf 0xD of CPUID says how many bytes the enabled registers take when saved, and where each
     /// group of them is (Intel SDM, volume 1, 13.2).
     /// </remarks>
-    public static bool SavesRegisters(Func<int, int, (int Eax, int Ebx, int Ecx, int Edx)> cpuId)
+    public static bool IsEnabledByOs(Func<int, int, (int Eax, int Ebx, int Ecx, int Edx)> cpuId)
     {
         const int Leaf = 0xD;
         const int UpperRegisters = 7;
@@ -43,7 +43,7 @@ internal static partial class Avx512Library
 
     /// <summary>Returns a value for the first processor in /proc/cpuinfo, or an empty text (there is no model name on
     /// Arm).</summary>
-    public static string ProcessorInfo(string key)
+    public static string ReadCpuInfo(string key)
     {
         string line = File.ReadLines("/proc/cpuinfo")
             .FirstOrDefault(line => line.StartsWith(key, StringComparison.Ordinal)) ?? "";
@@ -55,19 +55,19 @@ internal static partial class Avx512Library
     public static KernelPath Load()
     {
         nint library = LoadFromMemory();
-        LaneKernel Kernel(string name, int lanes, int setLanes) =>
-            new(lanes, setLanes, NativeLibrary.GetExport(library, name));
-        MessageKernel Messages(string name, int lanes, int setLanes) =>
-            new(lanes, setLanes, NativeLibrary.GetExport(library, name));
+        LaneKernel LoadKernel(string name, int lanes, int vectorLanes) =>
+            new(lanes, vectorLanes, NativeLibrary.GetExport(library, name));
+        MessageKernel LoadAbsorb(string name, int lanes, int vectorLanes) =>
+            new(lanes, vectorLanes, NativeLibrary.GetExport(library, name));
         return new KernelPath(
             "avx512",
-            Kernel("advance4", 4, 4),
-            Kernel("advance8", 8, 8),
-            Kernel("advance16", 16, 8),
-            Kernel("advance17", 17, 8))
+            LoadKernel("advance4", 4, 4),
+            LoadKernel("advance8", 8, 8),
+            LoadKernel("advance16", 16, 8),
+            LoadKernel("advance17", 17, 8))
         {
-            MessageKernels = [Messages("absorb4", 4, 4), Messages("absorb8", 8, 8), Messages("absorb16", 16, 8)],
-            Limit = Kernel("limit", 8, 8),
+            MessageKernels = [LoadAbsorb("absorb4", 4, 4), LoadAbsorb("absorb8", 8, 8), LoadAbsorb("absorb16", 16, 8)],
+            Roofline = LoadKernel("limit", 8, 8),
         };
     }
 

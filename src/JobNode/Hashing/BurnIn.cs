@@ -21,7 +21,7 @@ internal static partial class BurnIn
     private const int WordBits = 64;
 
     /// <summary>SHA-512 applied <see cref="Steps"/> times to each start, as other programs compute it.</summary>
-    private static readonly string[] _ends =
+    private static readonly string[] _expectedDigests =
     [
         "2a119d7213874487f6f9797a2ea170e58c05beebc82bf4a7b7ee41202e7e2b54"
         + "52c28065aaf17a51c8d0edf95f97d417cb71413e7094fefcae6e08d20d29ef6d",
@@ -62,25 +62,25 @@ internal static partial class BurnIn
     /// <summary>Computes until the time is over or a core has miscalculated, but at least once on each core. A
     /// cancellation abandons the chains in progress.</summary>
     /// <exception cref="IOException">The system does not let this process choose its core.</exception>
-    public static async Task<TestedCore[]> RunAsync(ChainKernel kernel, TimeSpan time, CancellationToken cancellation)
+    public static async Task<TestedCore[]> RunAsync(ChainKernel kernel, TimeSpan duration, CancellationToken token)
     {
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        return await Task.WhenAll(FindCores().Select(core => Task.Factory.StartNew(
-            () => Test(core, kernel.CreateLanes(), time, stop, cancellation),
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
+        return await Task.WhenAll(GetAllowedCores().Select(core => Task.Factory.StartNew(
+            () => Test(core, kernel.CreateLanes(), duration, stop, token),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default)));
     }
 
     /// <summary>The 64 bytes that a lane starts with.</summary>
-    public static Digest512 StartOf(int lane) => BodyHasher.Hash(Encoding.ASCII.GetBytes($"jobnode burn-in {lane}"));
+    public static Digest512 SeedOf(int lane) => BodyHasher.Hash(Encoding.ASCII.GetBytes($"jobnode burn-in {lane}"));
 
-    public static Digest512 EndOf(int lane) => Digest512.From(Convert.FromHexString(_ends[lane]));
+    public static Digest512 ExpectedOf(int lane) => Digest512.From(Convert.FromHexString(_expectedDigests[lane]));
 
     private static TestedCore Test(
-        int core, ChainLanes lanes, TimeSpan time, CancellationTokenSource stop, CancellationToken cancellation)
+        int core, ChainLanes lanes, TimeSpan duration, CancellationTokenSource stop, CancellationToken token)
     {
-        int error = StayOn(core);
+        int error = PinToCore(core);
         if (error != 0)
         {
             stop.Cancel();
@@ -88,36 +88,36 @@ internal static partial class BurnIn
         }
 
         int active = 0;
-        long begin = Stopwatch.GetTimestamp();
-        var tested = new TestedCore(core, 0, 0);
+        long start = Stopwatch.GetTimestamp();
+        var result = new TestedCore(core, 0, 0);
         do
         {
             // A chain alone uses other parts of the processor than full lanes do.
             active = active == lanes.Lanes ? 1 : lanes.Lanes;
             for (int lane = 0; lane < active; lane++)
             {
-                lanes.Load(lane, StartOf(lane).Bytes);
+                lanes.Load(lane, SeedOf(lane).Bytes);
             }
 
             for (ulong done = 0; done < Steps; done += StepsPerCall)
             {
-                if (cancellation.IsCancellationRequested)
+                if (token.IsCancellationRequested)
                 {
-                    return tested;
+                    return result;
                 }
 
                 lanes.Advance(active, StepsPerCall);
             }
 
-            int wrong = Enumerable.Range(0, active).Count(lane => Store(lanes, lane) != EndOf(lane));
-            tested = tested with { Chains = tested.Chains + active, Wrong = tested.Wrong + wrong };
+            int wrong = Enumerable.Range(0, active).Count(lane => Store(lanes, lane) != ExpectedOf(lane));
+            result = result with { Chains = result.Chains + active, Wrong = result.Wrong + wrong };
             if (wrong > 0)
             {
                 stop.Cancel();
             }
         }
-        while (Stopwatch.GetElapsedTime(begin) < time && !stop.IsCancellationRequested);
-        return tested;
+        while (Stopwatch.GetElapsedTime(start) < duration && !stop.IsCancellationRequested);
+        return result;
     }
 
     private static Digest512 Store(ChainLanes lanes, int lane)
@@ -128,7 +128,7 @@ internal static partial class BurnIn
     }
 
     /// <summary>Returns the cores that this process may use.</summary>
-    private static IEnumerable<int> FindCores()
+    private static IEnumerable<int> GetAllowedCores()
     {
         ulong[] mask = new ulong[MaskWords];
         return GetAffinity(0, MaskWords * sizeof(ulong), mask) == 0
@@ -137,7 +137,7 @@ internal static partial class BurnIn
     }
 
     /// <summary>Binds the calling thread to a core. Returns an error number, or 0.</summary>
-    private static int StayOn(int core)
+    private static int PinToCore(int core)
     {
         ulong[] mask = new ulong[MaskWords];
         mask[core / WordBits] = 1UL << (core % WordBits);

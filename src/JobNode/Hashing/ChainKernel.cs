@@ -16,7 +16,7 @@ internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> 
     /// Runs the instructions of the widest kernel without their dependencies. Its results are useless, but its speed shows how
     /// fast the processor's vector units could be. Null if there is none.
     /// </summary>
-    public LaneKernel? Limit { get; init; }
+    public LaneKernel? Roofline { get; init; }
 
     public int Lanes => Kernels[^1].Lanes;
 
@@ -43,7 +43,7 @@ internal sealed class ChainKernel
         // On this machine, wider kernels would be slower.
         _plan = new([.. paths.SelectMany(path => path.Kernels).Where(kernel => kernel.Lanes <= Best.Lanes)]);
         _fault = fault;
-        MessagePlan = new(KernelSpeeds.Choose(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
+        MessagePlan = new(KernelCalibration.SelectFastest(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
     }
 
     /// <summary>The usable paths, the simplest first.</summary>
@@ -92,8 +92,8 @@ internal sealed class ChainKernel
             usable.Add(path);
         }
 
-        KernelSpeeds.Measure([.. usable.SelectMany(path => path.All).Union([MessageKernel.Single])]);
-        usable = usable.ConvertAll(path => path with { Kernels = KernelSpeeds.Choose(path.Kernels) });
+        KernelCalibration.Measure([.. usable.SelectMany(path => path.All).Union([MessageKernel.Single])]);
+        usable = usable.ConvertAll(path => path with { Kernels = KernelCalibration.SelectFastest(path.Kernels) });
         return usable.Count > 0
             ? new ChainKernel(usable, warnings, fault)
             : throw new PlatformNotSupportedException(
@@ -129,7 +129,7 @@ internal sealed class ChainKernel
                 new LaneKernel(5, 4, &Avx2Kernels.Advance5Short))
             {
                 MessageKernels = [new(4, 4, &Avx2MessageKernels.Absorb4), new(5, 4, &Avx2MessageKernels.Absorb5)],
-                Limit = new LaneKernel(4, 4, &Avx2Kernels.Limit),
+                Roofline = new LaneKernel(4, 4, &Avx2Kernels.Limit),
             },
         ];
         if (Avx512F.VL.IsSupported)
@@ -147,10 +147,10 @@ internal sealed class ChainKernel
                     new(8, 8, &Avx512MessageKernels.Absorb8),
                     new(16, 8, &Avx512MessageKernels.Absorb16),
                 ],
-                Limit = new LaneKernel(8, 8, &Avx512Kernels.Limit),
+                Roofline = new LaneKernel(8, 8, &Avx512Kernels.Limit),
             });
         }
-        else if (!RuntimeFeature.IsDynamicCodeSupported && Avx512Library.IsUsable)
+        else if (!RuntimeFeature.IsDynamicCodeSupported && Avx512Library.IsSupported)
         {
             // The native binary itself is compiled for AVX2 only.
             try

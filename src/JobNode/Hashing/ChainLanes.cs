@@ -22,7 +22,7 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     public double ChainIterationsPerSecond => 1 / plan.SecondsPerStep(1);
 
     /// <summary>Speeds of 1, 2, … chains together, as parts of <see cref="FullIterationsPerSecond"/>.</summary>
-    public IEnumerable<float> Shares => Enumerable.Range(1, Lanes).Select(
+    public IEnumerable<float> RelativeSpeeds => Enumerable.Range(1, Lanes).Select(
         chains => (float)(chains / plan.SecondsPerStep(chains) / FullIterationsPerSecond));
 
     /// <summary>Loads a chain into a lane. A digest is its whole state.</summary>
@@ -50,7 +50,7 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
         Span<ulong> chains = _chains.AsSpan(0, active * DigestWords);
         while (!chains.IsEmpty)
         {
-            LaneKernel kernel = plan.First(chains.Length / DigestWords);
+            LaneKernel kernel = plan.FirstKernel(chains.Length / DigestWords);
             int words = Math.Min(kernel.Lanes * DigestWords, chains.Length);
             kernel.Advance(chains[..words], steps, idle);
             chains = chains[words..];

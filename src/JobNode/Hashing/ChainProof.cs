@@ -53,9 +53,9 @@ internal sealed class ChainProof
 
         for (int i = 1; i < lines.Length - 1; i++)
         {
-            string[] words = lines[i].Split(' ');
-            if (!ulong.TryParse(words[0], NumberStyles.None, CultureInfo.InvariantCulture, out ulong position)
-                || !Digest512.TryParse(words[^1], out Digest512 digest)
+            string[] fields = lines[i].Split(' ');
+            if (!ulong.TryParse(fields[0], NumberStyles.None, CultureInfo.InvariantCulture, out ulong position)
+                || !Digest512.TryParse(fields[^1], out Digest512 digest)
                 || lines[i] != $"{position} {digest}")
             {
                 throw new ProofException(i + 1, "not a position and a digest");
@@ -77,12 +77,12 @@ internal sealed class ChainProof
 
     public Digest512 Result => _digests[^1].Digest;
 
-    /// <summary>Returns the parts to compute for <see cref="Check"/>.</summary>
+    /// <summary>Returns the parts to compute for <see cref="Verify"/>.</summary>
     /// <param name="first">The SHA-512 of the data.</param>
     /// <param name="iterations">From whoever checks, like the data: a proof cannot vouch for itself.</param>
     /// <param name="result">The expected result, if there is one.</param>
     /// <exception cref="ProofException">The proof is for another chain.</exception>
-    public ChainPart[] PartsOf(Digest512 first, ulong iterations, Digest512? result)
+    public ChainPart[] GetParts(Digest512 first, ulong iterations, Digest512? result)
     {
         if (_digests[0] != (1, first))
         {
@@ -105,7 +105,7 @@ internal sealed class ChainProof
 
     /// <param name="ends">The computed end of each part.</param>
     /// <exception cref="ProofException">The proof is wrong.</exception>
-    public void Check(IReadOnlyList<Digest512> ends)
+    public void Verify(IReadOnlyList<Digest512> ends)
     {
         for (int i = 0; i < ends.Count; i++)
         {

@@ -11,7 +11,7 @@ namespace JobNode.Hashing;
 /// <param name="IterationsPerSecond">Per thread; null for messages.</param>
 /// <param name="RatioToOpenSsl">Speed relative to OpenSSL; null without OpenSSL.</param>
 /// <param name="Note">An explanation, or why there is no result.</param>
-/// <param name="ShareOfLimit">Speed relative to <see cref="KernelPath.Limit"/>; null if unknown.</param>
+/// <param name="ShareOfLimit">Speed relative to <see cref="KernelPath.Roofline"/>; null if unknown.</param>
 /// <param name="BytesPerSecond">Throughput for messages; null for chains.</param>
 internal sealed record HashBenchmarkRow(
     string Path,
@@ -34,22 +34,22 @@ internal sealed record HashBenchmarkReport(string Machine, int Threads, IReadOnl
 internal static unsafe partial class HashBenchmark
 {
     private const int Rounds = 21;
-    private const int PieceBytes = 64 << 10;
+    private const int ChunkBytes = 64 << 10;
 
     public static HashBenchmarkReport Run(TimeSpan perRow, int threads, Action<string>? progress)
     {
         ChainKernel kernel = ChainKernel.Create(null);
         bool hasOpenSsl = NativeLibrary.TryLoad("libcrypto.so.3", out _);
-        Contender? openSsl = hasOpenSsl ? new(1, steps => AdvanceWithOpenSsl(new ulong[DigestWords], steps)) : null;
-        Contender? openSslStream = hasOpenSsl ? new(1, HashPiecesWithOpenSsl) : null;
-        var stream = new Contender(1, HashPieces);
-        MessageKernel widest = kernel.MessagePlan.First(kernel.MessagePlan.Lanes);
-        var uploads = new Contender(widest.Lanes, pieces => HashPiecesInLanes(widest, pieces));
-        Contender[] paths = [.. kernel.Paths.Select(path => Contender.Of(path.Kernels[^1]))];
-        Contender?[] limits = [.. kernel.Paths.Select(path => path.Limit is { } limit ? Contender.Of(limit) : null)];
+        Candidate? openSsl = hasOpenSsl ? new(1, steps => AdvanceWithOpenSsl(new ulong[DigestWords], steps)) : null;
+        Candidate? openSslStream = hasOpenSsl ? new(1, HashChunksWithOpenSsl) : null;
+        var stream = new Candidate(1, HashChunks);
+        MessageKernel widest = kernel.MessagePlan.FirstKernel(kernel.MessagePlan.Lanes);
+        var uploads = new Candidate(widest.Lanes, chunks => HashChunksInLanes(widest, chunks));
+        Candidate[] paths = [.. kernel.Paths.Select(path => Candidate.Of(path.Kernels[^1]))];
+        Candidate?[] rooflines = [.. kernel.Paths.Select(path => path.Roofline is { } roofline ? Candidate.Of(roofline) : null)];
 
-        Contender?[] all = [openSsl, .. paths, .. limits, openSslStream, stream, uploads];
-        Measure([.. all.OfType<Contender>()], perRow / Rounds, threads, progress);
+        Candidate?[] all = [openSsl, .. paths, .. rooflines, openSslStream, stream, uploads];
+        Measure([.. all.OfType<Candidate>()], perRow / Rounds, threads, progress);
 
         List<HashBenchmarkRow> rows =
         [
@@ -59,30 +59,30 @@ internal static unsafe partial class HashBenchmark
         ];
         rows.AddRange(kernel.Paths.Select((path, i) =>
         {
-            double? share = paths[i].RatioTo(limits[i]);
+            double? share = paths[i].RatioTo(rooflines[i]);
             string note = share > 1 ? "above the limit of the vector units, because one chain does without them" : "";
             return new HashBenchmarkRow(path.Name, path.Lanes, paths[i].Rate, paths[i].RatioTo(openSsl), note, share);
         }));
         if (openSslStream is not null)
         {
-            rows.Add(new("openssl-stream", 1, null, 1, "one long message", null, openSslStream.Rate * PieceBytes));
+            rows.Add(new("openssl-stream", 1, null, 1, "one long message", null, openSslStream.Rate * ChunkBytes));
         }
 
-        rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), "a lone upload", null, stream.Rate * PieceBytes));
+        rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), "a lone upload", null, stream.Rate * ChunkBytes));
         double? gain = uploads.RatioTo(openSslStream);
-        rows.Add(new("uploads", widest.Lanes, null, gain, "an upload per lane", null, uploads.Rate * PieceBytes));
+        rows.Add(new("uploads", widest.Lanes, null, gain, "an upload per lane", null, uploads.Rate * ChunkBytes));
         rows.AddRange(kernel.Warnings.Select(warning => new HashBenchmarkRow("none", 0, null, null, warning)));
-        return new HashBenchmarkReport(Avx512Library.ProcessorInfo("model name"), threads, rows);
+        return new HashBenchmarkReport(Avx512Library.ReadCpuInfo("model name"), threads, rows);
     }
 
-    private static void Measure(Contender[] contenders, TimeSpan slice, int threads, Action<string>? progress)
+    private static void Measure(Candidate[] candidates, TimeSpan slice, int threads, Action<string>? progress)
     {
-        foreach (Contender contender in contenders)
+        foreach (Candidate candidate in candidates)
         {
-            contender.Calibrate(slice);
+            candidate.Calibrate(slice);
         }
 
-        using Barrier together = new(threads);
+        using Barrier barrier = new(threads);
         void RunThread(int thread)
         {
             for (int round = 0; round < Rounds; round++)
@@ -92,10 +92,10 @@ internal static unsafe partial class HashBenchmark
                     progress?.Invoke($"round {round + 1} of {Rounds}");
                 }
 
-                foreach (Contender contender in contenders)
+                foreach (Candidate candidate in candidates)
                 {
-                    together.SignalAndWait();
-                    contender.Run(round, threads);
+                    barrier.SignalAndWait();
+                    candidate.Run(round, threads);
                 }
             }
         }
@@ -106,34 +106,34 @@ internal static unsafe partial class HashBenchmark
         Array.ForEach(others, thread => thread.Join());
     }
 
-    private static void HashPieces(ulong pieces)
+    private static void HashChunks(ulong chunks)
     {
-        byte[] piece = new byte[PieceBytes];
+        byte[] chunk = new byte[ChunkBytes];
         BodyHasher hasher = new();
-        for (; pieces > 0; pieces--)
+        for (; chunks > 0; chunks--)
         {
-            hasher.Append(piece);
+            hasher.Append(chunk);
         }
 
-        hasher.Finish(piece.AsSpan(0, DigestBytes));
+        hasher.Finish(chunk.AsSpan(0, DigestBytes));
     }
 
-    private static void HashPiecesInLanes(MessageKernel kernel, ulong pieces)
+    private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
     {
         ulong[] states = new ulong[kernel.Lanes * DigestWords];
         nint[] messages = new nint[kernel.Lanes];
-        byte[] bytes = new byte[kernel.Lanes * PieceBytes];
+        byte[] bytes = new byte[kernel.Lanes * ChunkBytes];
         Array.Fill(bytes, (byte)1);
         fixed (byte* first = bytes)
         {
             for (int lane = 0; lane < kernel.Lanes; lane++)
             {
-                messages[lane] = (nint)(first + (lane * PieceBytes));
+                messages[lane] = (nint)(first + (lane * ChunkBytes));
             }
 
-            for (; pieces > 0; pieces--)
+            for (; chunks > 0; chunks--)
             {
-                kernel.Absorb(states, messages, PieceBytes / BlockBytes);
+                kernel.Absorb(states, messages, ChunkBytes / BlockBytes);
             }
         }
     }
@@ -165,18 +165,18 @@ internal static unsafe partial class HashBenchmark
         new Span<ulong>(hash, DigestWords).CopyTo(chain);
     }
 
-    private static void HashPiecesWithOpenSsl(ulong pieces)
+    private static void HashChunksWithOpenSsl(ulong chunks)
     {
         byte* context = stackalloc byte[512];   // SHA512_CTX has 216 bytes.
-        fixed (byte* piece = new byte[PieceBytes])
+        fixed (byte* chunk = new byte[ChunkBytes])
         {
             Init(context);
-            for (; pieces > 0; pieces--)
+            for (; chunks > 0; chunks--)
             {
-                Update(context, piece, PieceBytes);
+                Update(context, chunk, ChunkBytes);
             }
 
-            Final(piece, context);
+            Final(chunk, context);
         }
     }
 
@@ -194,18 +194,18 @@ internal static unsafe partial class HashBenchmark
     private static partial void Final(byte* digest, byte* context);
 
     /// <summary>One way of hashing, which advances a chain in each of its lanes.</summary>
-    private sealed class Contender(int lanes, Action<ulong> advance)
+    private sealed class Candidate(int lanes, Action<ulong> advance)
     {
         private readonly double[] _rates = new double[Rounds];
         private ulong _steps = 1;
 
         public double Rate => Median(_rates);
 
-        public static Contender Of(LaneKernel kernel) =>
+        public static Candidate Of(LaneKernel kernel) =>
             new(kernel.Lanes, steps => kernel.Advance(new ulong[kernel.Lanes * DigestWords], steps));
 
-        public double? RatioTo(Contender? other) =>
-            other is null ? null : Median(_rates.Zip(other._rates, (mine, its) => mine / its));
+        public double? RatioTo(Candidate? other) =>
+            other is null ? null : Median(_rates.Zip(other._rates, (rate, otherRate) => rate / otherRate));
 
         /// <summary>Finds out how many steps fit into the time.</summary>
         public void Calibrate(TimeSpan slice)

@@ -18,7 +18,7 @@ internal sealed unsafe partial class IdleThread : IDisposable
     private const string Library = "jobnode-idle-thread";
 
     /// <summary>Nobody notices a thread that needs a core for so short a time.</summary>
-    private static readonly TimeSpan InPlaceMax = TimeSpan.FromMilliseconds(0.4);
+    private static readonly TimeSpan MaxInlineDuration = TimeSpan.FromMilliseconds(0.4);
 
     private readonly nint _thread;
     private long _endedAt;
@@ -40,12 +40,12 @@ internal sealed unsafe partial class IdleThread : IDisposable
 
     /// <summary>Whether the caller itself does work that is shorter than two switches between threads are worth. Even if
     /// thousands of short jobs come in a row, it does so at most half of the time: only after a pause that was as long.</summary>
-    public static bool IsDoneInPlace(TimeSpan expected, TimeSpan pause) => expected <= InPlaceMax && expected <= pause;
+    public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) => expected <= MaxInlineDuration && expected <= idleTime;
 
     /// <summary>Makes a call that should take this long, and returns when it is done.</summary>
     public void Run(KernelCall call, TimeSpan expected)
     {
-        if (_thread == 0 || IsDoneInPlace(expected, Stopwatch.GetElapsedTime(_endedAt)))
+        if (_thread == 0 || ShouldRunInline(expected, Stopwatch.GetElapsedTime(_endedAt)))
         {
             call.Run();
         }

@@ -9,12 +9,12 @@ namespace JobNode.Hashing;
 /// This is safe because the kernels use no objects and call nothing, and both calling conventions are the same on Linux.
 /// </remarks>
 /// <param name="lanes">17 at most.</param>
-/// <param name="setLanes">Number of lanes in a register. Memory first has word 0 of each of a register's lanes, then word 1, and
+/// <param name="vectorLanes">Number of lanes in a register. Memory first has word 0 of each of a register's lanes, then word 1, and
 /// so on. The last register may have fewer lanes.</param>
-internal abstract unsafe class Kernel(int lanes, int setLanes)
+internal abstract unsafe class Kernel(int lanes, int vectorLanes)
 {
     /// <summary>Stack space for the hash values, the message schedules and the padding of <see cref="Align"/>.</summary>
-    protected const int RoomBytes = 15 << 10;
+    protected const int StackBytes = 15 << 10;
 
     /// <summary>Offset of the message schedules from the hash values.</summary>
     protected const int ScratchOffset = 2 * AlignmentBytes / sizeof(ulong);
@@ -37,13 +37,13 @@ internal abstract unsafe class Kernel(int lanes, int setLanes)
         foreach (int steps in (ReadOnlySpan<int>)[1, 2, 17])
         {
             // Every lane has different values, so that mixed-up lanes are detected.
-            ulong[] actual = Pattern(Lanes * DigestWords, steps);
+            ulong[] actual = TestPattern(Lanes * DigestWords, steps);
             ulong[] expected = [.. actual];
-            RunBoth(actual, expected, steps);
-            int right = expected.AsSpan().CommonPrefixLength(actual);
-            if (right < actual.Length)
+            RunWithReference(actual, expected, steps);
+            int matching = expected.AsSpan().CommonPrefixLength(actual);
+            if (matching < actual.Length)
             {
-                return $"lane {right / DigestWords} of {Lanes} was wrong after {steps} steps";
+                return $"lane {matching / DigestWords} of {Lanes} was wrong after {steps} steps";
             }
         }
 
@@ -51,24 +51,24 @@ internal abstract unsafe class Kernel(int lanes, int setLanes)
     }
 
     /// <summary>Returns the seconds per step of one run with all lanes busy.</summary>
-    public double Time(int steps)
+    public double MeasureStep(int steps)
     {
         Span<ulong> states = stackalloc ulong[Lanes * DigestWords];
 
         // The first call brings the code into the caches.
-        RunAnything(states, 1);
+        RunForTiming(states, 1);
         long start = Stopwatch.GetTimestamp();
-        RunAnything(states, steps);
+        RunForTiming(states, steps);
         return (double)Math.Max(1, Stopwatch.GetTimestamp() - start) / Stopwatch.Frequency / steps;
     }
 
     /// <summary>Runs the kernel on <paramref name="actual"/>, and the reference on <paramref name="expected"/>.</summary>
-    protected abstract void RunBoth(Span<ulong> actual, Span<ulong> expected, int steps);
+    protected abstract void RunWithReference(Span<ulong> actual, Span<ulong> expected, int steps);
 
     /// <summary>Runs the kernel on arbitrary input.</summary>
-    protected abstract void RunAnything(Span<ulong> states, int steps);
+    protected abstract void RunForTiming(Span<ulong> states, int steps);
 
-    protected static ulong[] Pattern(int words, int seed)
+    protected static ulong[] TestPattern(int words, int seed)
     {
         ulong[] pattern = new ulong[words];
         for (int word = 0; word < words; word++)
@@ -79,8 +79,8 @@ internal abstract unsafe class Kernel(int lanes, int setLanes)
         return pattern;
     }
 
-    protected static ulong* Align(byte* room) =>
-        (ulong*)(((nuint)room + AlignmentBytes - 1) & ~(nuint)(AlignmentBytes - 1));
+    protected static ulong* Align(byte* buffer) =>
+        (ulong*)(((nuint)buffer + AlignmentBytes - 1) & ~(nuint)(AlignmentBytes - 1));
 
     /// <summary>Transposes hash values of eight words each into the kernel's layout. Unused lanes hash whatever is in memory,
     /// which is harmless and cheaper than clearing them.</summary>
@@ -88,10 +88,10 @@ internal abstract unsafe class Kernel(int lanes, int setLanes)
     {
         for (int i = 0; i < values.Length; i += DigestWords)
         {
-            ulong* column = Column(state, i / DigestWords, out int width);
+            ulong* column = Column(state, i / DigestWords, out int stride);
             for (int word = 0; word < DigestWords; word++)
             {
-                column[word * width] = values[i + word];
+                column[word * stride] = values[i + word];
             }
         }
     }
@@ -101,19 +101,19 @@ internal abstract unsafe class Kernel(int lanes, int setLanes)
     {
         for (int i = 0; i < values.Length; i += DigestWords)
         {
-            ulong* column = Column(state, i / DigestWords, out int width);
+            ulong* column = Column(state, i / DigestWords, out int stride);
             for (int word = 0; word < DigestWords; word++)
             {
-                values[i + word] = column[word * width];
+                values[i + word] = column[word * stride];
             }
         }
     }
 
     /// <summary>Returns where word 0 of a lane is, and how far it is from there to the next word.</summary>
-    private ulong* Column(ulong* state, int lane, out int width)
+    private ulong* Column(ulong* state, int lane, out int stride)
     {
-        int first = lane / setLanes * setLanes;
-        width = Math.Min(setLanes, Lanes - first);
+        int first = lane / vectorLanes * vectorLanes;
+        stride = Math.Min(vectorLanes, Lanes - first);
         return state + (first * DigestWords) + (lane - first);
     }
 }

@@ -5,14 +5,14 @@ namespace JobNode.Hashing;
 
 /// <summary>A kernel that advances a chain in each lane.</summary>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
-/// <param name="setLanes">See <see cref="Kernel"/>.</param>
+/// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
 /// <param name="code">A native function. Its arguments are the chains, space for the message schedules, the round constants and
 /// the number of steps.</param>
-internal sealed unsafe class LaneKernel(int lanes, int setLanes, nint code) : Kernel(lanes, setLanes)
+internal sealed unsafe class LaneKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
 {
     /// <summary>Creates a kernel from a generated method.</summary>
-    public LaneKernel(int lanes, int setLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
-        : this(lanes, setLanes, (nint)code)
+    public LaneKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
+        : this(lanes, vectorLanes, (nint)code)
     {
         // The first call must be an ordinary one, because that is when the JIT compiles the code.
         code(null, null, null, 0);
@@ -23,8 +23,8 @@ internal sealed unsafe class LaneKernel(int lanes, int setLanes, nint code) : Ke
     [SkipLocalsInit]
     public void Advance(Span<ulong> chains, ulong steps, IdleThread? idle = null)
     {
-        byte* room = stackalloc byte[RoomBytes];
-        ulong* state = Align(room);
+        byte* buffer = stackalloc byte[StackBytes];
+        ulong* state = Align(buffer);
         Scatter(chains, state);
         fixed (ulong* constants = RoundConstants)
         {
@@ -49,7 +49,7 @@ internal sealed unsafe class LaneKernel(int lanes, int setLanes, nint code) : Ke
         Gather(state, chains);
     }
 
-    protected override void RunBoth(Span<ulong> actual, Span<ulong> expected, int steps)
+    protected override void RunWithReference(Span<ulong> actual, Span<ulong> expected, int steps)
     {
         Advance(actual, (ulong)steps);
         for (int lane = 0; lane < Lanes; lane++)
@@ -58,5 +58,5 @@ internal sealed unsafe class LaneKernel(int lanes, int setLanes, nint code) : Ke
         }
     }
 
-    protected override void RunAnything(Span<ulong> states, int steps) => Advance(states, (ulong)steps);
+    protected override void RunForTiming(Span<ulong> states, int steps) => Advance(states, (ulong)steps);
 }

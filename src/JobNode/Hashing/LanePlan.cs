@@ -34,7 +34,7 @@ internal sealed class LanePlan<T>
     public int Lanes { get; }
 
     /// <summary>The kernel to start with for this many chains.</summary>
-    public T First(int chains) => _first[chains];
+    public T FirstKernel(int chains) => _first[chains];
 
     /// <summary>How long it takes to advance this many chains by one hash.</summary>
     public double SecondsPerStep(int chains) => _seconds[chains];

@@ -8,10 +8,10 @@ namespace JobNode.Hashing;
 
 /// <summary>A multi-buffer kernel: it absorbs blocks of a different message in each lane.</summary>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
-/// <param name="setLanes">See <see cref="Kernel"/>.</param>
+/// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
 /// <param name="code">A native function. Its arguments are the hash values, space for the message schedules, the round constants,
 /// a pointer to each lane's blocks and the number of blocks per lane.</param>
-internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) : Kernel(lanes, setLanes)
+internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
 {
     /// <summary>The fastest kernel for a single message, before its self-test.</summary>
     public static readonly MessageKernel Untested = AdvSimd.Arm64.IsSupported
@@ -20,11 +20,11 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
 
     /// <summary>The kernel for a single message. Commands use it without a <see cref="ChainKernel"/>, so it is tested
     /// here.</summary>
-    public static readonly MessageKernel Single = Untested.OrReference();
+    public static readonly MessageKernel Single = Untested.SelfTestOrFallback();
 
     /// <summary>Creates a kernel from a generated method.</summary>
-    public MessageKernel(int lanes, int setLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
-        : this(lanes, setLanes, (nint)code)
+    public MessageKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
+        : this(lanes, vectorLanes, (nint)code)
     {
         // The first call must be an ordinary one, because that is when the JIT compiles the code.
         code(null, null, null, null, 0);
@@ -44,8 +44,8 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
             pointers[lane] = messages[lane < messages.Length ? lane : 0];
         }
 
-        byte* room = stackalloc byte[RoomBytes];
-        ulong* state = Align(room);
+        byte* buffer = stackalloc byte[StackBytes];
+        ulong* state = Align(buffer);
         Scatter(states, state);
         fixed (ulong* constants = RoundConstants)
         {
@@ -57,13 +57,13 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
     }
 
     /// <summary>Returns this kernel if it passes its self-test, and otherwise one that runs the scalar reference.</summary>
-    public MessageKernel OrReference() => SelfTest() is null
+    public MessageKernel SelfTestOrFallback() => SelfTest() is null
         ? this
         : new(1, 1, (nint)(delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void>)&AbsorbWithReference);
 
-    protected override void RunBoth(Span<ulong> actual, Span<ulong> expected, int steps)
+    protected override void RunWithReference(Span<ulong> actual, Span<ulong> expected, int steps)
     {
-        ulong[] words = Pattern(Lanes * steps * BlockWords, steps + 1);
+        ulong[] words = TestPattern(Lanes * steps * BlockWords, steps + 1);
         for (int block = 0; block < Lanes * steps; block++)
         {
             Compress(expected.Slice(block / steps * DigestWords, DigestWords), words.AsSpan(block * BlockWords, BlockWords));
@@ -82,7 +82,7 @@ internal sealed unsafe class MessageKernel(int lanes, int setLanes, nint code) :
         }
     }
 
-    protected override void RunAnything(Span<ulong> states, int steps)
+    protected override void RunForTiming(Span<ulong> states, int steps)
     {
         byte* message = stackalloc byte[steps * BlockBytes];
         Absorb(states, [(nint)message], steps);

@@ -14,7 +14,7 @@ namespace JobNode.Hashing;
 internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool) : IThreadPoolWorkItem
 {
     /// <summary>Fewer bytes are hashed sooner than they could be handed to another thread.</summary>
-    public const int BytesMin = 8 << 10;
+    public const int MinBytes = 8 << 10;
 
     /// <summary>Blocks per kernel call while lanes are free, about 20 µs: how long a newcomer waits for one.</summary>
     private const int SliceBlocks = 64;
@@ -23,11 +23,11 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     private const int TurnBlocks = 1024;
 
     /// <summary>Backpressure: above this, callers hash before they return to the pool, which would only receive more.</summary>
-    private const int WaitingPerLaneMax = 3;
+    private const int MaxWaitingPerLane = 3;
 
     /// <summary>Guards the queue and the count. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
-    private readonly LinkedList<Piece> _waiting = [];
+    private readonly LinkedList<Chunk> _waiting = [];
 
     /// <summary>Turns that are queued or running: at least one while pieces wait. At most one per thread is queued.</summary>
     private int _turns;
@@ -44,7 +44,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     /// <returns>The message with these bytes.</returns>
     public ValueTask<BodyHasher> AppendAsync(BodyHasher message, in ReadOnlySequence<byte> bytes, bool mayBlock)
     {
-        if (bytes.Length < BytesMin)
+        if (bytes.Length < MinBytes)
         {
             foreach (ReadOnlyMemory<byte> segment in bytes)
             {
@@ -54,38 +54,38 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             return new(message);
         }
 
-        var piece = new Piece(message, bytes);
-        if (!piece.FindBlocks())
+        var chunk = new Chunk(message, bytes);
+        if (!chunk.SeekNextBlock())
         {
-            return new(piece.Message);
+            return new(chunk.Message);
         }
 
         bool isFirst, isOverloaded;
         lock (_lock)
         {
-            _waiting.AddLast(piece.Node);
+            _waiting.AddLast(chunk.Node);
             isFirst = _turns == 0;
-            isOverloaded = _waiting.Count > WaitingPerLaneMax * plan.Lanes * pool.Threads;
+            isOverloaded = _waiting.Count > MaxWaitingPerLane * plan.Lanes * pool.Threads;
             _turns += isFirst || isOverloaded ? 1 : 0;
         }
 
         if (isOverloaded || (isFirst && mayBlock && !pool.HasBacklog))
         {
-            RunTurn(until: piece);
+            RunTurn(until: chunk);
         }
         else if (isFirst)
         {
             pool.Enqueue(this);
         }
 
-        return new(piece.Task);
+        return new(chunk.Task);
     }
 
     void IThreadPoolWorkItem.Execute() => RunTurn(until: null);
 
-    private void RunTurn(Piece? until)
+    private void RunTurn(Chunk? until)
     {
-        var lanes = new List<Piece>(plan.Lanes);
+        var lanes = new List<Chunk>(plan.Lanes);
         for (int budget = TurnBlocks; budget > 0 && until?.Task.IsCompleted != true && Refill(lanes) is { } kernel;)
         {
             bool isFull = lanes.Count == plan.Lanes;
@@ -100,7 +100,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
         lock (_lock)
         {
-            PutBack(lanes);
+            Requeue(lanes);
             if (_waiting.Count == 0 || _turns > pool.Threads)
             {
                 _turns--;
@@ -113,18 +113,18 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
     /// <summary>Takes the oldest pieces, as many as suit the fastest kernel. If more wait, another thread gets a turn.</summary>
     /// <returns>Null if there are none.</returns>
-    private MessageKernel? Refill(List<Piece> lanes)
+    private MessageKernel? Refill(List<Chunk> lanes)
     {
         MessageKernel kernel;
         lock (_lock)
         {
-            PutBack(lanes);
+            Requeue(lanes);
             if (_waiting.Count == 0)
             {
                 return null;
             }
 
-            kernel = plan.First(Math.Min(_waiting.Count, plan.Lanes));
+            kernel = plan.FirstKernel(Math.Min(_waiting.Count, plan.Lanes));
             while (lanes.Count < kernel.Lanes && _waiting.First is { } oldest)
             {
                 lanes.Add(oldest.Value);
@@ -143,7 +143,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         return kernel;
     }
 
-    private void PutBack(List<Piece> lanes)
+    private void Requeue(List<Chunk> lanes)
     {
         for (int lane = lanes.Count - 1; lane >= 0; lane--)
         {
@@ -155,38 +155,38 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
     /// <summary>Runs the kernel until the first lane has no more contiguous blocks, and completes finished pieces.</summary>
     /// <returns>The number of blocks per lane.</returns>
-    private static unsafe int Absorb(MessageKernel kernel, List<Piece> lanes, int blocks)
+    private static unsafe int Absorb(MessageKernel kernel, List<Chunk> lanes, int blocks)
     {
         Span<ulong> states = stackalloc ulong[lanes.Count * DigestWords];
         Span<nint> messages = stackalloc nint[lanes.Count];
         for (int lane = 0; lane < lanes.Count; lane++)
         {
-            Piece piece = lanes[lane];
-            piece.Message.CopyStateTo(states.Slice(lane * DigestWords, DigestWords));
-            piece.Pin = piece.Segment.Pin();
-            messages[lane] = (nint)piece.Pin.Pointer;
-            blocks = Math.Min(blocks, piece.Segment.Length / BlockBytes);
+            Chunk chunk = lanes[lane];
+            chunk.Message.CopyStateTo(states.Slice(lane * DigestWords, DigestWords));
+            chunk.Pin = chunk.Segment.Pin();
+            messages[lane] = (nint)chunk.Pin.Pointer;
+            blocks = Math.Min(blocks, chunk.Segment.Length / BlockBytes);
         }
 
         kernel.Absorb(states, messages, blocks);
         for (int lane = 0; lane < lanes.Count; lane++)
         {
-            Piece piece = lanes[lane];
-            piece.Pin.Dispose();
-            piece.Message.Resume(states.Slice(lane * DigestWords, DigestWords), blocks);
-            piece.Segment = piece.Segment[(blocks * BlockBytes)..];
-            if (!piece.FindBlocks())
+            Chunk chunk = lanes[lane];
+            chunk.Pin.Dispose();
+            chunk.Message.Resume(states.Slice(lane * DigestWords, DigestWords), blocks);
+            chunk.Segment = chunk.Segment[(blocks * BlockBytes)..];
+            if (!chunk.SeekNextBlock())
             {
-                piece.SetResult(piece.Message);
+                chunk.SetResult(chunk.Message);
             }
         }
 
-        lanes.RemoveAll(piece => piece.Task.IsCompleted);
+        lanes.RemoveAll(chunk => chunk.Task.IsCompleted);
         return blocks;
     }
 
     /// <summary>Bytes of a message that are being hashed. It belongs to the queue or to one turn.</summary>
-    private sealed class Piece : TaskCompletionSource<BodyHasher>
+    private sealed class Chunk : TaskCompletionSource<BodyHasher>
     {
         public BodyHasher Message;
 
@@ -194,11 +194,11 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
         private ReadOnlySequence<byte>.Enumerator _segments;
 
-        public Piece(BodyHasher message, in ReadOnlySequence<byte> bytes)
+        public Chunk(BodyHasher message, in ReadOnlySequence<byte> bytes)
             : base(TaskCreationOptions.RunContinuationsAsynchronously) =>
             (Message, _segments, Node) = (message, bytes.GetEnumerator(), new(this));
 
-        public LinkedListNode<Piece> Node { get; }
+        public LinkedListNode<Chunk> Node { get; }
 
         /// <summary>The rest of the current segment.</summary>
         public ReadOnlyMemory<byte> Segment { get; set; }
@@ -206,7 +206,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         /// <summary>Advances until <see cref="Segment"/> begins with a whole block. Blocks that straddle two segments are hashed
         /// on the way.</summary>
         /// <returns>False at the end.</returns>
-        public bool FindBlocks()
+        public bool SeekNextBlock()
         {
             while (Segment.Length < BlockBytes)
             {

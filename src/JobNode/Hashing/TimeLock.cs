@@ -32,7 +32,7 @@ internal sealed record TimeLock(
     string Tag,
     string Sum)
 {
-    public const int SecretBytesMax = 4096;
+    public const int MaxSecretBytes = 4096;
 
     private const string FormatName = "jobnode-lock 1";
     private const string FunctionName = "sha512";
@@ -56,33 +56,33 @@ internal sealed record TimeLock(
             FunctionName,
             iterations,
             starts[0].ToString(),
-            [.. starts.Skip(1).Select((start, i) => ToHex(Mix(start.Bytes, Derive(ends[i], "next", i + 1))))],
+            [.. starts.Skip(1).Select((start, i) => ToHex(Xor(start.Bytes, Derive(ends[i], "next", i + 1))))],
             [.. ends.Select((end, i) => CheckOf(end, i + 1))],
             "",
             "",
             "");
         byte[] context = empty.HashPublicPart();
-        byte[] hidden = MixWithStream(secret.ToArray(), ends[^1], context);
-        TimeLock full = empty with { Sealed = ToHex(hidden), Tag = TagOf(ends[^1], context, hidden) };
-        return full with { Sum = full.ComputeSum() };
+        byte[] ciphertext = XorKeystream(secret.ToArray(), ends[^1], context);
+        TimeLock full = empty with { Sealed = ToHex(ciphertext), Tag = TagOf(ends[^1], context, ciphertext) };
+        return full with { Sum = full.ComputeChecksum() };
     }
 
     /// <exception cref="InvalidDataException">It is not a lock, or damaged.</exception>
     public static TimeLock Parse(string json)
     {
-        TimeLock? read = null;
+        TimeLock? parsed = null;
         try
         {
-            read = JsonSerializer.Deserialize(json, LockJson.Default.TimeLock);
+            parsed = JsonSerializer.Deserialize(json, LockJson.Default.TimeLock);
         }
         catch (JsonException)
         {
             // Another file, or only a part of this one.
         }
 
-        return read is not { Format: FormatName, Function: FunctionName }
+        return parsed is not { Format: FormatName, Function: FunctionName }
             ? throw new InvalidDataException("this is not a lock, or only a part of one, or one for a later version of jobnode.")
-            : read.IsWhole() ? read
+            : parsed.IsIntact() ? parsed
             : throw new InvalidDataException("this lock is damaged, because its sum differs. Use another copy.");
     }
 
@@ -90,31 +90,31 @@ internal sealed record TimeLock(
 
     /// <param name="chain">The first is 1.</param>
     /// <param name="end">Its computed end.</param>
-    public bool IsEnd(int chain, Digest512 end) => CheckOf(end, chain) == Check[chain - 1];
+    public bool IsValidEnd(int chain, Digest512 end) => CheckOf(end, chain) == Check[chain - 1];
 
     /// <summary>Returns the start of the chain after this one.</summary>
     public Digest512 StartAfter(int chain, Digest512 end) =>
-        Digest512.From(Mix(Convert.FromHexString(Next[chain - 1]), Derive(end, "next", chain)));
+        Digest512.From(Xor(Convert.FromHexString(Next[chain - 1]), Derive(end, "next", chain)));
 
     /// <param name="end">That of the last chain.</param>
     /// <exception cref="InvalidDataException">The secret was changed.</exception>
-    public byte[] Open(Digest512 end)
+    public byte[] Decrypt(Digest512 end)
     {
         byte[] context = HashPublicPart();
-        byte[] hidden = Convert.FromHexString(Sealed);
-        return TagOf(end, context, hidden) == Tag
-            ? MixWithStream(hidden, end, context)
+        byte[] ciphertext = Convert.FromHexString(Sealed);
+        return TagOf(end, context, ciphertext) == Tag
+            ? XorKeystream(ciphertext, end, context)
             : throw new InvalidDataException("the secret in this lock was changed after it was made. Try another copy.");
     }
 
-    private bool IsWhole()
+    private bool IsIntact()
     {
         try
         {
-            return Iterations is >= 1 and <= Limits.IterationsMax
+            return Iterations is >= 1 and <= Limits.MaxIterations
                 && Next.Length == Chains - 1
                 && Next.Append(Start).All(digest => Digest512.TryParse(digest, out _))
-                && ComputeSum() == Sum;
+                && ComputeChecksum() == Sum;
         }
         catch (FormatException)
         {
@@ -122,7 +122,7 @@ internal sealed record TimeLock(
         }
     }
 
-    private string ComputeSum() =>
+    private string ComputeChecksum() =>
         BodyHasher.Hash([.. HashPublicPart(), .. Convert.FromHexString(Sealed), .. Convert.FromHexString(Tag)]).ToString();
 
     private byte[] HashPublicPart() => BodyHasher.Hash(
@@ -135,27 +135,27 @@ internal sealed record TimeLock(
 
     private static string CheckOf(Digest512 end, int chain) => ToHex(Derive(end, "check", chain).Bytes[..CheckBytes]);
 
-    private static string TagOf(Digest512 end, byte[] context, byte[] hidden) =>
-        ToHex(Derive(end, "tag", hidden.Length, [.. context, .. hidden]).Bytes[..TagBytes]);
+    private static string TagOf(Digest512 end, byte[] context, byte[] ciphertext) =>
+        ToHex(Derive(end, "tag", ciphertext.Length, [.. context, .. ciphertext]).Bytes[..TagBytes]);
 
     /// <summary>Encrypts or decrypts.</summary>
-    private static byte[] MixWithStream(byte[] text, Digest512 end, byte[] context) =>
+    private static byte[] XorKeystream(byte[] data, Digest512 end, byte[] context) =>
     [
-        .. text.Chunk(Digest512.SizeBytes).SelectMany((part, block) => Mix(part, Derive(end, "stream", block, context))),
+        .. data.Chunk(Digest512.SizeBytes).SelectMany((part, block) => Xor(part, Derive(end, "stream", block, context))),
     ];
 
-    private static byte[] Mix(ReadOnlySpan<byte> text, Digest512 key) =>
-        [.. text.ToArray().Zip(key.Bytes.ToArray(), (left, right) => (byte)(left ^ right))];
+    private static byte[] Xor(ReadOnlySpan<byte> data, Digest512 key) =>
+        [.. data.ToArray().Zip(key.Bytes.ToArray(), (left, right) => (byte)(left ^ right))];
 
     /// <summary>HMAC-SHA512 (RFC 2104) with the end of a chain as its key. That of .NET needs OpenSSL.</summary>
-    private static Digest512 Derive(Digest512 end, string use, int number, byte[]? context = null)
+    private static Digest512 Derive(Digest512 end, string purpose, int number, byte[]? context = null)
     {
         byte[] key = [.. end.Bytes, .. new byte[Sha512.BlockBytes - Digest512.SizeBytes]];
         Digest512 inner = BodyHasher.Hash(
         [
             .. key.Select(value => (byte)(value ^ 0x36)),
             .. "jobnode-lock 1\0"u8,
-            .. Encoding.ASCII.GetBytes(use),
+            .. Encoding.ASCII.GetBytes(purpose),
             0,
             .. ToBytes((ulong)number),
             .. context ?? [],

@@ -15,7 +15,7 @@ internal sealed class CommitProbe
     private static readonly TimeSpan ReportDelay = TimeSpan.FromSeconds(2);
 
     private Sample _last;
-    private TimeSpan _sinceAnswer;
+    private TimeSpan _sinceReply;
     private TimeSpan _sinceCommit;
 
     /// <summary>Only an answer resets it: a command that times out or loses its client does not.</summary>
@@ -24,23 +24,23 @@ internal sealed class CommitProbe
     /// <returns>Whether to send a probe now.</returns>
     public bool Advance(TimeSpan elapsed, Sample now)
     {
-        bool isAnswered = now.Answers != _last.Answers;
-        _sinceAnswer = isAnswered ? TimeSpan.Zero : _sinceAnswer + elapsed;
+        bool hasReply = now.Replies != _last.Replies;
+        _sinceReply = hasReply ? TimeSpan.Zero : _sinceReply + elapsed;
         _sinceCommit = now.Applied != _last.Applied ? TimeSpan.Zero : _sinceCommit + elapsed;
-        Stall = !isAnswered && (now.Waiting > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
+        Stall = !hasReply && (now.Pending > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
         _last = now;
 
         // The commits of others say nothing about this node's own path to the leader.
         bool isDue = _sinceCommit >= (now.IsLeader ? Interval : Interval + ReportDelay)
-            || (now.Waiting == 0 && (Stall > TimeSpan.Zero || _sinceAnswer >= Interval * Math.Max(1, now.Nodes)));
+            || (now.Pending == 0 && (Stall > TimeSpan.Zero || _sinceReply >= Interval * Math.Max(1, now.Nodes)));
         _sinceCommit = isDue ? TimeSpan.Zero : _sinceCommit;
         return isDue;
     }
 
-    /// <param name="Waiting">See <see cref="NodeProgress.Waiting"/>.</param>
-    /// <param name="Answers">See <see cref="NodeProgress.Answers"/>.</param>
+    /// <param name="Pending">See <see cref="StallTracker.PendingCommands"/>.</param>
+    /// <param name="Replies">See <see cref="StallTracker.Replies"/>.</param>
     /// <param name="Applied">The leader's applied index, as far as this node knows.</param>
     /// <param name="IsLeader">Whether this node leads.</param>
     /// <param name="Nodes">Number of nodes in the cluster.</param>
-    internal readonly record struct Sample(int Waiting, long Answers, long Applied, bool IsLeader, int Nodes);
+    internal readonly record struct Sample(int Pending, long Replies, long Applied, bool IsLeader, int Nodes);
 }

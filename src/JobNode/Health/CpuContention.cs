@@ -4,19 +4,19 @@ namespace JobNode.Health;
 /// <param name="cores">How many cores the hash threads could use.</param>
 internal sealed class CpuContention(int cores)
 {
-    private const double ShareLow = 0.25;
+    private const double LowFraction = 0.25;
 
     /// <summary>A compiler or a backup may take the CPU for moments.</summary>
-    private const int SamplesMin = 10;
+    private const int MinSamples = 10;
 
     private int _lowSamples;
 
-    public bool IsHigh => _lowSamples >= SamplesMin;
+    public bool IsHigh => _lowSamples >= MinSamples;
 
     /// <summary>Called about once a second. Slow hashing does not count while this process uses the CPU otherwise, as for
     /// uploads.</summary>
-    /// <param name="hashSpeedShare">The speed of the hash threads as a share of that at start.</param>
+    /// <param name="relativeHashRate">The speed of the hash threads as a share of that at start.</param>
     /// <param name="coresUsed">The CPU time of this process per second since the last sample.</param>
-    public void Sample(double hashSpeedShare, double coresUsed) =>
-        _lowSamples = hashSpeedShare < ShareLow && coresUsed < ShareLow * cores ? _lowSamples + 1 : 0;
+    public void Sample(double relativeHashRate, double coresUsed) =>
+        _lowSamples = relativeHashRate < LowFraction && coresUsed < LowFraction * cores ? _lowSamples + 1 : 0;
 }

@@ -8,34 +8,34 @@ using JobNode.Storage;
 namespace JobNode.Health;
 
 /// <summary>
-/// Observes whether this node makes progress (<see cref="NodeProgress"/>), and makes a leader step down if it is itself the
+/// Observes whether this node makes progress (<see cref="StallTracker"/>), and makes a leader step down if it is itself the
 /// reason why nothing is committed. Its heartbeats would otherwise keep the healthy voters from electing another.
 /// </summary>
 /// <remarks>Stalls are counted in ticks, so that a process that was suspended does not blame its disk or its leader.</remarks>
 internal sealed partial class Watchdog(
     IRaftCluster raft,
-    VoterLog log,
-    NodeProgress progress,
+    RaftLog log,
+    StallTracker stalls,
     CommandRouter router,
-    LeaderFinder leaders,
-    Handover handover,
-    Roster roster,
+    LeaderDiscovery discovery,
+    LeadershipTransfer transfer,
+    ClusterMonitor monitor,
     TimeProvider time,
     ILogger<Watchdog> logger) : BackgroundService
 {
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly CommitProbe _probe = new();
     private Task _probing = Task.CompletedTask;
     private Task _syncing = Task.CompletedTask;
     private Task _steppingDown = Task.CompletedTask;
-    private TimeSpan _lastWriteTime = TimeSpan.MaxValue;
+    private TimeSpan _lastWriteLatency = TimeSpan.MaxValue;
     private long _applied;
     private TimeSpan _applyStall;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var ticks = new PeriodicTimer(Tick, time);
+        using var ticks = new PeriodicTimer(TickInterval, time);
         while (await ticks.WaitForNextTickAsync(stoppingToken))
         {
             // NodeCondition restarts a node whose log has failed.
@@ -51,11 +51,11 @@ internal sealed partial class Watchdog(
     private async Task WatchDiskAsync()
     {
         // The log's write time grows as long as a write is running, be it of entries or of a vote.
-        TimeSpan writeTime = log.WriteTime;
-        bool isGrowing = writeTime > _lastWriteTime && writeTime > NodeCondition.SlowWrite;
-        _lastWriteTime = writeTime;
-        progress.WriteTime = isGrowing ? progress.WriteTime : writeTime;
-        progress.DiskStall = isGrowing || !_syncing.IsCompleted ? progress.DiskStall + Tick : TimeSpan.Zero;
+        TimeSpan writeLatency = log.WriteLatency;
+        bool isGrowing = writeLatency > _lastWriteLatency && writeLatency > NodeHealth.SlowWriteLatency;
+        _lastWriteLatency = writeLatency;
+        stalls.WriteLatency = isGrowing ? stalls.WriteLatency : writeLatency;
+        stalls.DiskStall = isGrowing || !_syncing.IsCompleted ? stalls.DiskStall + TickInterval : TimeSpan.Zero;
         if (_syncing.IsCompleted)
         {
             await _syncing;
@@ -66,17 +66,17 @@ internal sealed partial class Watchdog(
     private async Task WatchCommandsAsync(CancellationToken token)
     {
         // A node that has never had a leader is still starting.
-        if (roster.Report is not { } report)
+        if (monitor.Report is not { } report)
         {
             return;
         }
 
-        bool isLeader = leaders.IsSelf;
-        long applied = isLeader ? log.Applied
-            : report.Members.Where(member => member.IsLeader).SelectMany(member => member.States.Keys).DefaultIfEmpty().Max();
+        bool isLeader = discovery.IsSelf;
+        long applied = isLeader ? log.AppliedIndex
+            : report.Members.Where(member => member.IsLeader).SelectMany(member => member.StateDigests.Keys).DefaultIfEmpty().Max();
         int nodes = (int?)report.Totals?.Alive ?? report.Members.Count;
-        bool isDue = _probe.Advance(Tick, new(progress.Waiting, progress.Answers, applied, isLeader, nodes));
-        progress.CommitStall = _probe.Stall;
+        bool isDue = _probe.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, applied, isLeader, nodes));
+        stalls.CommitStall = _probe.Stall;
         if (isDue && _probing.IsCompleted)
         {
             await _probing;
@@ -88,10 +88,10 @@ internal sealed partial class Watchdog(
     /// </summary>
     private async Task WatchLeadershipAsync()
     {
-        bool isStuck = _applied == log.Applied && leaders.IsSelf && progress.Waiting > 0 && log.Committed == log.LastIndex;
-        (_applied, _applyStall) = (log.Applied, isStuck ? _applyStall + Tick : TimeSpan.Zero);
-        string? reason = progress.IsDiskHung ? "its disk does not complete writes"
-            : _applyStall >= progress.Timeout ? "it does not execute the commands that are waiting"
+        bool isStuck = _applied == log.AppliedIndex && discovery.IsSelf && stalls.PendingCommands > 0 && log.CommitIndex == log.LastIndex;
+        (_applied, _applyStall) = (log.AppliedIndex, isStuck ? _applyStall + TickInterval : TimeSpan.Zero);
+        string? reason = stalls.IsDiskHung ? "its disk does not complete writes"
+            : _applyStall >= stalls.Timeout ? "it does not execute the commands that are waiting"
             : null;
         if (reason is not null && raft.Leader is { IsRemote: false } && log.Voters.Count > 1 && _steppingDown.IsCompleted)
         {
@@ -99,7 +99,7 @@ internal sealed partial class Watchdog(
             LogSteppingDown(logger, reason);
 
             // It cannot win again while its disk hangs, because a candidate first syncs its vote.
-            _steppingDown = handover.StepDownAsync();
+            _steppingDown = transfer.StepDownAsync();
         }
     }
 
@@ -122,7 +122,7 @@ internal sealed partial class Watchdog(
             // Every version knows this command, and no node has this id.
             await router.SendAsync(new Command { Release = "probe" }, token);
         }
-        catch (Exception error) when (error is UndecidedException or OperationCanceledException)
+        catch (Exception error) when (error is NoQuorumException or OperationCanceledException)
         {
             // The stall goes on, and so do the probes.
         }

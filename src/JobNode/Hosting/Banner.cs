@@ -19,14 +19,14 @@ internal static class Banner
         var self = node.GetRequiredService<NodeAddress>();
         string scheme = options.ApiTls is null ? "http" : "https";
         string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
-        int threads = node.GetRequiredService<NodeCondition>().Threads;
+        int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
-            jobnode {NodeCondition.Version} is running
+            jobnode {NodeHealth.Version} is running
 
               page and API  {scheme}://{self.Api}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
-              hashing       {Figures.Count(threads, "thread")}, {kernel.Best.Name}
-              data          {options.DataFolder}
+              hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Best.Name}
+              data          {options.DataDirectory}
 
             """;
         try

@@ -27,9 +27,9 @@ internal sealed partial class CallScheduling(TimeProvider time) : BackgroundServ
         }
 
         bool areAllNormal = false;
-        for (long before = CallMeters.Answered; ; await Task.Delay(Pause, time, stoppingToken))
+        for (long before = RequestMetrics.Answered; ; await Task.Delay(Pause, time, stoppingToken))
         {
-            long calls = CallMeters.Answered;
+            long calls = RequestMetrics.Answered;
             bool isBusy = calls - before >= CallsPerSecondMin * Pause.TotalSeconds;
             before = calls;
 

@@ -13,15 +13,15 @@ namespace JobNode.Hosting;
 /// </summary>
 internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logger)
 {
-    private const int ReserveMax = 64;
-    private static readonly TimeSpan ReserveTime = TimeSpan.FromSeconds(5);
-    private static readonly object IsReserve = new();
+    private const int MaxOverflow = 64;
+    private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
+    private static readonly object OverflowKey = new();
 
-    private readonly int _max = max ?? (int)Math.Min(4096, Inheritance.LimitOf("Max open files") / 3);
-    private readonly RefusalLog _refusals = new(logger);
-    private readonly Lock _gate = new();
+    private readonly int _max = max ?? (int)Math.Min(4096, ProcessEnvironment.LimitOf("Max open files") / 3);
+    private readonly RejectionLog _rejections = new(logger);
+    private readonly Lock _lock = new();
     private readonly Dictionary<IPAddress, int> _byAddress = [];
-    private readonly List<ConnectionContext> _reserve = [];
+    private readonly List<ConnectionContext> _overflow = [];
     private int _count;
 
     public void UseOn(ListenOptions port)
@@ -33,7 +33,7 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
     /// <summary>Middleware: a connection above the limit serves a single call, and only health checks.</summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Features.Get<IConnectionItemsFeature>()?.Items.ContainsKey(IsReserve) != true)
+        if (http.Features.Get<IConnectionItemsFeature>()?.Items.ContainsKey(OverflowKey) != true)
         {
             return next(http);
         }
@@ -47,25 +47,25 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
     private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next, TimeProvider time)
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-        bool isReserve = false;
-        lock (_gate)
+        bool isOverflow = false;
+        lock (_lock)
         {
             int own = _byAddress.GetValueOrDefault(address);
             if (_count >= _max || own >= _max / 4)
             {
-                isReserve = true;
-                _refusals.Write(
+                isOverflow = true;
+                _rejections.Write(
                     address,
                     own >= _max / 4 ? $"it has {own} connections, a quarter of all that this port accepts"
                         : $"this port has {_count} connections, the most that it accepts");
-                if (_reserve.Count == ReserveMax)
+                if (_overflow.Count == MaxOverflow)
                 {
                     // A health check takes a moment. The oldest connection is probably silent.
-                    _reserve[0].Abort();
-                    _reserve.RemoveAt(0);
+                    _overflow[0].Abort();
+                    _overflow.RemoveAt(0);
                 }
 
-                _reserve.Add(connection);
+                _overflow.Add(connection);
             }
             else
             {
@@ -76,10 +76,10 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
 
         try
         {
-            using CancellationTokenSource? end = isReserve ? new CancellationTokenSource(ReserveTime, time) : null;
+            using CancellationTokenSource? end = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
             if (end is not null)
             {
-                connection.Items[IsReserve] = true;
+                connection.Items[OverflowKey] = true;
                 end.Token.Register(connection.Abort);
             }
 
@@ -87,11 +87,11 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
         }
         finally
         {
-            lock (_gate)
+            lock (_lock)
             {
-                if (isReserve)
+                if (isOverflow)
                 {
-                    _reserve.Remove(connection);
+                    _overflow.Remove(connection);
                 }
                 else
                 {

@@ -37,33 +37,33 @@ internal static class NodeApp
     /// <summary>The caller has locked the folder.</summary>
     public static WebApplication Create(
         NodeOptions options,
-        DataFolder folder,
+        DataDirectory directory,
         ChainKernel kernel,
-        Wires? wires = null)
+        NetworkHooks? hooks = null)
     {
         NodeAddress self = AddressOf(options);
-        folder.NameVoter(new Uri($"{SchemeOf(options)}://{self.Cluster}/"));
+        directory.ResolveVoterName(new Uri($"{SchemeOf(options)}://{self.Cluster}/"));
 
         // The other builders also read ASPNETCORE_ variables and the appsettings.json of the current directory, which may be
         // another program's. They can open ports, or let a header say where a call comes from.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.Configuration.AddInMemoryCollection(NodeMeters.ReadVariables());
-        builder.Logging.AddLog(options);
+        builder.Configuration.AddInMemoryCollection(NodeMetrics.ReadVariables());
+        builder.Logging.AddNodeLogging(options);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
             // --max-body is the limit.
             kestrel.Limits.MaxRequestBodySize = null;
-            kestrel.Limits.RequestHeadersTimeout = options.SilenceMax;
+            kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
 
             // A slow client may take its time, but not a silent one (Uploads.OrCutAsync).
             kestrel.Limits.MinRequestBodyDataRate = null;
-            kestrel.Limits.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, gracePeriod: options.SilenceMax);
+            kestrel.Limits.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, gracePeriod: options.IdleTimeout);
             kestrel.AddServerHeader = false;
             var certificates = kestrel.ApplicationServices.GetRequiredService<Certificates>();
             var logger = kestrel.ApplicationServices.GetRequiredService<ILogger<ConnectionLimits>>();
             Ports.Listen(kestrel, options.Listen, port =>
             {
-                new ConnectionLimits(options.ConnectionsMax, logger).UseOn(port);
+                new ConnectionLimits(options.MaxConnections, logger).UseOn(port);
                 AddFeatures(port);
                 certificates.UseOnApiPort(port);
             });
@@ -87,29 +87,29 @@ internal static class NodeApp
         });
         builder.Services
             .AddSingleton(options)
-            .AddSingleton(folder)
+            .AddSingleton(directory)
             .AddSingleton(kernel)
             .AddSingleton(self)
-            .AddSingleton(new SteadyClock(TimeProvider.System))
-            .AddSingleton<TimeProvider>(services => services.GetRequiredService<SteadyClock>())
+            .AddSingleton(new DebouncedClock(TimeProvider.System))
+            .AddSingleton<TimeProvider>(services => services.GetRequiredService<DebouncedClock>())
             .AddSingleton<Certificates>()
             .AddSingleton<ApiTokens>()
             .AddSingleton<JoinToken>()
             .AddSingleton<PeerAuthenticator>()
-            .AddSingleton<Refusals>()
+            .AddSingleton<PeerAuthFailures>()
             .AddSingleton<WarningSource>(services => () => services.GetRequiredService<Certificates>().Warnings)
-            .AddSingleton<NodeLife>()
-            .AddSingleton<IHostLifetime, NoSignals>()
+            .AddSingleton<NodeLifetime>()
+            .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton(services => CreateNetwork(services, options))
-            .AddSingleton(wires ?? new Wires(calls => calls, (_, plain) => plain))
-            .AddSingleton<PlainCaller>()
-            .AddSingleton<EntryConnector>(services => services.GetRequiredService<PlainCaller>().ConnectForEntries)
-            .AddSingleton<CommandConnector>(services => services.GetRequiredService<PlainCaller>().ConnectForCommandsAsync)
-            .AddSingleton<IConnectionListenerFactory, PlainPort>()
+            .AddSingleton(hooks ?? new NetworkHooks(calls => calls, (_, plain) => plain))
+            .AddSingleton<PeerDialer>()
+            .AddSingleton<EntryConnector>(services => services.GetRequiredService<PeerDialer>().ConnectForEntries)
+            .AddSingleton<CommandConnector>(services => services.GetRequiredService<PeerDialer>().ConnectForCommandsAsync)
+            .AddSingleton<IConnectionListenerFactory, PeerListener>()
             .AddSingleton<IHttpMessageHandlerFactory>(services => services.GetRequiredService<ClusterNetwork>());
-        AddCluster(builder, options, folder, self);
+        AddCluster(builder, options, directory, self);
         AddApi(builder.Services, options);
-        NodeMeters.AddTo(builder.Services, folder.NodeId);
+        NodeMetrics.AddTo(builder.Services, directory.NodeId);
 
         WebApplication app = builder.Build();
         int clusterPort = options.ClusterListen.Port;
@@ -121,16 +121,16 @@ internal static class NodeApp
             return System.Diagnostics.Activity.Current is { } trace ? TraceStatusAsync(trace, http, next) : next(http);
         });
         app.Use(ConnectionLimits.CheckAsync);
-        app.Use((http, next) => http.Connection.LocalPort == clusterPort ? next(http) : CallMeters.CountAsync(http, next));
-        app.Use(ProblemException.AnswerAsync);
+        app.Use((http, next) => http.Connection.LocalPort == clusterPort ? next(http) : RequestMetrics.CountAsync(http, next));
+        app.Use(ProblemException.HandleAsync);
         app.UseWhen(
             http => http.Request.Path.StartsWithSegments(RaftPath, StringComparison.Ordinal),
             raft =>
             {
-                raft.Use(NodeMeters.DropTraceAsync);
-                raft.Use((http, next) => RefuseRaft(http, next, app.Services));
-                raft.Use((http, next) => TellTerm(http, next, app.Services.GetRequiredService<VoterLog>()));
-                raft.Use(RaftBody.UseAsync);
+                raft.Use(NodeMetrics.DropTraceAsync);
+                raft.Use((http, next) => FilterRaftMessage(http, next, app.Services));
+                raft.Use((http, next) => RaisePreVoteTerm(http, next, app.Services.GetRequiredService<RaftLog>()));
+                raft.Use(RaftRequestBody.UseAsync);
                 raft.UseConsensusProtocolHandler();
             });
         app.Use((http, next) =>
@@ -144,20 +144,20 @@ internal static class NodeApp
         app.UseWhen(http => http.Request.Headers.Origin.Count > 0, pages => pages.UseCors());
         app.UseRouting();
         app.Use(app.Services.GetRequiredService<ApiTokens>().CheckAsync);
-        app.Use(FieldNames.CheckQueryAsync);
+        app.Use(FieldNames.ValidateQueryAsync);
         app.MapGrpcService<NodesService>().AllowAnonymous();
         RouteGroupBuilder api = app.MapGroup("");
         api.MapJobs();
-        ManyJobs.Map(api);
+        BulkEndpoints.Map(api);
         api.MapResults();
         api.MapBatch();
         api.MapCluster();
         api.MapEvents();
         app.Services.GetRequiredService<ApiTokens>().MapCaller(api);
-        api.AddProblems();
+        api.ProducesProblems();
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
         app.MapDashboard();
-        app.MapPrometheusScrapingEndpoint().Add(NodeMeters.CreateForFirstCall);
+        app.MapPrometheusScrapingEndpoint().Add(NodeMetrics.CreateOnFirstScrape);
         app.MapOpenApi("/openapi.json").AllowAnonymous();
         return app;
     }
@@ -173,7 +173,7 @@ internal static class NodeApp
         var identity = app.Services.GetRequiredService<ClusterIdentity>();
         app.Use((http, next) => http.Connection.LocalPort == clusterPort && http.Request.Path == TokenProof.Path
             ? joinToken.ProveAsync(http, certificates.Binding)
-            : KeepPortsApart(http, next, clusterPort));
+            : RouteByPort(http, next, clusterPort));
         app.UseWhen(http => http.Connection.LocalPort == clusterPort, nodes =>
         {
             nodes.Use(joinToken.CheckAsync);
@@ -202,7 +202,7 @@ internal static class NodeApp
     /// Each port serves only its own calls. The port is that of the connection, since callers can put anything into the Host
     /// header. The cluster port also serves the API, for calls that nodes forward, and checks tokens in the same way.
     /// </summary>
-    private static Task KeepPortsApart(HttpContext http, RequestDelegate next, int clusterPort)
+    private static Task RouteByPort(HttpContext http, RequestDelegate next, int clusterPort)
     {
         PathString path = http.Request.Path;
         bool isForNodes = path.StartsWithSegments(RaftPath, StringComparison.Ordinal)
@@ -212,9 +212,9 @@ internal static class NodeApp
             return isForNodes ? Problems.PathUnknown().ExecuteAsync(http) : next(http);
         }
 
-        if (path.StartsWithSegments(LeaderCalls.Prefix, StringComparison.Ordinal, out PathString rest))
+        if (path.StartsWithSegments(LeaderProxy.Prefix, StringComparison.Ordinal, out PathString rest))
         {
-            LeaderCalls.AcceptPassedOn(http, rest);
+            LeaderProxy.AcceptForwarded(http, rest);
             return next(http);
         }
 
@@ -227,11 +227,11 @@ internal static class NodeApp
 
     /// <summary>Refuses the raft messages of strangers. While the disk hangs, it refuses all: they would never get an answer, and
     /// every election and heartbeat would wait for its timeout.</summary>
-    private static Task RefuseRaft(HttpContext http, RequestDelegate next, IServiceProvider node)
+    private static Task FilterRaftMessage(HttpContext http, RequestDelegate next, IServiceProvider node)
     {
-        if (!node.GetRequiredService<NodeProgress>().IsDiskHung && node.GetRequiredService<Formation>().Accepts(
+        if (!node.GetRequiredService<StallTracker>().IsDiskHung && node.GetRequiredService<ClusterJoiner>().Accepts(
             http.Request.Headers[ClusterNetwork.ToHeader].ToString(),
-            http.Request.Headers[ClusterNetwork.HistoryHeader].ToString()))
+            http.Request.Headers[ClusterNetwork.ClusterIdHeader].ToString()))
         {
             return next(http);
         }
@@ -245,7 +245,7 @@ internal static class NodeApp
     /// learns why. If only this node had the newest entries, there would be no leader any more. So it is asked as if it knew the
     /// term, which it then learns in the election.
     /// </summary>
-    private static Task TellTerm(HttpContext http, RequestDelegate next, VoterLog log)
+    private static Task RaisePreVoteTerm(HttpContext http, RequestDelegate next, RaftLog log)
     {
         const string TermHeader = "X-Raft-Term";
         IHeaderDictionary headers = http.Request.Headers;
@@ -257,15 +257,15 @@ internal static class NodeApp
         return next(http);
     }
 
-    private static void AddCluster(WebApplicationBuilder builder, NodeOptions options, DataFolder folder, NodeAddress self)
+    private static void AddCluster(WebApplicationBuilder builder, NodeOptions options, DataDirectory directory, NodeAddress self)
     {
         builder.JoinCluster((raft, _, _) =>
         {
-            raft.PublicEndPoint = folder.VoterName!;
+            raft.PublicEndPoint = directory.VoterName!;
             raft.ProtocolVersion = DotNext.Net.Http.HttpProtocolVersion.Http2;
             raft.ProtocolVersionPolicy = HttpVersionPolicy.RequestVersionExact;
-            raft.LowerElectionTimeout = RaftSettings.ElectionMsMin;
-            raft.UpperElectionTimeout = RaftSettings.ElectionMsMax;
+            raft.LowerElectionTimeout = RaftSettings.MinElectionMs;
+            raft.UpperElectionTimeout = RaftSettings.MaxElectionMs;
 
             // About the longest that HttpClient allows. ClusterNetwork enforces the real timeouts.
             raft.RequestTimeout = TimeSpan.FromDays(24);
@@ -275,42 +275,42 @@ internal static class NodeApp
             raft.ColdStart = self.Peers.All(peer => peer == self.Cluster);
         });
         builder.Services
-            .UsePersistentConfigurationStorage(folder.Voters)
+            .UsePersistentConfigurationStorage(directory.Voters)
             .AddSingleton(services => new ReplicatedJobs(
-                folder.Snapshots,
-                error => services.GetRequiredService<NodeLife>().StartOver(
-                    $"{NodeLife.SnapshotFailed}: {error.Message}", setLogAside: false),
+                directory.Snapshots,
+                error => services.GetRequiredService<NodeLifetime>().Restart(
+                    $"{NodeLifetime.SnapshotFailed}: {error.Message}", archiveLog: false),
                 options.EntriesPerSnapshot))
-            .AddSingleton(services => new VoterLog(folder, options.BytesPerLogFile, services.GetRequiredService<TimeProvider>()))
+            .AddSingleton(services => new RaftLog(directory, options.JournalSegmentBytes, services.GetRequiredService<TimeProvider>()))
             .AddSingleton<EntryClock>()
             .AddSingleton<LogApplier>()
-            .AddSingleton<IPersistentState, RaftLog>()
+            .AddSingleton<IPersistentState, LogAdapter>()
             .AddSingleton<BackgroundWriter>()
-            .AddSingleton<Logbook>()
-            .AddSingleton<Roster>()
+            .AddSingleton<EventHistory>()
+            .AddSingleton<ClusterMonitor>()
             .AddSingleton<AddressBook>()
             .AddSingleton<ClusterIdentity>()
-            .AddSingleton<NodeProgress>()
-            .AddSingleton<LeaderFinder>()
+            .AddSingleton<StallTracker>()
+            .AddSingleton<LeaderDiscovery>()
             .AddSingleton<CommandRouter>()
-            .AddSingleton<Handover>()
-            .AddSingleton<Leadership>()
+            .AddSingleton<LeadershipTransfer>()
+            .AddSingleton<RaftNode>()
             .AddSingleton<Proposer>()
             .AddSingleton<Replicator>()
-            .AddSingleton<Founding>()
-            .AddHosted<Formation>()
-            .AddHosted<NodeCondition>()
-            .AddSingleton<WorkDesk>()
+            .AddSingleton<Bootstrap>()
+            .AddHosted<ClusterJoiner>()
+            .AddHosted<NodeHealth>()
+            .AddSingleton<SchedulerService>()
             .AddSingleton<ResultWaiters>()
-            .AddSingleton<Expiry>()
-            .AddSingleton<Forecaster>()
-            .AddSingleton<ClusterTime>()
-            .AddSingleton<MemberKeeper>()
-            .AddHosted<LeaderDuties>()
-            .AddHosted<RaftPace>()
+            .AddSingleton<RetentionSweeper>()
+            .AddSingleton<EtaService>()
+            .AddSingleton<ClockCorrection>()
+            .AddSingleton<VoterReconciler>()
+            .AddHosted<LeaderServiceHost>()
+            .AddHosted<AdaptiveElectionTimeout>()
             .AddHosted<Watchdog>()
             .AddSingleton(services => new HashPool(
-                services.GetRequiredService<NodeCondition>().Threads,
+                services.GetRequiredService<NodeHealth>().Threads,
                 services.GetRequiredService<ChainKernel>(),
                 services.GetRequiredService<ILogger<HashPool>>()))
             .AddHosted<WorkerService>()
@@ -318,7 +318,7 @@ internal static class NodeApp
             {
                 // Otherwise gRPC's catch-all route matches any path with two segments, which hides 404 and 405 answers.
                 grpc.IgnoreUnknownServices = true;
-                grpc.MaxReceiveMessageSize = ClusterNetwork.RequestBytesMax;
+                grpc.MaxReceiveMessageSize = ClusterNetwork.MaxRequestBytes;
             });
     }
 
@@ -341,16 +341,16 @@ internal static class NodeApp
         services
             .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
             .AddSingleton(provider => new MessageLanes(provider.GetRequiredService<ChainKernel>().MessagePlan, new WorkQueue()))
-            .AddSingleton<Admission>()
+            .AddSingleton<Backpressure>()
             .AddSingleton<Enqueuer>()
             .AddSingleton<ChangeSequencer>()
-            .AddSingleton<ManyJobs>()
+            .AddSingleton<BulkEndpoints>()
             .AddSingleton<JobWaiters>()
-            .AddSingleton<LeaderCalls>()
+            .AddSingleton<LeaderProxy>()
             .AddSingleton<StatusView>()
             .AddHosted<CallScheduling>()
             .AddHosted<EventLog>()
-            .AddHosted<LogbookKeeper>()
+            .AddHosted<EventHistorySync>()
             .AddOpenApi(ApiDescription.Configure);
     }
 
@@ -365,16 +365,16 @@ internal static class NodeApp
         var token = services.GetRequiredService<JoinToken>();
         var peers = services.GetRequiredService<PeerAuthenticator>();
         var identity = services.GetRequiredService<ClusterIdentity>();
-        var refusals = services.GetRequiredService<Refusals>();
-        var wires = services.GetRequiredService<Wires>();
+        var authFailures = services.GetRequiredService<PeerAuthFailures>();
+        var hooks = services.GetRequiredService<NetworkHooks>();
         var nodes = new ClusterNetwork(
             SchemeOf(options),
-            () => refusals.Watch(identity.ShowOver(peers.CreateHandler(wires.Calls))),
+            () => authFailures.CreateHandler(identity.CreateHandler(peers.CreateHandler(hooks.Http))),
             services.GetRequiredService<NodeAddress>(),
-            services.GetRequiredService<VoterLog>(),
+            services.GetRequiredService<RaftLog>(),
             services.GetRequiredService<AddressBook>(),
             services.GetRequiredService<TimeProvider>());
-        token.Replaced += nodes.Reconnect;
+        token.Rotated += nodes.Reconnect;
         return nodes;
     }
 
@@ -385,7 +385,7 @@ internal static class NodeApp
         HostPort cluster = options.Advertise ?? options.ClusterListen;
         if (cluster.IsWildcard)
         {
-            cluster = cluster with { Host = OwnAddress.Find(options.Peers) };
+            cluster = cluster with { Host = LocalAddress.Find(options.Peers) };
         }
 
         HostPort listening = options.ClusterListen.IsWildcard
@@ -401,7 +401,7 @@ internal static class NodeApp
 
     /// <summary>The framework's own lifetime would stop the node on a signal, before it has handed over its work
     /// (NodeHost).</summary>
-    private sealed class NoSignals : IHostLifetime
+    private sealed class NoopLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -410,6 +410,6 @@ internal static class NodeApp
 }
 
 /// <summary>What tests put between nodes, to lose and delay messages.</summary>
-/// <param name="Calls">Wraps the handler of HTTP calls.</param>
-/// <param name="Plain">Wraps a plain connection to a port.</param>
-internal sealed record Wires(Func<HttpMessageHandler, HttpMessageHandler> Calls, Func<int, Stream, Stream> Plain);
+/// <param name="Http">Wraps the handler of HTTP calls.</param>
+/// <param name="Framed">Wraps a plain connection to a port.</param>
+internal sealed record NetworkHooks(Func<HttpMessageHandler, HttpMessageHandler> Http, Func<int, Stream, Stream> Framed);

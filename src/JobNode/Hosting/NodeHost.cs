@@ -14,105 +14,105 @@ namespace JobNode.Hosting;
 /// <summary>Runs a node until it is told to stop, and restarts it within the process where that fixes a problem.</summary>
 internal static partial class NodeHost
 {
-    private static readonly TimeSpan PauseBetweenRuns = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(4);
-    private static readonly TimeSpan LeaveTimeoutMin = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MinLeaveTimeout = TimeSpan.FromSeconds(1);
 
     public static async Task<int> RunAsync(NodeOptions options, CancellationToken stop)
     {
-        DurableFile.KeepNewFilesPrivate();
-        using var signals = new StopSignals(stop);
-        Inheritance.RequireLimits();
-        using var folder = new DataFolder(options.DataFolder);
+        DurableFile.RestrictUmask();
+        using var signals = new ShutdownSignals(stop);
+        ProcessEnvironment.RequireLimits();
+        using var directory = new DataDirectory(options.DataDirectory);
         Ports.RequireUsable(options);
 
         // The last block that fits into a file of the log may be large.
-        long fileBytesMax = Inheritance.LimitOf("Max file size") / 4;
-        options = options with { BytesPerLogFile = Math.Min(options.BytesPerLogFile, fileBytesMax) };
+        long maxSegmentBytes = ProcessEnvironment.LimitOf("Max file size") / 4;
+        options = options with { JournalSegmentBytes = Math.Min(options.JournalSegmentBytes, maxSegmentBytes) };
         ChainKernel kernel = ChainKernel.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
         bool isFirstRun = true;
         string? failure = null;
         while (!signals.Stop.IsCancellationRequested)
         {
-            await using WebApplication app = NodeApp.Create(options, folder, kernel);
-            var life = app.Services.GetRequiredService<NodeLife>();
+            await using WebApplication app = NodeApp.Create(options, directory, kernel);
+            var lifetime = app.Services.GetRequiredService<NodeLifetime>();
             var time = app.Services.GetRequiredService<TimeProvider>();
-            life.Failure = failure;
+            lifetime.Failure = failure;
             bool isAlone = options.Peers.All(peer => peer == (options.Advertise ?? options.ClusterListen));
             try
             {
-                folder.RequireIntactVoters();
+                directory.VerifyVoters();
                 await app.StartAsync(CancellationToken.None);
             }
-            catch (LogFailedException error) when (isAlone && error.InnerException is NotSyncedException)
+            catch (LogFailedException error) when (isAlone && error.InnerException is SyncFailedException)
             {
-                life.Refuse(
+                lifetime.Fail(
                     $"{error.Message} This node runs alone, so it has stopped. No accepted job is lost. Repair the disk ('dmesg' "
                     + "may say more) or free some space behind it, and start the node again.");
             }
             catch (LogFailedException error)
             {
-                life.StartOver($"{NodeLife.LogFailed}: {error.Message}", setLogAside: false);
+                lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
             }
-            catch (Exception damage) when (damage is InvalidDataException or IntegrityException)
+            catch (Exception corruption) when (corruption is InvalidDataException or IntegrityException)
             {
-                LogMeters.Damages++;
+                LogMetrics.Corruptions++;
                 if (isAlone)
                 {
-                    life.Refuse(
-                        $"The data in {folder.Root} is damaged: {damage.Message.TrimEnd('.')}. There are no --peers to copy it "
+                    lifetime.Fail(
+                        $"The data in {directory.Root} is damaged: {corruption.Message.TrimEnd('.')}. There are no --peers to copy it "
                         + "from. Start from a backup with 'jobnode restore', or see which jobs are left: jobnode recover "
-                        + $"--data-dir {Values.ForShell(folder.Root)}");
+                        + $"--data-dir {InputParser.ShellQuote(directory.Root)}");
                 }
                 else
                 {
-                    life.StartOver(
-                        $"the data is damaged ({damage.Message}), and will be copied from the other nodes", setLogAside: true);
+                    lifetime.Restart(
+                        $"the data is damaged ({corruption.Message}), and will be copied from the other nodes", archiveLog: true);
                 }
             }
 
-            if (isFirstRun && life.Refusal is null)
+            if (isFirstRun && lifetime.FatalError is null)
             {
                 Banner.Write(app.Services, kernel);
                 WarnOfDisabledKernels(kernel, app.Services.GetRequiredService<ILogger<ChainKernel>>());
                 isFirstRun = false;
             }
 
-            using (signals.Stop.Register(() => life.End(signals.Reason)))
+            using (signals.Stop.Register(() => lifetime.Stop(signals.Reason)))
             using (app.Lifetime.ApplicationStopping.Register(() =>
             {
                 Exception? error = FindFailure(app.Services);
-                life.StartOver(error?.Message ?? "a part of the node stopped it", setLogAside: false, error);
+                lifetime.Restart(error?.Message ?? "a part of the node stopped it", archiveLog: false, error);
             }))
             {
-                await Task.Delay(Timeout.Infinite, life.Ending).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(Timeout.Infinite, lifetime.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            if (!life.StartsOver && life.Refusal is null)
+            if (!lifetime.WillRestart && lifetime.FatalError is null)
             {
                 await DrainAsync(app.Services);
             }
 
             // A part may fail again here, or take too long. Then it is disposed of.
             await app.StopAsync(CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (life.Refusal is { } refusal)
+            if (lifetime.FatalError is { } fatalError)
             {
-                throw new IOException(refusal);
+                throw new IOException(fatalError);
             }
 
-            if (!life.StartsOver)
+            if (!lifetime.WillRestart)
             {
                 return 0;
             }
 
-            if (life.SetsLogAside)
+            if (lifetime.WillArchiveLog)
             {
-                await SetAsideAsync(folder, life, time, signals.Stop);
+                await ArchiveAsync(directory, lifetime, time, signals.Stop);
             }
 
-            failure = life.Failure;
-            await Task.Delay(PauseBetweenRuns, time, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            failure = lifetime.Failure;
+            await Task.Delay(RestartDelay, time, signals.Stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         return 0;
@@ -127,24 +127,24 @@ internal static partial class NodeHost
     }
 
     /// <summary>Sets the log aside. If the disk is full, waits until there is space for a new one.</summary>
-    private static async Task SetAsideAsync(DataFolder folder, NodeLife life, TimeProvider time, CancellationToken stop)
+    private static async Task ArchiveAsync(DataDirectory directory, NodeLifetime lifetime, TimeProvider time, CancellationToken stop)
     {
-        for (bool hasSaid = false; !stop.IsCancellationRequested; hasSaid = true)
+        for (bool hasLogged = false; !stop.IsCancellationRequested; hasLogged = true)
         {
             try
             {
-                folder.SetAside();
+                directory.Archive();
                 return;
             }
             catch (IOException error)
             {
-                if (!hasSaid)
+                if (!hasLogged)
                 {
-                    life.Warn(
-                        $"This node waits until it can write to {folder.Root}: {error.Message.TrimEnd('.')}. Free some space.");
+                    lifetime.Warn(
+                        $"This node waits until it can write to {directory.Root}: {error.Message.TrimEnd('.')}. Free some space.");
                 }
 
-                await Task.Delay(PauseBetweenRuns, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(RestartDelay, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
@@ -152,11 +152,11 @@ internal static partial class NodeHost
     /// <summary>Returns the exception with which a background service has stopped the node, or null.</summary>
     internal static Exception? FindFailure(IServiceProvider node) => node.GetServices<IHostedService>()
         .OfType<BackgroundService>()
-        .Where(part => part.ExecuteTask is { IsCompleted: true, IsCompletedSuccessfully: false })
-        .Select(part => (Part: part.GetType().Name, Error: part.ExecuteTask!.Exception?.InnerException))
+        .Where(service => service.ExecuteTask is { IsCompleted: true, IsCompletedSuccessfully: false })
+        .Select(service => (Service: service.GetType().Name, Error: service.ExecuteTask!.Exception?.InnerException))
         .OrderBy(failed => failed.Error is null)
         .Select(failed => new InvalidOperationException(
-            $"{failed.Part} failed: {failed.Error?.Message ?? "it was cancelled"}", failed.Error))
+            $"{failed.Service} failed: {failed.Error?.Message ?? "it was cancelled"}", failed.Error))
         .FirstOrDefault();
 
     /// <summary>
@@ -166,40 +166,40 @@ internal static partial class NodeHost
     private static async Task DrainAsync(IServiceProvider node)
     {
         var time = node.GetRequiredService<TimeProvider>();
-        long began = time.GetTimestamp();
-        using var patience = new CancellationTokenSource(DrainTimeout, time);
-        var condition = node.GetRequiredService<NodeCondition>();
-        var formation = node.GetRequiredService<Formation>();
-        var leaders = node.GetRequiredService<LeaderFinder>();
+        long startedAt = time.GetTimestamp();
+        using var timeout = new CancellationTokenSource(DrainTimeout, time);
+        var health = node.GetRequiredService<NodeHealth>();
+        var joiner = node.GetRequiredService<ClusterJoiner>();
+        var discovery = node.GetRequiredService<LeaderDiscovery>();
         var worker = node.GetRequiredService<WorkerService>();
-        var roster = node.GetRequiredService<Roster>();
-        condition.IsDraining = true;
-        if (formation is { IsVoter: true, Voters.Count: > 1 })
+        var monitor = node.GetRequiredService<ClusterMonitor>();
+        health.IsDraining = true;
+        if (joiner is { IsVoter: true, Voters.Count: > 1 })
         {
-            await node.GetRequiredService<Handover>().StandByAsync();
-            await WaitAsync(() => leaders.Current is not null && !leaders.IsSelf, time, patience.Token);
+            await node.GetRequiredService<LeadershipTransfer>().StandByAsync();
+            await WaitAsync(() => discovery.Current is not null && !discovery.IsSelf, time, timeout.Token);
 
             // With two voters, the other one can continue only as the sole voter.
-            condition.IsLeaving |= formation.Voters.Count == 2;
-            if (condition.IsLeaving)
+            health.IsLeaving |= joiner.Voters.Count == 2;
+            if (health.IsLeaving)
             {
                 string self = node.GetRequiredService<NodeAddress>().Cluster;
                 await WaitAsync(
-                    () => roster.Report?.Members.Any(member => member.Address == self && member.IsVoter) == false,
+                    () => monitor.Report?.Members.Any(member => member.Address == self && member.IsVoter) == false,
                     time,
-                    patience.Token);
+                    timeout.Token);
             }
         }
 
         // The next leader must hear why this node is gone, and may need a moment until it can.
         node.GetRequiredService<HashPool>().Stop();
-        TimeSpan left = DrainTimeout - time.GetElapsedTime(began);
-        await worker.LeaveAsync(left > LeaveTimeoutMin ? left : LeaveTimeoutMin);
+        TimeSpan left = DrainTimeout - time.GetElapsedTime(startedAt);
+        await worker.LeaveAsync(left > MinLeaveTimeout ? left : MinLeaveTimeout);
     }
 
-    private static async Task WaitAsync(Func<bool> isSo, TimeProvider time, CancellationToken patience)
+    private static async Task WaitAsync(Func<bool> isDone, TimeProvider time, CancellationToken timeout)
     {
-        while (!isSo() && !patience.IsCancellationRequested)
+        while (!isDone() && !timeout.IsCancellationRequested)
         {
             await Task.Delay(TimeSpan.FromMilliseconds(50), time, CancellationToken.None);
         }

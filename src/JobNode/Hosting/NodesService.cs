@@ -14,24 +14,24 @@ namespace JobNode.Hosting;
 /// <summary>The calls between nodes. gRPC needs one class for all of them; the parts of the node that they are for answer them.
 /// </summary>
 internal sealed class NodesService(
-    Leadership leadership,
+    RaftNode leadership,
     Proposer proposer,
-    Formation formation,
-    WorkDesk desk,
-    Handover handover,
-    Logbook logbook,
+    ClusterJoiner joiner,
+    SchedulerService scheduler,
+    LeadershipTransfer transfer,
+    EventHistory history,
     ResultWaiters results,
     TimeProvider time,
     IHostApplicationLifetime node)
     : Nodes.NodesBase
 {
-    public override Task<GreetingReply> Greet(Greeting request, ServerCallContext context) =>
-        formation.AnswerAsync(request);
+    public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context) =>
+        joiner.HandleGreetAsync(request);
 
-    public override async Task<AdmissionReply> Admit(Admission request, ServerCallContext context) =>
-        await formation.AdmitAsync(request.History, request.Voters, context.CancellationToken) is { } obstacle
-            ? throw new RpcException(new Status(StatusCode.FailedPrecondition, obstacle))
-            : new AdmissionReply();
+    public override async Task<AdmitReply> Admit(AdmitRequest request, ServerCallContext context) =>
+        await joiner.AdmitAsync(request.ClusterId, request.Voters, context.CancellationToken) is { } reason
+            ? throw new RpcException(new Status(StatusCode.FailedPrecondition, reason))
+            : new AdmitReply();
 
     public override async Task Propose(
         IAsyncStreamReader<Proposals> requestStream,
@@ -39,7 +39,7 @@ internal sealed class NodesService(
         ServerCallContext context)
     {
         using CancellationTokenSource ended = WhileLeading(context);
-        await ProposalStream.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, time, ended);
+        await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, time, ended);
     }
 
     /// <summary>Serves a worker as long as it is connected and this node is the leader.</summary>
@@ -49,35 +49,35 @@ internal sealed class NodesService(
         ServerCallContext context)
     {
         using CancellationTokenSource ended = WhileLeading(context);
-        await desk.ServeAsync(requestStream, responseStream, ended.Token);
+        await scheduler.ServeAsync(requestStream, responseStream, ended.Token);
     }
 
     public override async Task<ResultsReply> AwaitResults(ResultsRequest request, ServerCallContext context)
     {
         using CancellationTokenSource ended = WhileLeading(context);
-        await results.WaitHereAsync(
+        await results.WaitLocallyAsync(
             [.. request.BatchKeys.Select(key => key.ToUInt128())], TimeSpan.FromMilliseconds(request.WaitMs), ended.Token);
         return new ResultsReply();
     }
 
     public override async Task<StandByReply> StandBy(StandByRequest request, ServerCallContext context)
     {
-        await handover.StandByAsync();
+        await transfer.StandByAsync();
         return new StandByReply();
     }
 
     public override Task<Report> ReadReport(ReportRequest request, ServerCallContext context) => Task.FromResult(
-        desk.Report ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
+        scheduler.Report ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
 
-    public override Task<LogbookPages> ShareLogbook(LogbookPages request, ServerCallContext context)
+    public override Task<EventHistoryData> ShareLogbook(EventHistoryData request, ServerCallContext context)
     {
-        logbook.Add(request);
-        return Task.FromResult(logbook.Read(request.SinceMs));
+        history.Add(request);
+        return Task.FromResult(history.Read(request.SinceMs));
     }
 
     private CancellationTokenSource WhileLeading(ServerCallContext context)
     {
-        CancellationToken leading = leadership.Token;
+        CancellationToken leading = leadership.LeadershipToken;
         if (leading.IsCancellationRequested)
         {
             throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));

@@ -12,47 +12,47 @@ internal static class Ports
     /// <exception cref="IOException">One cannot be used. The message says why, and what to do.</exception>
     public static void RequireUsable(NodeOptions options)
     {
-        foreach ((string flag, HostPort place) in ((string, HostPort)[])
+        foreach ((string flag, HostPort endpoint) in ((string, HostPort)[])
             [("--listen", options.Listen), ("--cluster-listen", options.ClusterListen)])
         {
             try
             {
                 // Kestrel itself copes with a machine without IPv6.
-                IPAddress address = place.IsWildcard ? IPAddress.Any
-                    : place.Host == "localhost" ? IPAddress.Loopback : FindAddress(place.Host);
-                SocketTransportOptions.CreateDefaultBoundListenSocket(new IPEndPoint(address, place.Port)).Dispose();
+                IPAddress address = endpoint.IsWildcard ? IPAddress.Any
+                    : endpoint.Host == "localhost" ? IPAddress.Loopback : FindAddress(endpoint.Host);
+                SocketTransportOptions.CreateDefaultBoundListenSocket(new IPEndPoint(address, endpoint.Port)).Dispose();
             }
             catch (SocketException error)
             {
-                throw new IOException($"{flag} {place} cannot be used: {Explain(flag, place, error)}", error);
+                throw new IOException($"{flag} {endpoint} cannot be used: {Explain(flag, endpoint, error)}", error);
             }
         }
     }
 
-    public static void Listen(KestrelServerOptions kestrel, HostPort place, Action<ListenOptions> configure)
+    public static void Listen(KestrelServerOptions kestrel, HostPort endpoint, Action<ListenOptions> configure)
     {
-        if (place.IsWildcard)
+        if (endpoint.IsWildcard)
         {
-            kestrel.ListenAnyIP(place.Port, configure);
+            kestrel.ListenAnyIP(endpoint.Port, configure);
         }
-        else if (place.Host == "localhost")
+        else if (endpoint.Host == "localhost")
         {
-            kestrel.ListenLocalhost(place.Port, configure);
+            kestrel.ListenLocalhost(endpoint.Port, configure);
         }
         else
         {
-            kestrel.Listen(FindAddress(place.Host), place.Port, configure);
+            kestrel.Listen(FindAddress(endpoint.Host), endpoint.Port, configure);
         }
     }
 
     private static IPAddress FindAddress(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? address : Dns.GetHostAddresses(host)[0];
 
-    private static string Explain(string flag, HostPort place, SocketException error) => error.SocketErrorCode switch
+    private static string Explain(string flag, HostPort endpoint, SocketException error) => error.SocketErrorCode switch
     {
         SocketError.AddressAlreadyInUse =>
             $"another program uses this port. Stop that one ('ss -ltnp' lists them), or choose another port, such as {flag} "
-            + $"{place with { Port = place.Port < 60_000 ? place.Port + 10 : place.Port - 10 }}",
+            + $"{endpoint with { Port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10 }}",
         SocketError.AddressNotAvailable =>
             "this machine has no such address. Use one that 'ip address' shows, or 0.0.0.0 for all of them. In a cloud, the "
             + "public address belongs to the network",

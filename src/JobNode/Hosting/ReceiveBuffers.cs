@@ -17,7 +17,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     public const int LargeBytes = 128 << 10;
 
     /// <summary>32 MiB: enough for the uploads that all lanes of several cores hash, and for those that are next.</summary>
-    public const int LargeBlocksMax = 256;
+    public const int MaxLargeBlocks = 256;
 
     public static readonly TimeSpan TrimInterval = TimeSpan.FromSeconds(30);
 
@@ -57,7 +57,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     {
         lock (_lock)
         {
-            if (_rented == LargeBlocksMax)
+            if (_rented == MaxLargeBlocks)
             {
                 return MemoryPool<byte>.Shared.Rent(SmallBytes);
             }

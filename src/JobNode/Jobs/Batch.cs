@@ -14,7 +14,7 @@ internal readonly struct Label : ITableItem
     public UInt128 Batch { get; init; }
 
     /// <summary>The job's place in the batch.</summary>
-    public ulong Place { get; init; }
+    public ulong Sequence { get; init; }
 
     /// <summary>The slot of its <see cref="LongName"/> plus 1; 0 for none. Not part of the hash, because slots differ between
     /// nodes.</summary>
@@ -23,7 +23,7 @@ internal readonly struct Label : ITableItem
     UInt128 ITableItem.Key => Job;
 
     public UInt128 Hash() =>
-        new StateHash(StateHash.ItemKind.Label).Add(Job).Add(Batch).Add(Place).AddBytes(Name).Finish();
+        new StateHash(StateHash.ItemKind.Label).Add(Job).Add(Batch).Add(Sequence).AddBytes(Name).Finish();
 }
 
 /// <summary>The end of a job's name that is too long for its label.</summary>
@@ -31,11 +31,11 @@ internal readonly struct LongName : ITableItem
 {
     public UInt128 Job { get; init; }
 
-    public TextRest Rest { get; init; }
+    public TextOverflow Overflow { get; init; }
 
     UInt128 ITableItem.Key => Job;
 
-    public UInt128 Hash() => new StateHash(StateHash.ItemKind.LongName).Add(Job).AddBytes(Rest).Finish();
+    public UInt128 Hash() => new StateHash(StateHash.ItemKind.LongName).Add(Job).AddBytes(Overflow).Finish();
 }
 
 /// <summary>A group of jobs. It exists as long as any of its jobs does.</summary>
@@ -46,15 +46,15 @@ internal readonly struct BatchRecord : ITableItem
 
     public ShortText Name { get; init; }
 
-    public TextRest NameRest { get; init; }
+    public TextOverflow NameOverflow { get; init; }
 
     /// <summary>The place for its next job.</summary>
-    public ulong Next { get; init; }
+    public ulong NextSequence { get; init; }
 
     public UInt128 Hash()
     {
-        StateHash hash = new StateHash(StateHash.ItemKind.Batch).Add(Key).Add(Next).AddBytes(Name);
-        return (Name.HasRest ? hash.AddBytes(NameRest) : hash).Finish();
+        StateHash hash = new StateHash(StateHash.ItemKind.Batch).Add(Key).Add(NextSequence).AddBytes(Name);
+        return (Name.HasOverflow ? hash.AddBytes(NameOverflow) : hash).Finish();
     }
 }
 
@@ -78,15 +78,15 @@ internal sealed class Batch
     public int this[JobState state] => _counts[(int)state];
 
     /// <summary>Counts the job at this place in <see cref="Jobs"/>: 1 adds it, and -1 takes it out.</summary>
-    public void Count(in JobRecord job, ulong place, int change)
+    public void UpdateCounts(in JobRecord job, ulong sequence, int delta)
     {
-        Jobs.SetState(place, change > 0 ? job.State : JobState.None);
-        _counts[(int)job.State] += change;
-        Paused += job.IsPaused ? change : 0;
+        Jobs.SetState(sequence, delta > 0 ? job.State : JobState.None);
+        _counts[(int)job.State] += delta;
+        Paused += job.IsPaused ? delta : 0;
         if (job.State != JobState.Cancelled)
         {
-            Iterations += change * (Int128)job.Iterations;
-            IterationsDone += change * (Int128)(job.State == JobState.Pending ? job.Done : job.Iterations);
+            Iterations += delta * (Int128)job.Iterations;
+            IterationsDone += delta * (Int128)(job.State == JobState.Pending ? job.Done : job.Iterations);
         }
     }
 }

@@ -8,10 +8,10 @@ namespace JobNode.Jobs;
 /// </summary>
 internal sealed class ClientNames
 {
-    private readonly string[]?[] _names = new string[Limits.ClientsMax][];
+    private readonly string[]?[] _names = new string[Limits.MaxClients][];
 
     /// <summary>All names, those of each number from the first to the latest.</summary>
-    public IEnumerable<ClientName> All => Enumerable.Range(0, Limits.ClientsMax).SelectMany(
+    public IEnumerable<ClientName> All => Enumerable.Range(0, Limits.MaxClients).SelectMany(
         client => Of(client).Reverse().Select(name => new ClientName { Client = (uint)client, Name = name }));
 
     /// <summary>The names of the clients with this number, the latest first.</summary>
@@ -19,10 +19,10 @@ internal sealed class ClientNames
 
     public void Add(int client, string name)
     {
-        IReadOnlyList<string> known = Of(client);
-        if (name.Length > 0 && !known.Contains(name))
+        IReadOnlyList<string> existing = Of(client);
+        if (name.Length > 0 && !existing.Contains(name))
         {
-            _names[client] = [name, .. known.Take(Limits.NamesPerClientMax - 1)];
+            _names[client] = [name, .. existing.Take(Limits.MaxNamesPerClient - 1)];
         }
     }
 

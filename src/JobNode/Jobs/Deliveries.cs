@@ -14,7 +14,7 @@ internal static class Deliveries
     /// <summary>Whether a pull of these batches would find anything now. If a lease has just ended, it should look.</summary>
     public static bool HasResults(this JobTables tables, UInt128[] batches, long nowMs)
     {
-        bool hasResults = tables.Pulls.NextEnd?.EndMs <= nowMs;
+        bool hasResults = tables.Pulls.NextExpiry?.ExpiryMs <= nowMs;
         foreach (UInt128 batch in batches)
         {
             hasResults = hasResults || tables.HasResults(batch);
@@ -25,17 +25,17 @@ internal static class Deliveries
 
     public static bool HasResults(this JobTables tables, UInt128 batch)
     {
-        (SequenceQueue? queue, JobState state) = tables.QueueOfResults(batch);
-        return queue?.TryNext(0, out _, out _, state, isFree: true) == true;
+        (SequenceQueue? queue, JobState state) = tables.ResultQueueOf(batch);
+        return queue?.TryNext(0, out _, out _, state, skipHidden: true) == true;
     }
 
     /// <summary>On the leader, resolves the key of a pull. Returns its outcome if it would change nothing, and so need not be
     /// logged; null for all other commands.</summary>
-    public static Outcome? AnswerIdle(this JobTables tables, Command command, long nowMs)
+    public static Outcome? ShortCircuit(this JobTables tables, Command command, long nowMs)
     {
-        if (OldForms.Has(command))
+        if (LegacyKeys.HasAny(command))
         {
-            OldForms.ChooseKey(tables, command);
+            LegacyKeys.ResolveKey(tables, command);
         }
 
         if ((command.Pull ?? command.Lease?.Pull) is not { } pull)
@@ -43,21 +43,21 @@ internal static class Deliveries
             return null;
         }
 
-        PullRecord? known = tables.ResolveKey(pull, nowMs);
-        if (known is { } record && (record.Kind == PullKind.Ended || !PullAge.Admit(command, record, nowMs)))
+        PullRecord? existing = tables.ResolveKey(pull, nowMs);
+        if (existing is { } record && (record.Kind == PullKind.Ended || !PullAge.TryPassFence(command, record, nowMs)))
         {
             return new Outcome { IsOver = true };
         }
 
-        if (known is { EmptyNumber: 0 })
+        if (existing is { EmptyPullId: 0 })
         {
             // It repeats an answer with results.
             return null;
         }
 
-        ulong emptyPull = known?.EmptyNumber ?? 0;
-        bool isFenced = known is not null && emptyPull != pull.Again && (command.Lease is null || pull.IsOnce);
-        return isFenced || (pull.MayForget && !tables.HasResults(OldForms.BatchesOf(pull), nowMs))
+        ulong emptyPull = existing?.EmptyPullId ?? 0;
+        bool isFenced = existing is not null && emptyPull != pull.Again && (command.Lease is null || pull.IsOnce);
+        return isFenced || (pull.MayForget && !tables.HasResults(LegacyKeys.BatchKeysOf(pull), nowMs))
             ? new Outcome { EmptyPull = emptyPull }
             : null;
     }
@@ -72,29 +72,29 @@ internal static class Deliveries
     {
         UInt128 key = command.Key.ToUInt128();
         long timeMs = tables.LastTimeMs + (leaseMs ?? 0);
-        int known = tables.Pulls.Records.Find(key);
-        ulong emptyPull = known < 0 ? 0 : tables.Pulls.Records[known].EmptyNumber;
-        if (known >= 0 && (emptyPull == 0 || (leaseMs is null && command.Again != emptyPull)))
+        int pullSlot = tables.Pulls.Records.Find(key);
+        ulong emptyPull = pullSlot < 0 ? 0 : tables.Pulls.Records[pullSlot].EmptyPullId;
+        if (pullSlot >= 0 && (emptyPull == 0 || (leaseMs is null && command.Again != emptyPull)))
         {
-            if (leaseMs is not null && tables.Pulls.Records[known].Kind == PullKind.Leased)
+            if (leaseMs is not null && tables.Pulls.Records[pullSlot].Kind == PullKind.Leased)
             {
-                tables.Pulls.Renew(known, timeMs);
+                tables.Pulls.Renew(pullSlot, timeMs);
             }
 
-            return tables.Repeat(tables.Pulls.Records[known]);
+            return tables.Replay(tables.Pulls.Records[pullSlot]);
         }
 
-        ulong firstJob = (leaseMs is null ? tables.Pulled : tables.Leases.Held).Next;
+        ulong firstJob = (leaseMs is null ? tables.Pulled : tables.Leases.Active).Next;
         var outcome = new Outcome();
         foreach (int slot in tables.FindResults(command))
         {
             if (leaseMs is null)
             {
-                tables.Take(slot);
+                tables.MarkPulled(slot);
             }
             else
             {
-                tables.Hold(slot);
+                tables.LeaseResult(slot);
             }
 
             outcome.Jobs.Add(tables.ToNamedJob(tables.Jobs[slot]));
@@ -102,9 +102,9 @@ internal static class Deliveries
 
         if (leaseMs is null || outcome.Jobs.Count > 0)
         {
-            if (known >= 0)
+            if (pullSlot >= 0)
             {
-                tables.Pulls.Forget(known);
+                tables.Pulls.Remove(pullSlot);
             }
 
             tables.Pulls.Add(new PullRecord
@@ -112,9 +112,9 @@ internal static class Deliveries
                 Key = key,
                 TimeMs = timeMs,
                 FirstJob = firstJob,
-                Jobs = (uint)outcome.Jobs.Count,
+                JobCount = (uint)outcome.Jobs.Count,
                 Kind = leaseMs is null ? PullKind.Taken : PullKind.Leased,
-                Client = outcome.Jobs.Count == 0 ? default : tables.NoteConsumer(command.Client),
+                Client = outcome.Jobs.Count == 0 ? default : tables.RecordConsumer(command.Client),
             });
             outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? tables.Pulls.Empty.Next : 0;
         }
@@ -125,13 +125,13 @@ internal static class Deliveries
     /// <summary>Takes results out of the queue, whoever holds them. The outcome has those that this command took.</summary>
     public static Outcome Acknowledge(this JobTables tables, Acknowledgement command)
     {
-        Invariant.That(command.Jobs.Count is >= 1 and <= Limits.PullTopMax, "an acknowledgement is within its limit");
+        Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "an acknowledgement is within its limit");
         UInt128 key = command.Key.ToUInt128();
         Invariant.That(key != UInt128.Zero, "an acknowledgement has a key");
-        int known = tables.Pulls.Records.Find(key);
-        if (known >= 0)
+        int pullSlot = tables.Pulls.Records.Find(key);
+        if (pullSlot >= 0)
         {
-            return tables.Repeat(tables.Pulls.Records[known]);
+            return tables.Replay(tables.Pulls.Records[pullSlot]);
         }
 
         ulong firstJob = tables.Pulled.Next;
@@ -141,7 +141,7 @@ internal static class Deliveries
             int slot = tables.Jobs.Find(id.ToUInt128());
             if (slot >= 0 && tables.Jobs[slot].State == JobState.Completed)
             {
-                tables.Take(slot);
+                tables.MarkPulled(slot);
                 outcome.Jobs.Add(new Job { Id = id });
             }
         }
@@ -153,8 +153,8 @@ internal static class Deliveries
                 Key = key,
                 TimeMs = tables.LastTimeMs,
                 FirstJob = firstJob,
-                Jobs = (uint)outcome.Jobs.Count,
-                Client = tables.NoteConsumer(command.Client),
+                JobCount = (uint)outcome.Jobs.Count,
+                Client = tables.RecordConsumer(command.Client),
             });
         }
 
@@ -163,15 +163,15 @@ internal static class Deliveries
 
     /// <summary>Ends the leases whose time is over. The next call continues if they are too many.</summary>
     /// <returns>False if there were none.</returns>
-    public static bool EndLeases(this JobTables tables)
+    public static bool ExpireLeases(this JobTables tables)
     {
-        int left = Limits.PullTopMax;
-        while (left > 0 && tables.Pulls.NextEnd is { } next && next.EndMs <= tables.LastTimeMs)
+        int budget = Limits.MaxJobsPerCommand;
+        while (budget > 0 && tables.Pulls.NextExpiry is { } next && next.ExpiryMs <= tables.LastTimeMs)
         {
-            left -= tables.EndLease(tables.Pulls.Records.Find(next.Pull));
+            budget -= tables.EndLease(tables.Pulls.Records.Find(next.Pull));
         }
 
-        return left < Limits.PullTopMax;
+        return budget < Limits.MaxJobsPerCommand;
     }
 
     /// <summary>Finds the record of a pull's key. A reusable key whose lease has ended is replaced by one derived from it, under
@@ -180,44 +180,44 @@ internal static class Deliveries
     {
         while (tables.Pulls.Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
         {
-            PullRecord known = tables.Pulls.Records[slot];
-            if (pull.IsOnce || known.Kind == PullKind.Taken || (known.Kind == PullKind.Leased && known.TimeMs > nowMs))
+            PullRecord existing = tables.Pulls.Records[slot];
+            if (pull.IsOnce || existing.Kind == PullKind.Taken || (existing.Kind == PullKind.Leased && existing.TimeMs > nowMs))
             {
-                return known;
+                return existing;
             }
 
-            pull.Key = new StateHash(StateHash.ItemKind.Pull).Add(known.Key).Add((ulong)known.TimeMs).Finish().ToBytes();
+            pull.Key = new StateHash(StateHash.ItemKind.Pull).Add(existing.Key).Add((ulong)existing.TimeMs).Finish().ToBytes();
         }
 
         return null;
     }
 
     /// <summary>The queue with the results of a batch, or of all jobs if the key is zero, and the state to look for.</summary>
-    private static (SequenceQueue? Queue, JobState State) QueueOfResults(this JobTables tables, UInt128 batch) =>
+    private static (SequenceQueue? Queue, JobState State) ResultQueueOf(this JobTables tables, UInt128 batch) =>
         batch == UInt128.Zero ? (tables.Completed, JobState.None) : (tables.Labels.FindBatch(batch)?.Jobs, JobState.Completed);
 
     /// <summary>Finds the results that a pull may have. The caller takes each before it asks for the next.</summary>
     private static IEnumerable<int> FindResults(this JobTables tables, Pull command)
     {
-        (SequenceQueue? queue, JobState state) = tables.QueueOfResults(command.BatchKey.ToUInt128());
-        ulong at = queue is null ? 0 : command.Newest ? queue.End : queue.First;
-        for (uint left = command.Top;
-            left > 0 && queue?.TryStep(command.Newest, ref at, out int slot, state, isFree: true) == true;
-            left--)
+        (SequenceQueue? queue, JobState state) = tables.ResultQueueOf(command.BatchKey.ToUInt128());
+        ulong cursor = queue is null ? 0 : command.Newest ? queue.End : queue.First;
+        for (uint budget = command.Top;
+            budget > 0 && queue?.TryStep(command.Newest, ref cursor, out int slot, state, skipHidden: true) == true;
+            budget--)
         {
             yield return slot;
         }
     }
 
-    private static void Take(this JobTables tables, int slot) =>
-        tables.Move(slot, tables.Jobs[slot] with { State = JobState.Pulled });
+    private static void MarkPulled(this JobTables tables, int slot) =>
+        tables.Transition(slot, tables.Jobs[slot] with { State = JobState.Pulled });
 
     /// <summary>Remembers the name of a client that gets results.</summary>
     /// <returns>Its <see cref="PullRecord.Client"/>.</returns>
-    private static ushort NoteConsumer(this JobTables tables, ClientName? client)
+    private static ushort RecordConsumer(this JobTables tables, ClientName? client)
     {
         // Earlier versions do not read it, so it must never stop a node.
-        if (client is not { Client: < Limits.ClientsMax })
+        if (client is not { Client: < Limits.MaxClients })
         {
             return 0;
         }
@@ -227,13 +227,13 @@ internal static class Deliveries
     }
 
     /// <summary>The results that a pull has, or still holds.</summary>
-    private static Outcome Repeat(this JobTables tables, in PullRecord pull)
+    private static Outcome Replay(this JobTables tables, in PullRecord pull)
     {
-        var outcome = new Outcome { EmptyPull = pull.EmptyNumber };
-        SequenceQueue queue = pull.Kind == PullKind.Leased ? tables.Leases.Held : tables.Pulled;
-        for (ulong place = pull.FirstJob; place < pull.EndJob; place++)
+        var outcome = new Outcome { EmptyPull = pull.EmptyPullId };
+        SequenceQueue queue = pull.Kind == PullKind.Leased ? tables.Leases.Active : tables.Pulled;
+        for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
         {
-            if (queue.SlotAt(place) is >= 0 and int slot)
+            if (queue.SlotAt(sequence) is >= 0 and int slot)
             {
                 outcome.Jobs.Add(tables.ToNamedJob(tables.Jobs[slot]));
             }

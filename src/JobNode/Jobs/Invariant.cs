@@ -10,20 +10,20 @@ internal static class Invariant
     /// <exception cref="InvariantException">The belief does not hold.</exception>
     [StackTraceHidden]
     public static void That(
-        [DoesNotReturnIf(false)] bool holds,
-        string belief,
+        [DoesNotReturnIf(false)] bool condition,
+        string message,
         [CallerFilePath] string file = "",
         [CallerLineNumber] int line = 0)
     {
-        if (!holds)
+        if (!condition)
         {
-            Fail(belief, file, line);
+            Fail(message, file, line);
         }
     }
 
     [DoesNotReturn]
-    private static void Fail(string belief, string file, int line) =>
-        throw new InvariantException($"{belief} ({Path.GetFileName(file)}:{line})");
+    private static void Fail(string message, string file, int line) =>
+        throw new InvariantException($"{message} ({Path.GetFileName(file)}:{line})");
 }
 
 /// <summary>An invariant does not hold, because of a bug or a broken machine.</summary>

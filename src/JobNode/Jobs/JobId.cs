@@ -12,10 +12,10 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
     /// millisecond (RFC 9562, 6.2, method 3) keep the jobs of a call in their order.</summary>
     public static JobId Create(DateTimeOffset now)
     {
-        ulong part = (ulong)(now.Ticks % TimeSpan.TicksPerMillisecond) * (1 << 12) / TimeSpan.TicksPerMillisecond;
-        ulong first = ((ulong)now.ToUnixTimeMilliseconds() << 16) | 0x7000 | part;
-        ulong last = (1UL << 63) | (ulong)Random.Shared.NextInt64(1L << 62);
-        return new JobId(new UInt128(first, last));
+        ulong subMs = (ulong)(now.Ticks % TimeSpan.TicksPerMillisecond) * (1 << 12) / TimeSpan.TicksPerMillisecond;
+        ulong high = ((ulong)now.ToUnixTimeMilliseconds() << 16) | 0x7000 | subMs;
+        ulong low = (1UL << 63) | (ulong)Random.Shared.NextInt64(1L << 62);
+        return new JobId(new UInt128(high, low));
     }
 
     public static JobId From(ByteString bytes) => new(bytes.ToUInt128());
@@ -34,13 +34,13 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
     /// <summary>Reads the last digits of an id, with or without hyphens. Fewer than six would match parts of names by
     /// chance.</summary>
     /// <returns>The digits, and a mask for their place in an id; a mask of zero if the text is something else.</returns>
-    public static (UInt128 End, UInt128 Mask) ParseEnd(string text)
+    public static (UInt128 Suffix, UInt128 Mask) ParseSuffix(string text)
     {
-        const int DigitsMin = 6, DigitsMax = 32, BitsPerDigit = 4;
+        const int MinDigits = 6, MaxDigits = 32, BitsPerDigit = 4;
         string digits = text.Trim().Replace("-", "", StringComparison.Ordinal);
-        return digits.Length is >= DigitsMin and <= DigitsMax
-            && UInt128.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out UInt128 end)
-                ? (end, UInt128.MaxValue >> (BitsPerDigit * (DigitsMax - digits.Length)))
+        return digits.Length is >= MinDigits and <= MaxDigits
+            && UInt128.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out UInt128 suffix)
+                ? (suffix, UInt128.MaxValue >> (BitsPerDigit * (MaxDigits - digits.Length)))
                 : default;
     }
 
@@ -58,7 +58,7 @@ internal readonly record struct JobId(UInt128 Value) : IComparable<JobId>
 }
 
 /// <summary>Converts 128-bit numbers to and from their form in messages: 16 bytes, or none for zero.</summary>
-internal static class ByteStringNumbers
+internal static class UInt128Extensions
 {
     public static UInt128 ToUInt128(this ByteString bytes) => ToUInt128(bytes.Span);
 

@@ -30,13 +30,13 @@ internal readonly record struct JobRecord : ITableItem
     public long FinishedMs { get; init; }
 
     /// <summary>Its place in the queue for its state (and, while pending, for its client and priority).</summary>
-    public ulong Place { get; init; }
+    public ulong Sequence { get; init; }
 
     /// <summary>The slot of its idempotency key plus 1; 0 for none. Not part of the hash, because slots differ between
     /// nodes.</summary>
     public int KeySlot { get; init; }
 
-    /// <summary>The number of the client that sent it, below <see cref="Limits.ClientsMax"/>.</summary>
+    /// <summary>The number of the client that sent it, below <see cref="Limits.MaxClients"/>.</summary>
     public ushort Client { get; init; }
 
     private byte StateByte { get; init; }
@@ -64,7 +64,7 @@ internal readonly record struct JobRecord : ITableItem
     }
 
     /// <summary>The priority that it has before the jobs of other clients.</summary>
-    public int Rank => Overtakes ? Priority : 0;
+    public int GlobalPriority => Overtakes ? Priority : 0;
 
     /// <summary>Whether its checkpoints are kept (<see cref="Proofs"/>).</summary>
     public bool HasProof
@@ -81,11 +81,11 @@ internal readonly record struct JobRecord : ITableItem
     }
 
     /// <summary>The most points that its proof may have.</summary>
-    public int ProofPointsMax => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.ProofPointsMax);
+    public int MaxProofPoints => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.MaxProofPoints);
 
     /// <summary>How many jobs it counts as against the limits, because each point of a proof takes as much memory as a
     /// job.</summary>
-    public int Weight => HasProof ? 1 + ProofPointsMax : 1;
+    public int Weight => HasProof ? 1 + MaxProofPoints : 1;
 
     UInt128 ITableItem.Key => Id;
 
@@ -96,7 +96,7 @@ internal readonly record struct JobRecord : ITableItem
         .Add(Iterations)
         .Add((ulong)EnqueuedMs)
         .Add((ulong)FinishedMs)
-        .Add(Place)
+        .Add(Sequence)
         .Add(((ulong)Client << 16) | ((ulong)StateByte << 8) | PriorityByte)
         .Finish();
 

@@ -13,7 +13,7 @@ internal sealed class JobSnapshot
     private readonly SnapshotHeader _header;
 
     /// <summary>The messages after the header, which are created while they are written.</summary>
-    private readonly IEnumerable<IMessage>[] _parts;
+    private readonly IEnumerable<IMessage>[] _sections;
 
     public JobSnapshot(JobTables tables)
     {
@@ -22,7 +22,7 @@ internal sealed class JobSnapshot
         {
             LastTimeMs = tables.LastTimeMs,
             DifferentResults = tables.DifferentResults,
-            HasOldKeys = tables.HasOldKeys,
+            HasOldKeys = tables.HasLegacyKeys,
             Digest = tables.Digest.ToBytes(),
             Jobs = (uint)tables.Jobs.Count,
             Pulls = (uint)tables.Pulls.Records.Count,
@@ -32,25 +32,25 @@ internal sealed class JobSnapshot
             ProofPoints = (uint)tables.Proofs.Points.Count,
         };
         _header.Quarantined.Add(tables.Quarantined);
-        _header.Queues.Add(tables.UsedQueues.Select(number => new QueuePlaces
+        _header.Queues.Add(tables.UsedQueues.Select(index => new QueueRange
         {
-            Number = (uint)number,
-            First = tables.QueueAt(number)!.First,
-            Next = tables.QueueAt(number)!.Next,
+            Number = (uint)index,
+            First = tables.QueueAt(index)!.First,
+            Next = tables.QueueAt(index)!.Next,
         }));
         _header.Pauses.Add(tables.Pauses.All);
-        _header.Clients.Add(tables.Senders.All);
+        _header.Clients.Add(tables.Producers.All);
         _header.Consumers.Add(tables.Consumers.All);
 
         FrozenChunks<KeyRecord> keys = tables.Keys.Freeze();
         FrozenChunks<LongName> longNames = tables.Labels.LongNames.Freeze();
-        Dictionary<UInt128, ulong> firstPlaces = tables.Labels.FirstPlaces;
-        _parts =
+        Dictionary<UInt128, ulong> firstSequences = tables.Labels.FirstSequences;
+        _sections =
         [
             ToMessages(tables.Jobs.Freeze(), record =>
             {
                 Job job = record.ToJob();
-                job.Place = record.Place;
+                job.Sequence = record.Sequence;
                 if (record.KeySlot != 0)
                 {
                     KeyRecord key = keys[record.KeySlot - 1];
@@ -64,30 +64,30 @@ internal sealed class JobSnapshot
             {
                 Key = pull.Key.ToBytes(),
                 TimeMs = pull.TimeMs,
-                Place = pull.Place,
-                FirstPlace = pull.FirstJob,
-                Jobs = pull.Jobs,
+                Sequence = pull.Sequence,
+                FirstSequence = pull.FirstJob,
+                Jobs = pull.JobCount,
                 Kind = pull.Kind,
                 Client = pull.Client,
             }),
             ToMessages(tables.Labels.Batches.Freeze(), batch => new SnapshotBatch
             {
                 Key = batch.Key.ToBytes(),
-                Name = batch.Name.ToString(batch.NameRest),
-                First = firstPlaces[batch.Key],
-                Next = batch.Next,
+                Name = batch.Name.ToString(batch.NameOverflow),
+                First = firstSequences[batch.Key],
+                Next = batch.NextSequence,
             }),
             ToMessages(tables.Labels.Records.Freeze(), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
-                Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Rest),
+                Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Overflow),
                 BatchKey = label.Batch.ToBytes(),
-                Place = label.Place,
+                Sequence = label.Sequence,
             }),
             ToMessages(tables.Leases.Records.Freeze(), lease => new SnapshotLease
             {
                 Job = lease.Job.ToBytes(),
-                Held = lease.HeldAt,
+                Held = lease.Sequence,
                 Deliveries = lease.Deliveries,
             }),
             ToMessages(tables.Proofs.Points.Freeze(), point => new SnapshotProofPoint
@@ -107,7 +107,7 @@ internal sealed class JobSnapshot
     public void Write(Stream destination)
     {
         using var output = new CodedOutputStream(destination, bufferSize: 1 << 16, leaveOpen: true);
-        foreach (IMessage message in _parts.SelectMany(part => part).Prepend(_header))
+        foreach (IMessage message in _sections.SelectMany(section => section).Prepend(_header))
         {
             output.WriteMessage(message);
         }
@@ -130,7 +130,7 @@ internal sealed class JobSnapshot
     private static IEnumerable<IMessage> ToMessages<T>(FrozenChunks<T> items, Func<T, IMessage> toMessage)
         where T : struct, ITableItem
     {
-        for (int slot = 0; slot < items.SlotsEnd; slot++)
+        for (int slot = 0; slot < items.SlotCount; slot++)
         {
             if (items[slot].Key != UInt128.Zero)
             {
@@ -142,70 +142,70 @@ internal sealed class JobSnapshot
     private static JobTables Read(MessageReader input)
     {
         var tables = new JobTables();
-        SnapshotHeader header = input.Next(SnapshotHeader.Parser);
-        Require(header.Jobs <= Limits.JobsHeldMax, "too many jobs");
+        SnapshotHeader header = input.ReadMessage(SnapshotHeader.Parser);
+        Require(header.Jobs <= Limits.MaxJobs, "too many jobs");
         tables.LastTimeMs = RequireTime(header.LastTimeMs);
         tables.DifferentResults = header.DifferentResults;
-        tables.HasOldKeys = header.HasOldKeys;
+        tables.HasLegacyKeys = header.HasOldKeys;
         tables.Quarantined.AddRange(header.Quarantined);
         foreach (Pause pause in header.Pauses)
         {
             Require(tables.Pauses.Add(pause) == Code.Ok, "the pauses are invalid");
         }
 
-        foreach ((ClientName client, ClientNames names) in header.Clients.Select(client => (client, tables.Senders))
+        foreach ((ClientName client, ClientNames names) in header.Clients.Select(client => (client, tables.Producers))
             .Concat(header.Consumers.Select(client => (client, tables.Consumers))))
         {
-            Require(client.Client < Limits.ClientsMax, "the number of a client is out of bounds");
+            Require(client.Client < Limits.MaxClients, "the number of a client is out of bounds");
             names.Add((int)client.Client, client.Name);
         }
 
-        foreach (QueuePlaces places in header.Queues)
+        foreach (QueueRange range in header.Queues)
         {
-            Require(places.Number < JobTables.AllQueueCount, "a queue number is out of bounds");
-            int number = (int)places.Number;
-            (tables.QueueAt(number) ?? tables.Pending.Open(number)).BeginRestore(places.First, places.Next);
+            Require(range.Number < JobTables.TotalQueueCount, "a queue number is out of bounds");
+            int index = (int)range.Number;
+            (tables.QueueAt(index) ?? tables.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
         }
 
-        for (uint left = header.Jobs; left > 0; left--)
+        for (uint remaining = header.Jobs; remaining > 0; remaining--)
         {
-            Readmit(tables, input);
+            RestoreJob(tables, input);
         }
 
         tables.Jobs.BuildIndex();
         tables.Keys.BuildIndex();
 
-        for (uint left = header.Pulls; left > 0; left--)
+        for (uint remaining = header.Pulls; remaining > 0; remaining--)
         {
-            SnapshotPull pull = input.Next(SnapshotPull.Parser);
+            SnapshotPull pull = input.ReadMessage(SnapshotPull.Parser);
             Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
-            Require(pull.Client <= Limits.ClientsMax, "the client of a pull is out of bounds");
+            Require(pull.Client <= Limits.MaxClients, "the client of a pull is out of bounds");
 
             // The time can be any number: correcting a wrong clock moves the end of a lease by as much as the clock was wrong.
             var record = new PullRecord(
-                pull.Key.ToUInt128(), pull.TimeMs, pull.Place, pull.FirstPlace, pull.Jobs, pull.Kind, (ushort)pull.Client);
+                pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, (ushort)pull.Client);
             Require(tables.Pulls.Restore(record), "a pull has an invalid place");
         }
 
         tables.Pulls.Records.BuildIndex();
 
-        for (uint left = header.Batches; left > 0; left--)
+        for (uint remaining = header.Batches; remaining > 0; remaining--)
         {
-            SnapshotBatch batch = input.Next(SnapshotBatch.Parser);
+            SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
             tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next);
         }
 
         int jobSlot = -1;
-        for (uint left = header.Labels; left > 0; left--)
+        for (uint remaining = header.Labels; remaining > 0; remaining--)
         {
-            input.NextFields();
+            input.ReadFields();
             var record = new Label
             {
                 Job = input.Bytes(SnapshotLabel.JobFieldNumber).ToUInt128(),
                 Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
-                Place = input.Number(SnapshotLabel.PlaceFieldNumber),
+                Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
             };
-            jobSlot = tables.Jobs.FindBeside(jobSlot, 1, record.Job);
+            jobSlot = tables.Jobs.FindAdjacent(jobSlot, 1, record.Job);
             Require(
                 jobSlot >= 0
                     && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
@@ -214,16 +214,16 @@ internal sealed class JobSnapshot
 
         tables.Labels.Records.BuildIndex();
         tables.Labels.LongNames.BuildIndex();
-        for (uint left = header.Leases; left > 0; left--)
+        for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
-            SnapshotLease lease = input.Next(SnapshotLease.Parser);
+            SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
             var record = new LeaseRecord(lease.Job.ToUInt128(), lease.Held, lease.Deliveries);
             Require(tables.RestoreLease(record), "a lease has no result, or an invalid place");
         }
 
-        for (uint left = header.ProofPoints; left > 0; left--)
+        for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
         {
-            SnapshotProofPoint point = input.Next(SnapshotProofPoint.Parser);
+            SnapshotProofPoint point = input.ReadMessage(SnapshotProofPoint.Parser);
             var digest = Digest512.From(point.Digest.Span);
             tables.Proofs.Points.Restore(
                 new ProofPoint(point.Job.ToUInt128(), point.Position, point.Previous, digest, (int)point.Count));
@@ -234,17 +234,17 @@ internal sealed class JobSnapshot
         return tables;
     }
 
-    private static void Readmit(JobTables tables, MessageReader input)
+    private static void RestoreJob(JobTables tables, MessageReader input)
     {
-        input.NextFields();
-        var state = (JobState)input.Number(Job.StateFieldNumber);
-        ulong priority = input.Number(Job.PriorityFieldNumber);
-        ulong client = input.Number(Job.ClientFieldNumber);
-        ulong done = input.Number(Job.DoneFieldNumber);
-        ulong iterations = input.Number(Job.IterationsFieldNumber);
+        input.ReadFields();
+        var state = (JobState)input.Varint(Job.StateFieldNumber);
+        ulong priority = input.Varint(Job.PriorityFieldNumber);
+        ulong client = input.Varint(Job.ClientFieldNumber);
+        ulong done = input.Varint(Job.DoneFieldNumber);
+        ulong iterations = input.Varint(Job.IterationsFieldNumber);
         Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
-        Require(priority <= Limits.PriorityMax, "a priority is out of bounds");
-        Require(client < Limits.ClientsMax, "a client is out of bounds");
+        Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
+        Require(client < Limits.MaxClients, "a client is out of bounds");
         Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
         var record = new JobRecord
         {
@@ -252,32 +252,32 @@ internal sealed class JobSnapshot
             Digest = Digest512.From(input.Bytes(Job.DigestFieldNumber)),
             Done = done,
             Iterations = iterations,
-            EnqueuedMs = RequireTime((long)input.Number(Job.EnqueuedMsFieldNumber)),
-            FinishedMs = RequireTime((long)input.Number(Job.FinishedMsFieldNumber)),
-            Place = input.Number(Job.PlaceFieldNumber),
+            EnqueuedMs = RequireTime((long)input.Varint(Job.EnqueuedMsFieldNumber)),
+            FinishedMs = RequireTime((long)input.Varint(Job.FinishedMsFieldNumber)),
+            Sequence = input.Varint(Job.SequenceFieldNumber),
             State = state,
             Priority = (int)priority,
             Client = (ushort)client,
-            Overtakes = input.Number(Job.OvertakesFieldNumber) != 0,
-            HasProof = input.Number(Job.HasProofFieldNumber) != 0,
-            IsPaused = input.Number(Job.IsPausedFieldNumber) != 0,
+            Overtakes = input.Varint(Job.OvertakesFieldNumber) != 0,
+            HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
+            IsPaused = input.Varint(Job.IsPausedFieldNumber) != 0,
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
-        Require(tables.Readmit(record, key, fingerprint), "a job has an invalid place");
+        Require(tables.Restore(record, key, fingerprint), "a job has an invalid place");
     }
 
-    private static void Require(bool holds, string otherwise)
+    private static void Require(bool condition, string reason)
     {
-        if (!holds)
+        if (!condition)
         {
-            throw new InvalidDataException($"the snapshot is damaged: {otherwise}");
+            throw new InvalidDataException($"the snapshot is damaged: {reason}");
         }
     }
 
     private static long RequireTime(long unixMs)
     {
-        Require(unixMs is >= 0 and <= Limits.TimeMsMax, "a time is out of bounds");
+        Require(unixMs is >= 0 and <= Limits.MaxTimeMs, "a time is out of bounds");
         return unixMs;
     }
 }

@@ -8,8 +8,8 @@ namespace JobNode.Jobs;
 /// entries give the same outcomes and the same <see cref="JobTables.Digest"/> on every node. Refusals are ordinary outcomes;
 /// broken invariants stop the process.
 /// </summary>
-/// <param name="jobsMax">The most jobs that it holds, including those under retention. Must be the same on all nodes.</param>
-internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
+/// <param name="maxJobs">The most jobs that it holds, including those under retention. Must be the same on all nodes.</param>
+internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
     /// <summary>The events of the entry that is being applied.</summary>
     private List<JobEvent> _events = [];
@@ -17,7 +17,7 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
     /// <summary>The state. A snapshot replaces it.</summary>
     public JobTables Tables { get; set; } = new();
 
-    public Applied Apply(Entry entry)
+    public ApplyResult Apply(Entry entry)
     {
         var outcomes = new Outcome[entry.Commands.Count];
         _events = new List<JobEvent>(outcomes.Length);
@@ -26,7 +26,7 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
             outcomes[i] = Apply(entry.Commands[i], entry.TimeMs);
         }
 
-        return new Applied(outcomes, _events);
+        return new ApplyResult(outcomes, _events);
     }
 
     private Outcome Apply(Command command, long timeMs)
@@ -50,8 +50,8 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
             Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
             Command.KindOneofCase.Release => Result(Release(command.Release)),
-            Command.KindOneofCase.TurnBack => Tables.TurnBack(timeMs),
-            Command.KindOneofCase.JumpMs => Jump(command.JumpMs),
+            Command.KindOneofCase.TurnBack => Tables.RewindClock(timeMs),
+            Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
             _ => throw new InvariantException($"unknown command {command.KindCase} of a newer jobnode; update this node"),
         };
     }
@@ -65,10 +65,10 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
     /// </summary>
     private Outcome Enqueue(Job command, bool hasProof)
     {
-        Invariant.That(command.Iterations is >= 1 and <= Limits.IterationsMax, "iterations are within bounds");
-        Invariant.That(command.Priority <= Limits.PriorityMax, "the priority is within bounds");
-        Invariant.That(command.Client < Limits.ClientsMax, "the client is within bounds");
-        Tables.Senders.Add((int)command.Client, command.ClientName);
+        Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
+        Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
+        Invariant.That(command.Client < Limits.MaxClients, "the client is within bounds");
+        Tables.Producers.Add((int)command.Client, command.ClientName);
         bool isComplete = command.Iterations == 1;
         UInt128 batch = command.BatchKey.ToUInt128();
         var job = new JobRecord
@@ -84,7 +84,7 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
             Client = (ushort)command.Client,
             Overtakes = command.Overtakes,
             HasProof = hasProof,
-            IsPaused = !isComplete && Tables.Pauses.Cover((int)command.Client, batch),
+            IsPaused = !isComplete && Tables.Pauses.Covers((int)command.Client, batch),
         };
         if (Tables.Jobs.Find(job.Id) >= 0)
         {
@@ -92,35 +92,35 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
         }
 
         UInt128 key = command.Key.ToUInt128();
-        int known = key == UInt128.Zero ? -1 : Tables.Keys.Find(key);
-        if (known >= 0)
+        int keySlot = key == UInt128.Zero ? -1 : Tables.Keys.Find(key);
+        if (keySlot >= 0)
         {
-            KeyRecord first = Tables.Keys[known];
-            return first.Fingerprint == KeyRecord.FingerprintOf(job)
-                ? new Outcome { Code = Code.Duplicate, Id = first.Job.ToBytes() }
+            KeyRecord original = Tables.Keys[keySlot];
+            return original.Fingerprint == KeyRecord.FingerprintOf(job)
+                ? new Outcome { Code = Code.Duplicate, Id = original.Job.ToBytes() }
                 : Result(Code.KeyReused);
         }
 
-        if (command.ClientJobsMax > 0 && Tables.HeldBy(job.Client) >= command.ClientJobsMax)
+        if (command.ClientJobsMax > 0 && Tables.OutstandingOf(job.Client) >= command.ClientJobsMax)
         {
             return Result(Code.ClientFull);
         }
 
-        if (batch != UInt128.Zero && Tables.Labels.Batches.Count >= Limits.BatchesMax && Tables.Labels.FindBatch(batch) is null)
+        if (batch != UInt128.Zero && Tables.Labels.Batches.Count >= Limits.MaxBatches && Tables.Labels.FindBatch(batch) is null)
         {
             return Result(Code.TooManyBatches);
         }
 
-        while (Tables.Weight + job.Weight > jobsMax)
+        while (Tables.Weight + job.Weight > maxJobs)
         {
-            if (!Tables.MakeRoom())
+            if (!Tables.TryEvictEarly())
             {
                 return Result(Code.QueueFull);
             }
         }
 
-        Tables.Admit(job, key, command.Name, command.Batch, batch);
-        Note(isComplete ? JobEventKind.AddedFinished : JobEventKind.Added, job.Id);
+        Tables.Add(job, key, command.Name, command.Batch, batch);
+        Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();
     }
 
@@ -149,14 +149,14 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
                 return Code.DifferentResult;
         }
 
-        Tables.Move(slot, job with
+        Tables.Transition(slot, job with
         {
             Digest = result,
             Done = job.Iterations,
             FinishedMs = Tables.LastTimeMs,
             State = JobState.Completed,
         });
-        Note(JobEventKind.Finished, job.Id);
+        Emit(JobEventKind.Finished, job.Id);
         return Code.Ok;
     }
 
@@ -183,7 +183,7 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
         Tables.SetProgress(slot, Digest512.From(command.Digest.Span), command.Done);
         if (isRecall)
         {
-            Note(JobEventKind.Recalled, job.Id);
+            Emit(JobEventKind.Recalled, job.Id);
         }
 
         return Code.Ok;
@@ -192,36 +192,36 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
     /// <summary>Delivers results, after those of leases that are over have returned to the queue.</summary>
     private Outcome Deliver(Pull pull, uint? leaseMs = null)
     {
-        Invariant.That(pull.Top is >= 1 and <= Limits.PullTopMax, "a pull is within its limit");
+        Invariant.That(pull.Top is >= 1 and <= Limits.MaxJobsPerCommand, "a pull is within its limit");
         Invariant.That(pull.Key.ToUInt128() != UInt128.Zero, "a pull has a key");
-        Invariant.That(leaseMs is null or (>= 1 and <= Limits.LeaseMsMax), "a lease is within its limit");
-        if (Tables.EndLeases())
+        Invariant.That(leaseMs is null or (>= 1 and <= Limits.MaxLeaseMs), "a lease is within its limit");
+        if (Tables.ExpireLeases())
         {
-            Note(JobEventKind.Returned, default);
+            Emit(JobEventKind.Requeued, default);
         }
 
         return Tables.Deliver(pull, leaseMs);
     }
 
-    private Outcome Jump(long jumpMs)
+    private Outcome ApplyClockJump(long jumpMs)
     {
         Invariant.That(jumpMs > 0, "time jumps forward");
-        Tables.Pulls.MoveLeases(Tables.LastTimeMs, jumpMs);
+        Tables.Pulls.ShiftLeases(Tables.LastTimeMs, jumpMs);
         return new Outcome();
     }
 
     /// <summary>Cancels up to <c>Max</c> pending jobs of a batch. If it cancels fewer, none are left.</summary>
     private Outcome CancelBatch(CancelBatch command)
     {
-        Invariant.That(command.Max is >= 1 and <= Limits.PullTopMax, "a cancellation is within its limit");
+        Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a cancellation is within its limit");
         if (Tables.Labels.FindBatch(command.BatchKey.ToUInt128()) is not { } batch)
         {
             return Result(Code.UnknownBatch);
         }
 
         var outcome = new Outcome();
-        for (ulong at = 0; outcome.Changed < command.Max
-            && batch.Jobs.TryNext(at, out at, out int slot, JobState.Pending); outcome.Changed++)
+        for (ulong sequence = 0; outcome.Changed < command.Max
+            && batch.Jobs.TryNext(sequence, out sequence, out int slot, JobState.Pending); outcome.Changed++)
         {
             Cancel(new JobId(Tables.Jobs[slot].Id));
         }
@@ -233,8 +233,8 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
     /// <returns>How many of them are now as they should be, so that a repeated command has the same outcome.</returns>
     private Outcome Change(Change command)
     {
-        Invariant.That(command.Jobs.Count <= Limits.PullTopMax, "a change is within its limit");
-        Invariant.That(command.Priority <= Limits.PriorityMax, "the priority is within bounds");
+        Invariant.That(command.Jobs.Count <= Limits.MaxJobsPerCommand, "a change is within its limit");
+        Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
         return new Outcome { Changed = (uint)command.Jobs.Count(id => Change(command, JobId.From(id))) };
     }
 
@@ -259,18 +259,18 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
                 return true;
             }
 
-            Tables.Prioritize(slot, (int)command.Priority, command.Overtakes);
+            Tables.SetPriority(slot, (int)command.Priority, command.Overtakes);
         }
         else if (job.IsPaused != (command.Kind == ChangeKind.Pause))
         {
-            Tables.Pause(slot, !job.IsPaused);
+            Tables.SetPaused(slot, !job.IsPaused);
         }
         else
         {
             return true;
         }
 
-        Note(JobEventKind.Changed, id.Value);
+        Emit(JobEventKind.Changed, id.Value);
         return true;
     }
 
@@ -289,41 +289,41 @@ internal sealed class JobStateMachine(int jobsMax = Limits.JobsHeldMax)
             return job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
         }
 
-        Tables.Move(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
-        Note(JobEventKind.Finished, job.Id);
+        Tables.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
+        Emit(JobEventKind.Finished, job.Id);
         return Code.Ok;
     }
 
     /// <summary>Puts a node in quarantine. If it is already there, the first reason stays.</summary>
     private Code Quarantine(Quarantine command)
     {
-        if (Tables.Quarantined.Exists(known => known.Node == command.Node))
+        if (Tables.Quarantined.Exists(existing => existing.Node == command.Node))
         {
             return Code.Duplicate;
         }
 
-        if (Tables.Quarantined.Count == Limits.QuarantinedMax)
+        if (Tables.Quarantined.Count == Limits.MaxQuarantined)
         {
             Tables.Quarantined.RemoveAt(0);
         }
 
         Tables.Quarantined.Add(new Quarantine(command) { SinceMs = Tables.LastTimeMs });
-        Note(JobEventKind.Quarantine, default);
+        Emit(JobEventKind.QuarantineChanged, default);
         return Code.Ok;
     }
 
     private Code Release(string node)
     {
-        if (Tables.Quarantined.RemoveAll(known => known.Node == node) == 0)
+        if (Tables.Quarantined.RemoveAll(existing => existing.Node == node) == 0)
         {
             return Code.Duplicate;
         }
 
-        Note(JobEventKind.Quarantine, default);
+        Emit(JobEventKind.QuarantineChanged, default);
         return Code.Ok;
     }
 
-    private void Note(JobEventKind kind, UInt128 id)
+    private void Emit(JobEventKind kind, UInt128 id)
     {
         // New jobs are read with a cursor, so a single event is enough for any number of them.
         if (kind != JobEventKind.Added || _events.Count == 0 || _events[^1].Kind != JobEventKind.Added)

@@ -11,19 +11,19 @@ namespace JobNode.Jobs;
 internal sealed class JobTables
 {
     /// <summary>Number of job queues: pending jobs by client and priority, completed, pulled, cancelled.</summary>
-    public const int QueueCount = PendingQueue.QueueCount + 3;
+    public const int JobQueueCount = PendingQueue.QueueCount + 3;
 
     /// <summary>Includes the two queues of pulls, and that of results under a lease.</summary>
-    public const int AllQueueCount = QueueCount + 3;
+    public const int TotalQueueCount = JobQueueCount + 3;
 
-    private readonly int[] _heldBy = new int[Limits.ClientsMax];
-    private readonly int[] _completedOf = new int[Limits.ClientsMax];
+    private readonly int[] _outstandingByClient = new int[Limits.MaxClients];
+    private readonly int[] _completedByClient = new int[Limits.MaxClients];
 
-    public JobTables() => Sent = new SentOrder(Jobs);
+    public JobTables() => ByEnqueueTime = new EnqueueTimeIndex(Jobs);
 
     public Table<JobRecord> Jobs { get; } = new();
 
-    public SentOrder Sent { get; }
+    public EnqueueTimeIndex ByEnqueueTime { get; }
 
     public Table<KeyRecord> Keys { get; } = new();
 
@@ -38,7 +38,7 @@ internal sealed class JobTables
     public Pauses Pauses { get; } = new();
 
     /// <summary>The clients that have sent jobs.</summary>
-    public ClientNames Senders { get; } = new();
+    public ClientNames Producers { get; } = new();
 
     /// <summary>The clients that have got results. They are not among the senders, because the jobs of a sender can be changed by
     /// its name only while no other one has the same number.</summary>
@@ -56,11 +56,11 @@ internal sealed class JobTables
     /// <summary>Nodes that get no work, oldest first.</summary>
     public List<Quarantine> Quarantined { get; } = [];
 
-    /// <summary>The latest time stamp applied, in Unix ms. It only goes back with <see cref="TurnBack"/>.</summary>
+    /// <summary>The latest time stamp applied, in Unix ms. It only goes back with <see cref="RewindClock"/>.</summary>
     public long LastTimeMs { get; set; }
 
     /// <summary>Whether the state began with a backup of version 0.1, whose keys have another form.</summary>
-    public bool HasOldKeys { get; set; }
+    public bool HasLegacyKeys { get; set; }
 
     /// <summary>How often a second result differed from the first.</summary>
     public ulong DifferentResults { get; set; }
@@ -69,10 +69,10 @@ internal sealed class JobTables
     public long Weight { get; private set; }
 
     /// <summary>Whether there is anything in the state that only nodes with leases and proofs understand.</summary>
-    public bool NeedsLeases => Leases.Held.Next > 0 || Proofs.Points.Count > 0;
+    public bool UsesLeases => Leases.Active.Next > 0 || Proofs.Points.Count > 0;
 
     /// <summary>Whether there is anything in the state that only nodes understand that can pause jobs.</summary>
-    public bool NeedsPauses => Pauses.All.Count > 0 || Pending.PausedCount > 0;
+    public bool UsesPauses => Pauses.All.Count > 0 || Pending.PausedCount > 0;
 
     /// <summary>
     /// A hash of everything that affects future outcomes. It does not include the log index, so equal states have the same
@@ -92,50 +92,50 @@ internal sealed class JobTables
 
     /// <summary>Numbers of the queues that have ever been used.</summary>
     public IEnumerable<int> UsedQueues => Pending.Used.Concat(
-        Enumerable.Range(PendingQueue.QueueCount, AllQueueCount - PendingQueue.QueueCount)
-            .Where(number => QueueAt(number)!.Next > 0));
+        Enumerable.Range(PendingQueue.QueueCount, TotalQueueCount - PendingQueue.QueueCount)
+            .Where(index => QueueAt(index)!.Next > 0));
 
     /// <summary>Returns the queue with this number, or null if it is for pending jobs and was never used.</summary>
-    public SequenceQueue? QueueAt(int number) => (number - PendingQueue.QueueCount) switch
+    public SequenceQueue? QueueAt(int index) => (index - PendingQueue.QueueCount) switch
     {
-        < 0 => Pending[number],
+        < 0 => Pending[index],
         0 => Completed,
         1 => Pulled,
         2 => Cancelled,
-        3 => Pulls.Found,
+        3 => Pulls.NonEmpty,
         4 => Pulls.Empty,
-        _ => Leases.Held,
+        _ => Leases.Active,
     };
 
     /// <summary>Number of a client's unfinished or unpulled jobs, counted like <see cref="Weight"/>.</summary>
-    public int HeldBy(int client) => _heldBy[client];
+    public int OutstandingOf(int client) => _outstandingByClient[client];
 
     /// <summary>Number of a client's results that nobody has pulled yet.</summary>
-    public int CompletedOf(int client) => _completedOf[client];
+    public int CompletedOf(int client) => _completedByClient[client];
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
-    public void Admit(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default)
+    public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default)
     {
         if (key != UInt128.Zero)
         {
             job = job with { KeySlot = Keys.Add(new KeyRecord(key, KeyRecord.FingerprintOf(job), job.Id)) + 1 };
         }
 
-        job = job with { Place = QueueOf(job).Next };
+        job = job with { Sequence = QueueOf(job).Next };
         int slot = Jobs.Add(job);
-        Sent.Add(slot);
+        ByEnqueueTime.Add(slot);
         Weight += job.Weight;
         if (job.HasProof)
         {
-            Proofs.Add(job, before: 0);
+            Proofs.Add(job, previous: 0);
         }
 
         Labels.Add(slot, job.Id, name, batchKey, batch);
-        Join(slot, job);
+        AddToQueue(slot, job);
     }
 
     /// <summary>Restores a job from a snapshot. Returns false if its place is invalid.</summary>
-    public bool Readmit(JobRecord job, UInt128 key, UInt128 fingerprint)
+    public bool Restore(JobRecord job, UInt128 key, UInt128 fingerprint)
     {
         if (key != UInt128.Zero)
         {
@@ -143,20 +143,20 @@ internal sealed class JobTables
         }
 
         int slot = Jobs.Restore(job);
-        Sent.Add(slot);
+        ByEnqueueTime.Add(slot);
         Weight += job.Weight;
-        CountHeld(job, 1);
-        bool isRestored = QueueOf(job).Restore(job.Place, slot);
+        UpdateCounts(job, 1);
+        bool isRestored = QueueOf(job).Restore(job.Sequence, slot);
         if (isRestored && job.IsPaused)
         {
-            ShowPause(job);
+            MarkPaused(job);
         }
 
         return isRestored;
     }
 
     /// <summary>Moves a job to the queue for its new state, which the record already has.</summary>
-    public void Move(int slot, JobRecord job)
+    public void Transition(int slot, JobRecord job)
     {
         JobRecord before = Jobs[slot];
         Invariant.That(
@@ -164,21 +164,21 @@ internal sealed class JobTables
                 or (JobState.Pending, JobState.Cancelled)
                 or (JobState.Completed, JobState.Pulled),
             "a job's change of state is allowed");
-        Leave(slot, before);
+        RemoveFromQueue(slot, before);
         if (job.HasProof && job.Done > before.Done)
         {
             Proofs.Add(job, before.Done);
         }
 
         job = job with { IsPaused = false };
-        Jobs.Replace(slot, job with { Place = Join(slot, job) });
+        Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
     /// <summary>Delivers a completed job under a lease.</summary>
-    public void Hold(int slot)
+    public void LeaseResult(int slot)
     {
-        Leases.Hold(slot, Jobs[slot].Id);
-        Mark(slot, isHeld: true);
+        Leases.Acquire(slot, Jobs[slot].Id);
+        MarkLeased(slot, isLeased: true);
     }
 
     /// <summary>Ends the lease of a pull. What it still holds can be pulled again, in its old place.</summary>
@@ -186,19 +186,19 @@ internal sealed class JobTables
     public int EndLease(int pullSlot)
     {
         PullRecord pull = Pulls.Records[pullSlot];
-        int held = 0;
-        for (ulong place = pull.FirstJob; place < pull.EndJob; place++)
+        int released = 0;
+        for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
         {
-            if (Leases.Held.SlotAt(place) is >= 0 and int slot)
+            if (Leases.Active.SlotAt(sequence) is >= 0 and int slot)
             {
-                Leases.GiveBack(slot, Jobs[slot].Id);
-                Mark(slot, isHeld: false);
-                held++;
+                Leases.Release(slot, Jobs[slot].Id);
+                MarkLeased(slot, isLeased: false);
+                released++;
             }
         }
 
-        Pulls.End(pullSlot);
-        return held;
+        Pulls.EndLease(pullSlot);
+        return released;
     }
 
     public void SetProgress(int slot, Digest512 digest, ulong done)
@@ -214,31 +214,31 @@ internal sealed class JobTables
     }
 
     /// <summary>Pauses or resumes a pending job, which keeps its place.</summary>
-    public void Pause(int slot, bool isPaused)
+    public void SetPaused(int slot, bool isPaused)
     {
         Update(slot, Jobs[slot] with { IsPaused = isPaused });
-        ShowPause(Jobs[slot]);
+        MarkPaused(Jobs[slot]);
     }
 
     /// <summary>Puts a pending job at the end of the queue for another priority.</summary>
-    public void Prioritize(int slot, int priority, bool overtakes)
+    public void SetPriority(int slot, int priority, bool overtakes)
     {
         JobRecord job = Jobs[slot];
-        Leave(slot, job);
+        RemoveFromQueue(slot, job);
         job = job with { Priority = priority, Overtakes = overtakes };
-        Jobs.Replace(slot, job with { Place = Join(slot, job) });
+        Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
     /// <summary>Removes a finished job, with its idempotency key and label.</summary>
-    public void Forget(int slot)
+    public void Evict(int slot)
     {
         JobRecord job = Jobs[slot];
         Invariant.That(job.State != JobState.Pending, "an unfinished job is never forgotten");
-        Leave(slot, job);
+        RemoveFromQueue(slot, job);
         Weight -= job.Weight;
         if (job.HasProof)
         {
-            Proofs.Forget(job);
+            Proofs.Remove(job);
         }
 
         if (job.KeySlot != 0)
@@ -246,8 +246,8 @@ internal sealed class JobTables
             Keys.Remove(job.KeySlot - 1);
         }
 
-        Labels.Forget(slot, job.Id);
-        Sent.Remove(slot);
+        Labels.Remove(slot, job.Id);
+        ByEnqueueTime.Remove(slot);
         Jobs.Remove(slot);
     }
 
@@ -261,28 +261,28 @@ internal sealed class JobTables
         }
 
         Leases.Records.Add(lease);
-        bool isHeld = lease.HeldAt > 0 && Leases.Held.Restore(lease.HeldAt - 1, slot);
-        if (isHeld)
+        bool isLeased = lease.Sequence > 0 && Leases.Active.Restore(lease.Sequence - 1, slot);
+        if (isLeased)
         {
-            Mark(slot, isHeld);
+            MarkLeased(slot, isLeased);
         }
 
-        return isHeld || lease.HeldAt == 0;
+        return isLeased || lease.Sequence == 0;
     }
 
     /// <summary>Makes this the latest time, and lets nothing be later. Leases keep the time that they have left.</summary>
-    public Outcome TurnBack(long timeMs)
+    public Outcome RewindClock(long timeMs)
     {
-        Pulls.TurnBack(timeMs, aheadMs: LastTimeMs - timeMs);
+        Pulls.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
         LastTimeMs = timeMs;
-        for (int slot = 0; slot < Jobs.SlotsEnd; slot++)
+        for (int slot = 0; slot < Jobs.SlotCount; slot++)
         {
             JobRecord job = Jobs[slot];
             if (job.EnqueuedMs > timeMs)
             {
-                Sent.Remove(slot);
+                ByEnqueueTime.Remove(slot);
                 Jobs.Replace(slot, job with { EnqueuedMs = timeMs, FinishedMs = Math.Min(job.FinishedMs, timeMs) });
-                Sent.Add(slot);
+                ByEnqueueTime.Add(slot);
             }
             else if (job.FinishedMs > timeMs)
             {
@@ -306,60 +306,60 @@ internal sealed class JobTables
     /// <summary>Changes a pending job that stays in its queue.</summary>
     private void Update(int slot, JobRecord job)
     {
-        CountHeld(Jobs[slot], -1);
+        UpdateCounts(Jobs[slot], -1);
         Jobs.Replace(slot, job);
-        CountHeld(job, 1);
+        UpdateCounts(job, 1);
     }
 
-    private ulong Join(int slot, in JobRecord job)
+    private ulong AddToQueue(int slot, in JobRecord job)
     {
-        CountHeld(job, 1);
-        ulong place = QueueOf(job).Append(slot);
+        UpdateCounts(job, 1);
+        ulong sequence = QueueOf(job).Append(slot);
         if (job.IsPaused)
         {
-            ShowPause(job with { Place = place });
+            MarkPaused(job with { Sequence = sequence });
         }
 
-        return place;
+        return sequence;
     }
 
     /// <summary>Lets searches for work pass over a paused job, or find it again.</summary>
-    private void ShowPause(in JobRecord job) =>
-        Pending.Of(job).SetState(job.Place, job.IsPaused ? SequenceQueue.Held : JobState.None);
+    private void MarkPaused(in JobRecord job) =>
+        Pending.QueueOf(job).SetState(job.Sequence, job.IsPaused ? SequenceQueue.Hidden : JobState.None);
 
-    private void Leave(int slot, in JobRecord job)
+    private void RemoveFromQueue(int slot, in JobRecord job)
     {
-        CountHeld(job, -1);
-        QueueOf(job).Remove(job.Place, slot);
-        ulong heldAt = job.State == JobState.Completed ? Leases.Forget(slot, job.Id) : 0;
-        if (heldAt > 0 && Pulls.FindHolder(heldAt - 1) is var pull && !Leases.HasAnyOf(Pulls.Records[pull]))
+        UpdateCounts(job, -1);
+        QueueOf(job).Remove(job.Sequence, slot);
+        ulong leaseSequence = job.State == JobState.Completed ? Leases.Remove(slot, job.Id) : 0;
+        if (leaseSequence > 0 && Pulls.FindByLease(leaseSequence - 1) is var pull && !Leases.HasActive(Pulls.Records[pull]))
         {
-            Pulls.End(pull);
+            Pulls.EndLease(pull);
         }
     }
 
-    private void Mark(int slot, bool isHeld)
+    private void MarkLeased(int slot, bool isLeased)
     {
         JobRecord job = Jobs[slot];
-        Completed.SetState(job.Place, isHeld ? SequenceQueue.Held : JobState.None);
-        Labels.Mark(job.Id, isHeld);
+        Completed.SetState(job.Sequence, isLeased ? SequenceQueue.Hidden : JobState.None);
+        Labels.MarkLeased(job.Id, isLeased);
     }
 
-    private void CountHeld(in JobRecord job, int change)
+    private void UpdateCounts(in JobRecord job, int delta)
     {
-        _heldBy[job.Client] += job.State is JobState.Pending or JobState.Completed ? change * job.Weight : 0;
-        _completedOf[job.Client] += job.State == JobState.Completed ? change : 0;
+        _outstandingByClient[job.Client] += job.State is JobState.Pending or JobState.Completed ? delta * job.Weight : 0;
+        _completedByClient[job.Client] += job.State == JobState.Completed ? delta : 0;
         if (job.State == JobState.Pending)
         {
-            Pending.CountIn(job, change);
+            Pending.UpdateCounts(job, delta);
         }
 
-        Labels.Count(job, change);
+        Labels.UpdateCounts(job, delta);
     }
 
     private SequenceQueue QueueOf(in JobRecord job) => job.State switch
     {
-        JobState.Pending => Pending.Of(job),
+        JobState.Pending => Pending.QueueOf(job),
         JobState.Completed => Completed,
         JobState.Pulled => Pulled,
         JobState.Cancelled => Cancelled,
@@ -372,13 +372,13 @@ internal sealed class JobTables
         foreach (Quarantine quarantine in Quarantined)
         {
             hash = Encoding.UTF8.GetBytes(quarantine.Node + quarantine.Reason)
-                .Aggregate(hash.Add((ulong)quarantine.SinceMs), (text, part) => text.Add((ulong)part));
+                .Aggregate(hash.Add((ulong)quarantine.SinceMs), (state, value) => state.Add((ulong)value));
         }
 
-        UInt128 sum = Pauses.AddTo(hash).Finish();
-        foreach (int number in UsedQueues)
+        UInt128 sum = Pauses.AddToHash(hash).Finish();
+        foreach (int index in UsedQueues)
         {
-            sum += new StateHash(StateHash.ItemKind.Queue).Add((ulong)number).Add(QueueAt(number)!.Next).Finish();
+            sum += new StateHash(StateHash.ItemKind.Queue).Add((ulong)index).Add(QueueAt(index)!.Next).Finish();
         }
 
         return sum;

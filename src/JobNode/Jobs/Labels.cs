@@ -23,7 +23,7 @@ internal sealed class Labels
     public UInt128 RecomputeDigest() => Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest();
 
     /// <summary>The place of the first job of each batch, by the batch's key.</summary>
-    public Dictionary<UInt128, ulong> FirstPlaces => _batches.ToDictionary(known => known.Key, known => known.Value.Jobs.First);
+    public Dictionary<UInt128, ulong> FirstSequences => _batches.ToDictionary(pair => pair.Key, pair => pair.Value.Jobs.First);
 
     /// <summary>Returns null if the batch has no jobs.</summary>
     public Batch? FindBatch(UInt128 key) => _batches.GetValueOrDefault(key);
@@ -32,10 +32,10 @@ internal sealed class Labels
     public UInt128 BatchOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].Batch : UInt128.Zero;
 
     public string NameOf(in Label label) =>
-        label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Rest);
+        label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Overflow);
 
     /// <summary>Whether the name in this slot contains a text, in any case.</summary>
-    public bool HasNameWith(int slot, string text) => Records[slot].Name.HasRest
+    public bool NameContains(int slot, string text) => Records[slot].Name.HasOverflow
         ? NameOf(Records[slot]).Contains(text, StringComparison.OrdinalIgnoreCase)
         : Records[slot].Name.Contains(text);
 
@@ -53,14 +53,14 @@ internal sealed class Labels
             Job = job,
             Name = ShortText.From(utf8),
             Batch = batchKey,
-            Place = batchKey == UInt128.Zero ? 0 : OpenBatch(batchKey, batch).Jobs.Append(jobSlot),
+            Sequence = batchKey == UInt128.Zero ? 0 : ReserveInBatch(batchKey, batch).Jobs.Append(jobSlot),
             LongNameSlot = utf8.Length <= ShortText.InlineBytes ? 0
-                : LongNames.Add(new LongName { Job = job, Rest = TextRest.From(utf8) }) + 1,
+                : LongNames.Add(new LongName { Job = job, Overflow = TextOverflow.From(utf8) }) + 1,
         });
     }
 
     /// <summary>Forgets a job's name, and a batch with its last job.</summary>
-    public void Forget(int jobSlot, UInt128 job)
+    public void Remove(int jobSlot, UInt128 job)
     {
         int slot = Records.Find(job);
         if (slot < 0)
@@ -68,7 +68,7 @@ internal sealed class Labels
             return;
         }
 
-        (UInt128 key, ulong place, int longName) = (Records[slot].Batch, Records[slot].Place, Records[slot].LongNameSlot);
+        (UInt128 key, ulong sequence, int longName) = (Records[slot].Batch, Records[slot].Sequence, Records[slot].LongNameSlot);
         Records.Remove(slot);
         if (longName != 0)
         {
@@ -77,7 +77,7 @@ internal sealed class Labels
 
         if (FindBatch(key) is { } batch)
         {
-            batch.Jobs.Remove(place, jobSlot);
+            batch.Jobs.Remove(sequence, jobSlot);
             if (batch.Jobs.Count == 0)
             {
                 _batches.Remove(key);
@@ -87,20 +87,20 @@ internal sealed class Labels
     }
 
     /// <summary>Counts a job in its batch: 1 adds it, and -1 takes it out.</summary>
-    public void Count(in JobRecord job, int change)
+    public void UpdateCounts(in JobRecord job, int delta)
     {
         if (Records.Find(job.Id) is >= 0 and int slot && FindBatch(Records[slot].Batch) is { } batch)
         {
-            batch.Count(job, Records[slot].Place, change);
+            batch.UpdateCounts(job, Records[slot].Sequence, delta);
         }
     }
 
     /// <summary>Lets searches for free results in its batch pass over a completed job, or find it again.</summary>
-    public void Mark(UInt128 job, bool isHeld)
+    public void MarkLeased(UInt128 job, bool isLeased)
     {
         if (Records.Find(job) is >= 0 and int slot && FindBatch(Records[slot].Batch) is { } batch)
         {
-            batch.Jobs.SetState(Records[slot].Place, isHeld ? SequenceQueue.Held : JobState.Completed);
+            batch.Jobs.SetState(Records[slot].Sequence, isLeased ? SequenceQueue.Hidden : JobState.Completed);
         }
     }
 
@@ -108,7 +108,7 @@ internal sealed class Labels
     public Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
     {
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
-        Batches.Add(new BatchRecord { Key = key, Name = ShortText.From(utf8), NameRest = TextRest.From(utf8), Next = next });
+        Batches.Add(new BatchRecord { Key = key, Name = ShortText.From(utf8), NameOverflow = TextOverflow.From(utf8), NextSequence = next });
         var batch = new Batch();
         batch.Jobs.BeginRestore(first, next);
         _batches.Add(key, batch);
@@ -119,22 +119,22 @@ internal sealed class Labels
     public bool Restore(Label label, ReadOnlySpan<byte> utf8, int jobSlot, in JobRecord job)
     {
         int longName = utf8.Length <= ShortText.InlineBytes ? 0
-            : LongNames.Restore(new LongName { Job = label.Job, Rest = TextRest.From(utf8) }) + 1;
+            : LongNames.Restore(new LongName { Job = label.Job, Overflow = TextOverflow.From(utf8) }) + 1;
         Records.Restore(label with { Name = ShortText.From(utf8), LongNameSlot = longName });
-        if (FindBatch(label.Batch) is { } batch && batch.Jobs.Restore(label.Place, jobSlot))
+        if (FindBatch(label.Batch) is { } batch && batch.Jobs.Restore(label.Sequence, jobSlot))
         {
-            batch.Count(job, label.Place, 1);
+            batch.UpdateCounts(job, label.Sequence, 1);
             return true;
         }
 
         return label.Batch == UInt128.Zero;
     }
 
-    private Batch OpenBatch(UInt128 key, string name)
+    private Batch ReserveInBatch(UInt128 key, string name)
     {
         Batch batch = FindBatch(key) ?? AddBatch(key, name);
         int slot = Batches.Find(key);
-        Batches.Replace(slot, Batches[slot] with { Next = batch.Jobs.Next + 1 });
+        Batches.Replace(slot, Batches[slot] with { NextSequence = batch.Jobs.Next + 1 });
         return batch;
     }
 }

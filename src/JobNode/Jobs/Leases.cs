@@ -4,14 +4,14 @@ namespace JobNode.Jobs;
 
 /// <summary>A result that was delivered under a lease. It exists until the result is acknowledged, pulled or forgotten.</summary>
 /// <param name="Job">Its id.</param>
-/// <param name="HeldAt">Its place in <see cref="Leases.Held"/> plus 1; 0 if nobody holds it now.</param>
+/// <param name="Sequence">Its place in <see cref="Leases.Active"/> plus 1; 0 if nobody holds it now.</param>
 /// <param name="Deliveries">How often it was delivered.</param>
-internal readonly record struct LeaseRecord(UInt128 Job, ulong HeldAt, uint Deliveries) : ITableItem
+internal readonly record struct LeaseRecord(UInt128 Job, ulong Sequence, uint Deliveries) : ITableItem
 {
     UInt128 ITableItem.Key => Job;
 
     public UInt128 Hash() =>
-        new StateHash(StateHash.ItemKind.Lease).Add(Job).Add(HeldAt).Add((ulong)Deliveries).Finish();
+        new StateHash(StateHash.ItemKind.Lease).Add(Job).Add(Sequence).Add((ulong)Deliveries).Finish();
 }
 
 /// <summary>
@@ -23,46 +23,46 @@ internal sealed class Leases
     public Table<LeaseRecord> Records { get; } = new();
 
     /// <summary>The results that are held now, in the order of delivery.</summary>
-    public SequenceQueue Held { get; } = new();
+    public SequenceQueue Active { get; } = new();
 
     public uint DeliveriesOf(UInt128 job) =>
-        Records.Count > 0 && Records.Find(job) is >= 0 and int known ? Records[known].Deliveries : 0;
+        Records.Count > 0 && Records.Find(job) is >= 0 and int leaseSlot ? Records[leaseSlot].Deliveries : 0;
 
     /// <summary>Whether this pull still holds any results.</summary>
-    public bool HasAnyOf(in PullRecord pull) => Held.TryNext(pull.FirstJob, out ulong place, out _) && place < pull.EndJob;
+    public bool HasActive(in PullRecord pull) => Active.TryNext(pull.FirstJob, out ulong sequence, out _) && sequence < pull.EndJob;
 
-    public void Hold(int slot, UInt128 job)
+    public void Acquire(int jobSlot, UInt128 job)
     {
-        int known = Records.Find(job);
-        known = known < 0 ? Records.Add(new LeaseRecord(job, 0, 0)) : known;
-        LeaseRecord lease = Records[known];
-        Records.Replace(known, lease with { HeldAt = Held.Append(slot) + 1, Deliveries = lease.Deliveries + 1 });
+        int leaseSlot = Records.Find(job);
+        leaseSlot = leaseSlot < 0 ? Records.Add(new LeaseRecord(job, 0, 0)) : leaseSlot;
+        LeaseRecord lease = Records[leaseSlot];
+        Records.Replace(leaseSlot, lease with { Sequence = Active.Append(jobSlot) + 1, Deliveries = lease.Deliveries + 1 });
     }
 
-    public void GiveBack(int slot, UInt128 job)
+    public void Release(int jobSlot, UInt128 job)
     {
-        int known = Records.Find(job);
-        Held.Remove(Records[known].HeldAt - 1, slot);
-        Records.Replace(known, Records[known] with { HeldAt = 0 });
+        int leaseSlot = Records.Find(job);
+        Active.Remove(Records[leaseSlot].Sequence - 1, jobSlot);
+        Records.Replace(leaseSlot, Records[leaseSlot] with { Sequence = 0 });
     }
 
     /// <summary>Forgets a result that leaves the queue, if it was ever delivered under a lease.</summary>
-    /// <returns>Its place in <see cref="Held"/> plus 1; 0 if nobody held it.</returns>
-    public ulong Forget(int slot, UInt128 job)
+    /// <returns>Its place in <see cref="Active"/> plus 1; 0 if nobody held it.</returns>
+    public ulong Remove(int jobSlot, UInt128 job)
     {
-        int known = Records.Count == 0 ? -1 : Records.Find(job);
-        if (known < 0)
+        int leaseSlot = Records.Count == 0 ? -1 : Records.Find(job);
+        if (leaseSlot < 0)
         {
             return 0;
         }
 
-        LeaseRecord lease = Records[known];
-        if (lease.HeldAt > 0)
+        LeaseRecord lease = Records[leaseSlot];
+        if (lease.Sequence > 0)
         {
-            Held.Remove(lease.HeldAt - 1, slot);
+            Active.Remove(lease.Sequence - 1, jobSlot);
         }
 
-        Records.Remove(known);
-        return lease.HeldAt;
+        Records.Remove(leaseSlot);
+        return lease.Sequence;
     }
 }

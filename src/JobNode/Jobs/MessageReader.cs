@@ -10,84 +10,84 @@ namespace JobNode.Jobs;
 /// early.</remarks>
 internal sealed class MessageReader(Stream source)
 {
-    private const int BytesMax = 1 << 20;
-    private const int FieldsMax = 24;
+    private const int MaxFieldBytes = 1 << 20;
+    private const int MaxFields = 24;
 
-    private readonly (ulong Number, int At, int Length)[] _fields = new (ulong, int, int)[FieldsMax];
+    private readonly (ulong Varint, int Offset, int Length)[] _fields = new (ulong, int, int)[MaxFields];
     private byte[] _buffer = new byte[1 << 16];
-    private int _at;
+    private int _position;
     private int _end;
 
-    public T Next<T>(MessageParser<T> parser)
+    public T ReadMessage<T>(MessageParser<T> parser)
         where T : IMessage<T>
     {
         int length = ReadLength();
-        _at += length;
-        return parser.ParseFrom(_buffer, _at - length, length);
+        _position += length;
+        return parser.ParseFrom(_buffer, _position - length, length);
     }
 
     /// <summary>Reads the fields of the next message. Those that are missing have the default value.</summary>
-    public void NextFields()
+    public void ReadFields()
     {
         Array.Clear(_fields);
         int end = ReadLength();
-        end += _at;
-        while (_at < end)
+        end += _position;
+        while (_position < end)
         {
-            ulong tag = ReadNumber();
-            ulong number = (tag & 7) is 0 or 2 ? ReadNumber() : 0;
+            ulong tag = ReadVarint();
+            ulong value = (tag & 7) is 0 or 2 ? ReadVarint() : 0;
             int length = (tag & 7) switch
             {
                 0 => 0,
                 1 => 8,
-                2 when number <= BytesMax => (int)number,
+                2 when value <= MaxFieldBytes => (int)value,
                 5 => 4,
                 _ => throw new InvariantException("a field is invalid"),
             };
-            if (tag >> 3 < FieldsMax)
+            if (tag >> 3 < MaxFields)
             {
-                _fields[tag >> 3] = (number, _at, length);
+                _fields[tag >> 3] = (value, _position, length);
             }
 
-            _at += length;
+            _position += length;
         }
 
-        Invariant.That(_at == end, "a message ends with its last field");
+        Invariant.That(_position == end, "a message ends with its last field");
     }
 
-    public ulong Number(int field) => _fields[field].Number;
+    public ulong Varint(int field) => _fields[field].Varint;
 
     /// <summary>The bytes of a field, valid until the next message.</summary>
-    public ReadOnlySpan<byte> Bytes(int field) => _buffer.AsSpan(_fields[field].At, _fields[field].Length);
+    public ReadOnlySpan<byte> Bytes(int field) => _buffer.AsSpan(_fields[field].Offset, _fields[field].Length);
 
     /// <summary>Reads the length of the next message, and all of it into the buffer.</summary>
     private int ReadLength()
     {
-        const int LengthBytesMax = 3;
+        const int MaxPrefixBytes = 3;
         int length = 0;
-        for (int i = 0, part = 0x80; part >= 0x80; i++)
+        for (int i = 0, current = 0x80; current >= 0x80; i++)
         {
-            Invariant.That(i < LengthBytesMax, "a message is not too long");
+            Invariant.That(i < MaxPrefixBytes, "a message is not too long");
             Fill(1);
-            part = _buffer[_at++];
-            length |= (part & 0x7f) << (7 * i);
+            current = _buffer[_position++];
+            length |= (current & 0x7f) << (7 * i);
         }
 
         Fill(length);
         return length;
     }
 
-    private ulong ReadNumber()
+    private ulong ReadVarint()
     {
-        ReadOnlySpan<byte> rest = _buffer.AsSpan(_at, _end - _at);
-        ulong number = 0;
+        ReadOnlySpan<byte> rest = _buffer.AsSpan(_position, _end - _position);
+        ulong value = 0;
         for (int i = 0; i < rest.Length && i < 10; i++)
         {
-            number |= (ulong)(rest[i] & 0x7f) << (7 * i);
+            value |= (ulong)(rest[i] & 0x7f) << (7 * i);
             if (rest[i] < 0x80)
             {
-                _at += i + 1;
-                return number;
+                _position += i + 1;
+                return value;
             }
         }
 
@@ -97,14 +97,14 @@ internal sealed class MessageReader(Stream source)
     /// <summary>Ensures that this many bytes are in the buffer.</summary>
     private void Fill(int bytes)
     {
-        int left = _end - _at;
-        if (left < bytes)
+        int buffered = _end - _position;
+        if (buffered < bytes)
         {
             byte[] buffer = bytes <= _buffer.Length ? _buffer : new byte[bytes];
-            _buffer.AsSpan(_at, left).CopyTo(buffer);
+            _buffer.AsSpan(_position, buffered).CopyTo(buffer);
             _buffer = buffer;
-            _at = 0;
-            _end = left + source.ReadAtLeast(buffer.AsSpan(left), bytes - left);
+            _position = 0;
+            _end = buffered + source.ReadAtLeast(buffer.AsSpan(buffered), bytes - buffered);
         }
     }
 }

@@ -13,18 +13,18 @@ internal sealed class Pauses
     /// <summary>Whether a job of this client and batch is paused from the start.</summary>
     /// <param name="client">The number of the client.</param>
     /// <param name="batch">The key of the batch; zero for none.</param>
-    public bool Cover(int client, UInt128 batch) => _pauses.Exists(pause =>
+    public bool Covers(int client, UInt128 batch) => _pauses.Exists(pause =>
         (!pause.HasClient || pause.Client == client)
             && (pause.BatchKey.IsEmpty || pause.BatchKey.ToUInt128() == batch));
 
     public Code Add(Pause pause)
     {
-        if (_pauses.Exists(known => IsWithin(known, pause) && IsWithin(pause, known)))
+        if (_pauses.Exists(existing => IsWithin(existing, pause) && IsWithin(pause, existing)))
         {
             return Code.Duplicate;
         }
 
-        if (_pauses.Count >= Limits.PausesMax)
+        if (_pauses.Count >= Limits.MaxPauses)
         {
             return Code.TooManyPauses;
         }
@@ -34,20 +34,20 @@ internal sealed class Pauses
     }
 
     /// <summary>Ends this pause, and those of parts of its jobs.</summary>
-    public Code Remove(Pause pause) => _pauses.RemoveAll(known => IsWithin(known, pause)) > 0 ? Code.Ok : Code.Duplicate;
+    public Code Remove(Pause pause) => _pauses.RemoveAll(existing => IsWithin(existing, pause)) > 0 ? Code.Ok : Code.Duplicate;
 
-    public StateHash AddTo(StateHash hash)
+    public StateHash AddToHash(StateHash hash)
     {
         foreach (Pause pause in _pauses)
         {
             hash = hash.Add(pause.HasClient ? pause.Client + 1UL : 0).Add(pause.BatchKey.ToUInt128());
-            hash = Encoding.UTF8.GetBytes(pause.Name).Aggregate(hash, (text, part) => text.Add((ulong)part));
+            hash = Encoding.UTF8.GetBytes(pause.Name).Aggregate(hash, (state, value) => state.Add((ulong)value));
         }
 
         return hash;
     }
 
-    private static bool IsWithin(Pause part, Pause whole) =>
-        (!whole.HasClient || (part.HasClient && part.Client == whole.Client))
-            && (whole.BatchKey.IsEmpty || part.BatchKey == whole.BatchKey);
+    private static bool IsWithin(Pause inner, Pause outer) =>
+        (!outer.HasClient || (inner.HasClient && inner.Client == outer.Client))
+            && (outer.BatchKey.IsEmpty || inner.BatchKey == outer.BatchKey);
 }

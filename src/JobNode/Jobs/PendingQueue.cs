@@ -9,9 +9,9 @@ namespace JobNode.Jobs;
 internal sealed class PendingQueue
 {
     /// <summary>Number of queues, which are ordered by client, then from the highest priority to the lowest.</summary>
-    public const int QueueCount = Limits.ClientsMax * PerClient;
+    public const int QueueCount = Limits.MaxClients * QueuesPerClient;
 
-    private const int PerClient = Limits.PriorityMax + 1;
+    private const int QueuesPerClient = Limits.MaxPriority + 1;
 
     private readonly SequenceQueue?[] _queues = new SequenceQueue?[QueueCount];
     private readonly List<int> _used = [];
@@ -30,13 +30,13 @@ internal sealed class PendingQueue
     /// <summary>Null if the queue was never used.</summary>
     public SequenceQueue? this[int queue] => _queues[queue];
 
-    public static int NumberOf(in JobRecord job) => (job.Client * PerClient) + Limits.PriorityMax - job.Priority;
+    public static int IndexOf(in JobRecord job) => (job.Client * QueuesPerClient) + Limits.MaxPriority - job.Priority;
 
-    public static (int Client, int Priority) OwnerOf(int queue) =>
-        (queue / PerClient, Limits.PriorityMax - (queue % PerClient));
+    public static (int Client, int Priority) KeyOf(int queue) =>
+        (queue / QueuesPerClient, Limits.MaxPriority - (queue % QueuesPerClient));
 
     /// <summary>Returns the queue with this number, and creates it if necessary.</summary>
-    public SequenceQueue Open(int queue)
+    public SequenceQueue GetOrCreate(int queue)
     {
         if (_queues[queue] is null)
         {
@@ -47,15 +47,15 @@ internal sealed class PendingQueue
         return _queues[queue]!;
     }
 
-    public SequenceQueue Of(in JobRecord job) => Open(NumberOf(job));
+    public SequenceQueue QueueOf(in JobRecord job) => GetOrCreate(IndexOf(job));
 
     /// <summary>Counts a job and its work: 1 adds it, and -1 takes it out.</summary>
-    public void CountIn(in JobRecord job, int change)
+    public void UpdateCounts(in JobRecord job, int delta)
     {
         Invariant.That(job.Done < job.Iterations, "a pending job has work left");
-        Count += change;
-        PausedCount += job.IsPaused ? change : 0;
-        IterationsLeft += job.IsPaused ? 0 : change * (Int128)(job.Iterations - job.Done);
+        Count += delta;
+        PausedCount += job.IsPaused ? delta : 0;
+        IterationsLeft += job.IsPaused ? 0 : delta * (Int128)(job.Iterations - job.Done);
         Invariant.That(Count > 0 || IterationsLeft == 0, "without jobs, there is no work left");
     }
 }

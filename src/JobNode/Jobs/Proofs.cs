@@ -35,24 +35,24 @@ internal sealed class Proofs
     /// the last point is dropped if it is close to the one before it, so that all pieces have a similar length.
     /// </summary>
     /// <param name="job">The job with its new progress.</param>
-    /// <param name="before">The position of its last point; 0 for a new job.</param>
-    public void Add(in JobRecord job, ulong before)
+    /// <param name="previous">The position of its last point; 0 for a new job.</param>
+    public void Add(in JobRecord job, ulong previous)
     {
-        while (before >= job.Done)
+        while (previous >= job.Done)
         {
-            before = Drop(job.Id, before);
+            previous = Drop(job.Id, previous);
         }
 
-        if (before > 1 && before - Find(job.Id, before).Previous < job.Done / (ulong)job.ProofPointsMax)
+        if (previous > 1 && previous - Find(job.Id, previous).Previous < job.Done / (ulong)job.MaxProofPoints)
         {
-            before = Drop(job.Id, before);
+            previous = Drop(job.Id, previous);
         }
 
-        int count = 1 + (before == 0 ? 0 : Find(job.Id, before).Count);
-        Points.Add(new ProofPoint(job.Id, job.Done, before, job.Digest, count));
-        if (count > job.ProofPointsMax)
+        int count = 1 + (previous == 0 ? 0 : Find(job.Id, previous).Count);
+        Points.Add(new ProofPoint(job.Id, job.Done, previous, job.Digest, count));
+        if (count > job.MaxProofPoints)
         {
-            DropEverySecond(job);
+            Downsample(job);
         }
     }
 
@@ -69,7 +69,7 @@ internal sealed class Proofs
         return points;
     }
 
-    public void Forget(in JobRecord job)
+    public void Remove(in JobRecord job)
     {
         for (ulong position = job.Done; position > 0;)
         {
@@ -89,7 +89,7 @@ internal sealed class Proofs
     }
 
     /// <summary>Keeps the first point, which proves the data, and the last one.</summary>
-    private void DropEverySecond(in JobRecord job)
+    private void Downsample(in JobRecord job)
     {
         List<ProofPoint> points = Read(job);
         ulong previous = 0;

@@ -7,14 +7,14 @@ namespace JobNode.Jobs;
 /// places.</summary>
 /// <param name="Key">Under which it can be repeated.</param>
 /// <param name="TimeMs">Unix ms: when it happened, or when its lease ends.</param>
-/// <param name="Place">Its place in the queue of pulls; 0 for a lease, which is in none.</param>
+/// <param name="Sequence">Its place in the queue of pulls; 0 for a lease, which is in none.</param>
 /// <param name="FirstJob">The place of its first job in the queue of pulled jobs, or of those under a lease.</param>
-/// <param name="Jobs">The number of its jobs.</param>
+/// <param name="JobCount">The number of its jobs.</param>
 /// <param name="Kind">What became of them.</param>
 /// <param name="Client">The number of the client that got them, plus 1; 0 if unknown. Not part of the hash, because earlier
 /// versions ignore it.</param>
 internal readonly record struct PullRecord(
-    UInt128 Key, long TimeMs, ulong Place, ulong FirstJob, uint Jobs, PullKind Kind, ushort Client) : ITableItem
+    UInt128 Key, long TimeMs, ulong Sequence, ulong FirstJob, uint JobCount, PullKind Kind, ushort Client) : ITableItem
 {
     /// <summary>As an enumeration, it would take four bytes, and the record 64 instead of 48.</summary>
     private readonly ushort _kind = (ushort)Kind;
@@ -25,39 +25,39 @@ internal readonly record struct PullRecord(
         init => _kind = (ushort)value;
     }
 
-    public ulong EndJob => FirstJob + Jobs;
+    public ulong EndJob => FirstJob + JobCount;
 
     /// <summary>Identifies a pull that found nothing; 0 for others.</summary>
-    public ulong EmptyNumber => Jobs == 0 && Kind == PullKind.Taken ? Place + 1 : 0;
+    public ulong EmptyPullId => JobCount == 0 && Kind == PullKind.Taken ? Sequence + 1 : 0;
 
     public UInt128 Hash() => new StateHash(StateHash.ItemKind.Pull)
         .Add(Key)
         .Add((ulong)TimeMs)
-        .Add(Place)
+        .Add(Sequence)
         .Add(FirstJob)
-        .Add(((ulong)Kind << 32) | Jobs)
+        .Add(((ulong)Kind << 32) | JobCount)
         .Finish();
 }
 
 /// <summary>The pulls and acknowledgements that may be repeated.</summary>
 internal sealed class Pulls
 {
-    private readonly SortedSet<(long EndMs, UInt128 Pull)> _leases = [];
-    private readonly SortedSet<(ulong FirstJob, UInt128 Pull)> _leasesByPlace = [];
+    private readonly SortedSet<(long ExpiryMs, UInt128 Pull)> _leasesByExpiry = [];
+    private readonly SortedSet<(ulong FirstJob, UInt128 Pull)> _leasesBySequence = [];
 
     public Table<PullRecord> Records { get; } = new();
 
     /// <summary>Those that took results, oldest first.</summary>
-    public SequenceQueue Found { get; } = new();
+    public SequenceQueue NonEmpty { get; } = new();
 
     /// <summary>Those that found nothing, and those whose lease has ended, oldest first.</summary>
     public SequenceQueue Empty { get; } = new();
 
     /// <summary>When the first lease ends, in Unix ms, and the key of its pull; null if there are none.</summary>
-    public (long EndMs, UInt128 Pull)? NextEnd => _leases.Count == 0 ? null : _leases.Min;
+    public (long ExpiryMs, UInt128 Pull)? NextExpiry => _leasesByExpiry.Count == 0 ? null : _leasesByExpiry.Min;
 
     /// <summary>When the last lease ends, in Unix ms; 0 if there are none.</summary>
-    public long LastEndMs => _leases.Max.EndMs;
+    public long LastExpiryMs => _leasesByExpiry.Max.ExpiryMs;
 
     /// <summary>Remembers a pull. Of those without results, only the newest are kept.</summary>
     public void Add(PullRecord pull)
@@ -65,18 +65,18 @@ internal sealed class Pulls
         if (pull.Kind == PullKind.Leased)
         {
             Records.Add(pull);
-            _leases.Add((pull.TimeMs, pull.Key));
-            _leasesByPlace.Add((pull.FirstJob, pull.Key));
+            _leasesByExpiry.Add((pull.TimeMs, pull.Key));
+            _leasesBySequence.Add((pull.FirstJob, pull.Key));
         }
         else
         {
-            if (Empty.Count == Limits.EmptyPullsMax && Empty.TryNext(0, out _, out int oldest))
+            if (Empty.Count == Limits.MaxEmptyPulls && Empty.TryNext(0, out _, out int oldest))
             {
-                Forget(oldest);
+                Remove(oldest);
             }
 
             SequenceQueue queue = QueueOf(pull);
-            queue.Append(Records.Add(pull with { Place = queue.Next }));
+            queue.Append(Records.Add(pull with { Sequence = queue.Next }));
         }
     }
 
@@ -85,69 +85,69 @@ internal sealed class Pulls
     {
         int slot = Records.Restore(pull);
         return pull.Kind == PullKind.Leased
-            ? _leases.Add((pull.TimeMs, pull.Key)) && _leasesByPlace.Add((pull.FirstJob, pull.Key))
-            : QueueOf(pull).Restore(pull.Place, slot);
+            ? _leasesByExpiry.Add((pull.TimeMs, pull.Key)) && _leasesBySequence.Add((pull.FirstJob, pull.Key))
+            : QueueOf(pull).Restore(pull.Sequence, slot);
     }
 
     /// <summary>Finds the pull that holds the result at this place among those under a lease.</summary>
-    public int FindHolder(ulong place) =>
-        Records.Find(_leasesByPlace.GetViewBetween(default, (place, UInt128.MaxValue)).Max.Pull);
+    public int FindByLease(ulong sequence) =>
+        Records.Find(_leasesBySequence.GetViewBetween(default, (sequence, UInt128.MaxValue)).Max.Pull);
 
     /// <summary>Finds the pull that took the result at this place among the pulled ones; null if it is forgotten.</summary>
-    public PullRecord? FindTaker(ulong place)
+    public PullRecord? FindByPulled(ulong sequence)
     {
-        (ulong first, ulong end) = (Found.First, Found.Next);
-        while (first < end && Found.TryNext(first + ((end - first) / 2), out ulong middle, out int slot))
+        (ulong low, ulong high) = (NonEmpty.First, NonEmpty.Next);
+        while (low < high && NonEmpty.TryNext(low + ((high - low) / 2), out ulong middle, out int slot))
         {
             PullRecord pull = Records[slot];
-            if (place >= pull.FirstJob && place < pull.EndJob)
+            if (sequence >= pull.FirstJob && sequence < pull.EndJob)
             {
                 return pull;
             }
 
-            (first, end) = place < pull.FirstJob ? (first, first + ((end - first) / 2)) : (middle + 1, end);
+            (low, high) = sequence < pull.FirstJob ? (low, low + ((high - low) / 2)) : (middle + 1, high);
         }
 
         return null;
     }
 
     /// <summary>Changes when the lease of a pull ends.</summary>
-    public void Renew(int slot, long endMs)
+    public void Renew(int slot, long expiryMs)
     {
         PullRecord pull = Records[slot];
-        _leases.Remove((pull.TimeMs, pull.Key));
-        _leases.Add((endMs, pull.Key));
-        Records.Replace(slot, pull with { TimeMs = endMs });
+        _leasesByExpiry.Remove((pull.TimeMs, pull.Key));
+        _leasesByExpiry.Add((expiryMs, pull.Key));
+        Records.Replace(slot, pull with { TimeMs = expiryMs });
     }
 
     /// <summary>Ends a lease. Its key finds nothing any more, because the client would not expect other results.</summary>
-    public void End(int slot)
+    public void EndLease(int slot)
     {
         PullRecord pull = Records[slot];
-        Forget(slot);
+        Remove(slot);
         Add(new PullRecord { Key = pull.Key, TimeMs = pull.TimeMs, Kind = PullKind.Ended });
     }
 
-    public void Forget(int slot)
+    public void Remove(int slot)
     {
         PullRecord pull = Records[slot];
         if (pull.Kind == PullKind.Leased)
         {
-            _leases.Remove((pull.TimeMs, pull.Key));
-            _leasesByPlace.Remove((pull.FirstJob, pull.Key));
+            _leasesByExpiry.Remove((pull.TimeMs, pull.Key));
+            _leasesBySequence.Remove((pull.FirstJob, pull.Key));
         }
         else
         {
-            QueueOf(pull).Remove(pull.Place, slot);
+            QueueOf(pull).Remove(pull.Sequence, slot);
         }
 
         Records.Remove(slot);
     }
 
     /// <summary>Lets no pull be later than this. Leases keep the time that they have left.</summary>
-    public void TurnBack(long timeMs, long aheadMs)
+    public void RewindClock(long timeMs, long aheadMs)
     {
-        for (int slot = 0; slot < Records.SlotsEnd; slot++)
+        for (int slot = 0; slot < Records.SlotCount; slot++)
         {
             if (Records[slot].Kind == PullKind.Leased)
             {
@@ -161,13 +161,13 @@ internal sealed class Pulls
     }
 
     /// <summary>After a jump forward to this time, lets leases keep the time that they had left.</summary>
-    public void MoveLeases(long timeMs, long jumpMs)
+    public void ShiftLeases(long timeMs, long jumpMs)
     {
-        foreach ((long endMs, UInt128 key) in _leases.Where(lease => lease.EndMs > timeMs - jumpMs).ToArray())
+        foreach ((long expiryMs, UInt128 key) in _leasesByExpiry.Where(lease => lease.ExpiryMs > timeMs - jumpMs).ToArray())
         {
-            Renew(Records.Find(key), endMs + jumpMs);
+            Renew(Records.Find(key), expiryMs + jumpMs);
         }
     }
 
-    private SequenceQueue QueueOf(in PullRecord pull) => pull.Jobs == 0 ? Empty : Found;
+    private SequenceQueue QueueOf(in PullRecord pull) => pull.JobCount == 0 ? Empty : NonEmpty;
 }

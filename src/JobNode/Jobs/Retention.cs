@@ -12,32 +12,32 @@ internal static class Retention
     /// </summary>
     public static Outcome Expire(this JobTables tables, Expire command)
     {
-        Invariant.That(command.Max is >= 1 and <= Limits.PullTopMax, "an expiry is within its limit");
-        int left = (int)command.Max;
-        while (left > 0
-            && tables.Pulls.Found.TryNext(0, out _, out int slot)
+        Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "an expiry is within its limit");
+        int budget = (int)command.Max;
+        while (budget > 0
+            && tables.Pulls.NonEmpty.TryNext(0, out _, out int slot)
             && tables.Pulls.Records[slot].TimeMs < command.FinishedBeforeMs)
         {
             ulong end = tables.Pulls.Records[slot].EndJob;
-            for (; left > 0 && tables.Pulled.TryNext(0, out ulong place, out int job) && place < end; left--)
+            for (; budget > 0 && tables.Pulled.TryNext(0, out ulong sequence, out int job) && sequence < end; budget--)
             {
-                tables.Forget(job);
+                tables.Evict(job);
             }
 
-            if (left > 0)
+            if (budget > 0)
             {
-                tables.Pulls.Forget(slot);
-                left--;
+                tables.Pulls.Remove(slot);
+                budget--;
             }
         }
 
-        left = tables.ExpireFront(tables.Cancelled, command.FinishedBeforeMs, left);
-        tables.ExpireFront(tables.Completed, command.UnpulledBeforeMs, left);
+        budget = tables.ExpireFront(tables.Cancelled, command.FinishedBeforeMs, budget);
+        tables.ExpireFront(tables.Completed, command.UnpulledBeforeMs, budget);
         return new Outcome();
     }
 
     public static bool HasExpired(this JobTables tables, Expire expire) =>
-        (tables.Pulls.Found.TryNext(0, out _, out int pull)
+        (tables.Pulls.NonEmpty.TryNext(0, out _, out int pull)
             && tables.Pulls.Records[pull].TimeMs < expire.FinishedBeforeMs)
         || (tables.Cancelled.TryNext(0, out _, out int slot)
             && tables.Jobs[slot].FinishedMs < expire.FinishedBeforeMs)
@@ -47,9 +47,9 @@ internal static class Retention
     /// <summary>Limits the expiry of unpulled results to those before the first one that a client holds. The later ones wait for
     /// the end of its lease, because a single command can only forget results in their order. A lease may be over although no
     /// pull has ended it yet.</summary>
-    public static long KeepHeld(this JobTables tables, long beforeMs, long nowMs)
+    public static long ClampToLeases(this JobTables tables, long beforeMs, long nowMs)
     {
-        for (ulong at = 0; tables.Completed.TryNext(at, out at, out int slot, SequenceQueue.Held); at++)
+        for (ulong cursor = 0; tables.Completed.TryNext(cursor, out cursor, out int slot, SequenceQueue.Hidden); cursor++)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
             if (job.FinishedMs >= beforeMs)
@@ -57,8 +57,8 @@ internal static class Retention
                 break;
             }
 
-            ulong place = tables.Leases.Records[tables.Leases.Records.Find(job.Id)].HeldAt - 1;
-            if (tables.Pulls.Records[tables.Pulls.FindHolder(place)].TimeMs > nowMs)
+            ulong sequence = tables.Leases.Records[tables.Leases.Records.Find(job.Id)].Sequence - 1;
+            if (tables.Pulls.Records[tables.Pulls.FindByLease(sequence)].TimeMs > nowMs)
             {
                 return job.FinishedMs;
             }
@@ -69,26 +69,26 @@ internal static class Retention
 
     /// <summary>Makes room by forgetting a cancelled job, or else some pulled ones, before their retention ends.</summary>
     /// <returns>False if there are none.</returns>
-    public static bool MakeRoom(this JobTables tables)
+    public static bool TryEvictEarly(this JobTables tables)
     {
         if (tables.Cancelled.TryNext(0, out _, out int cancelled))
         {
-            tables.Forget(cancelled);
+            tables.Evict(cancelled);
             return true;
         }
 
         int before = tables.Jobs.Count;
-        tables.Expire(new Expire { FinishedBeforeMs = tables.LastTimeMs - Limits.PulledKeptMs, Max = 100 });
+        tables.Expire(new Expire { FinishedBeforeMs = tables.LastTimeMs - Limits.MinPulledRetentionMs, Max = 100 });
         return tables.Jobs.Count < before;
     }
 
-    private static int ExpireFront(this JobTables tables, SequenceQueue queue, long beforeMs, int left)
+    private static int ExpireFront(this JobTables tables, SequenceQueue queue, long beforeMs, int budget)
     {
-        for (; left > 0 && queue.TryNext(0, out _, out int slot) && tables.Jobs[slot].FinishedMs < beforeMs; left--)
+        for (; budget > 0 && queue.TryNext(0, out _, out int slot) && tables.Jobs[slot].FinishedMs < beforeMs; budget--)
         {
-            tables.Forget(slot);
+            tables.Evict(slot);
         }
 
-        return left;
+        return budget;
     }
 }

@@ -6,42 +6,42 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// A name of at most 255 bytes in UTF-8. The first 127 are stored inline, so that records are small and have no references. The
-/// rest of a longer name is a <see cref="TextRest"/>.
+/// rest of a longer name is a <see cref="TextOverflow"/>.
 /// </summary>
 [InlineArray(1 + InlineBytes)]
 internal struct ShortText
 {
-    public const int BytesMax = 255;
+    public const int MaxBytes = 255;
     public const int InlineBytes = 127;
 
     private byte _length;
 
-    public readonly bool HasRest => _length > InlineBytes;
+    public readonly bool HasOverflow => _length > InlineBytes;
 
     [UnscopedRef]
     private readonly ReadOnlySpan<byte> Inline => ((ReadOnlySpan<byte>)this).Slice(1, Math.Min(_length, (byte)InlineBytes));
 
     public static ShortText From(ReadOnlySpan<byte> utf8)
     {
-        Invariant.That(utf8.Length <= BytesMax, "a name is not too long");
+        Invariant.That(utf8.Length <= MaxBytes, "a name is not too long");
         var result = default(ShortText);
         result._length = (byte)utf8.Length;
         utf8[..Math.Min(utf8.Length, InlineBytes)].CopyTo(((Span<byte>)result)[1..]);
         return result;
     }
 
-    /// <param name="rest">The rest of a long name.</param>
-    public readonly string ToString(TextRest rest)
+    /// <param name="overflow">The rest of a long name.</param>
+    public readonly string ToString(TextOverflow overflow)
     {
-        if (!HasRest)
+        if (!HasOverflow)
         {
             return Encoding.UTF8.GetString(Inline);
         }
 
-        Span<byte> whole = stackalloc byte[BytesMax];
-        Inline.CopyTo(whole);
-        ((ReadOnlySpan<byte>)rest).CopyTo(whole[InlineBytes..]);
-        return Encoding.UTF8.GetString(whole[.._length]);
+        Span<byte> buffer = stackalloc byte[MaxBytes];
+        Inline.CopyTo(buffer);
+        ((ReadOnlySpan<byte>)overflow).CopyTo(buffer[InlineBytes..]);
+        return Encoding.UTF8.GetString(buffer[.._length]);
     }
 
     /// <summary>Whether a name without a rest contains the text, ignoring case.</summary>
@@ -54,14 +54,14 @@ internal struct ShortText
 }
 
 /// <summary>What a <see cref="ShortText"/> does not store inline.</summary>
-[InlineArray(ShortText.BytesMax - ShortText.InlineBytes)]
-internal struct TextRest
+[InlineArray(ShortText.MaxBytes - ShortText.InlineBytes)]
+internal struct TextOverflow
 {
     private byte _first;
 
-    public static TextRest From(ReadOnlySpan<byte> utf8)
+    public static TextOverflow From(ReadOnlySpan<byte> utf8)
     {
-        var result = default(TextRest);
+        var result = default(TextOverflow);
         utf8[Math.Min(utf8.Length, ShortText.InlineBytes)..].CopyTo(result);
         return result;
     }

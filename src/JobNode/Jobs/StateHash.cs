@@ -79,7 +79,7 @@ internal readonly struct StateHash
     }
 
     /// <summary>A 64-bit hash of a key, for <see cref="SlotIndex"/>.</summary>
-    public static ulong OfKey(UInt128 key) => Mix(((ulong)key * MultiplierA) ^ (ulong)(key >> 64));
+    public static ulong HashKey(UInt128 key) => Mix(((ulong)key * MultiplierA) ^ (ulong)(key >> 64));
 
     /// <summary>The final mix of MurmurHash3 (Appleby, public domain): every input bit affects half of the output bits.</summary>
     private static ulong Mix(ulong value)

@@ -8,12 +8,12 @@ namespace JobNode.Raft;
 
 /// <summary>
 /// Tells this node's cluster from others, which may have got its addresses. A cluster is identified by its history (<see
-/// cref="VoterLog.History"/>). A voter has that on disk. A worker takes it from its first leader, and keeps it while it runs.
+/// cref="RaftLog.ClusterId"/>). A voter has that on disk. A worker takes it from its first leader, and keeps it while it runs.
 /// </summary>
-internal sealed class ClusterIdentity(VoterLog log, ReplicatedJobs jobs, AddressBook book, Roster roster, DataFolder folder)
+internal sealed class ClusterIdentity(RaftLog log, ReplicatedJobs jobs, AddressBook addresses, ClusterMonitor monitor, DataDirectory directory)
 {
-    /// <summary>A clause about a node of another cluster, for <see cref="Refusals"/>.</summary>
-    public const string Foreign = "a node of another cluster runs there now. To join that cluster instead, restart this node "
+    /// <summary>A clause about a node of another cluster, for <see cref="PeerAuthFailures"/>.</summary>
+    public const string ForeignReason = "a node of another cluster runs there now. To join that cluster instead, restart this node "
         + "with an empty --data-dir.";
 
     private const string GreetPath = "/jobnode.Nodes/Greet";
@@ -21,29 +21,29 @@ internal sealed class ClusterIdentity(VoterLog log, ReplicatedJobs jobs, Address
     private volatile string _adopted = "";
 
     /// <summary>Empty if unknown.</summary>
-    public string Id => log.History is { Length: > 0 } history ? history : _adopted;
+    public string Id => log.ClusterId is { Length: > 0 } clusterId ? clusterId : _adopted;
 
     /// <summary>Whether another node can be this one's leader. Not so for the only voter of a cluster, nor for a restored or
     /// recovered node, which is about to be one. While the log is being read, only the address book can tell.</summary>
-    public bool MayFollow => !log.IsOpen ? book.IsVoter(folder.VoterName!.Authority)
-        : log.Voters is [var only] ? only != folder.VoterName!.Authority
+    public bool MayFollow => !log.IsOpen ? addresses.IsVoter(directory.VoterName!.Authority)
+        : log.Voters is [var only] ? only != directory.VoterName!.Authority
         : log.Voters.Count > 0 || jobs.Snapshot is not { Term: 0 };
 
     /// <summary>Whether this node may still join any cluster that its <c>--peers</c> lead to.</summary>
-    public bool IsFree => log.IsOpen && Id.Length == 0 && log.Voters.Count == 0 && roster.Report is null;
+    public bool IsUnbound => log.IsOpen && Id.Length == 0 && log.Voters.Count == 0 && monitor.Report is null;
 
     public bool IsForeign(string id) => id.Length > 0 && Id is { Length: > 0 } own && id != own;
 
-    public bool IsForeign(GreetingReply node) => IsForeign(IdOf(node));
+    public bool IsForeign(GreetReply node) => IsForeign(IdOf(node));
 
     /// <summary>Whether a node is known to be of this cluster. Some are neither that nor known to be foreign.</summary>
-    public bool IsOwn(GreetingReply node) => Id.Length > 0 && IdOf(node).Length > 0
+    public bool IsOwn(GreetReply node) => Id.Length > 0 && IdOf(node).Length > 0
         ? Id == IdOf(node)
-        : book.IsVoter(VoterName.Of(node.VoterName, node.Address));
+        : addresses.IsVoter(VoterName.Of(node.VoterName, node.Address));
 
     /// <summary>Binds this node to the cluster of its leader, unless it has one.</summary>
     /// <returns>False if it has another one.</returns>
-    public bool Adopt(GreetingReply leader)
+    public bool Adopt(GreetReply leader)
     {
         if (log.IsOpen && Id.Length == 0)
         {
@@ -57,7 +57,7 @@ internal sealed class ClusterIdentity(VoterLog log, ReplicatedJobs jobs, Address
     /// </summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        if (http.Request.Path == GreetPath || !IsForeign(http.Request.Headers[ClusterNetwork.HistoryHeader].ToString()))
+        if (http.Request.Path == GreetPath || !IsForeign(http.Request.Headers[ClusterNetwork.ClusterIdHeader].ToString()))
         {
             return next(http);
         }
@@ -68,18 +68,18 @@ internal sealed class ClusterIdentity(VoterLog log, ReplicatedJobs jobs, Address
     }
 
     /// <summary>Names this cluster in every request sent through <paramref name="inner"/>.</summary>
-    public HttpMessageHandler ShowOver(HttpMessageHandler inner) => new Handler(this, inner);
+    public HttpMessageHandler CreateHandler(HttpMessageHandler inner) => new Handler(this, inner);
 
     /// <summary>Up to version 0.9, only the founders of a cluster say which it is.</summary>
-    private static string IdOf(GreetingReply node) => node.History.Length > 0 ? node.History : node.Founders.FirstOrDefault("");
+    private static string IdOf(GreetReply node) => node.ClusterId.Length > 0 ? node.ClusterId : node.BootstrapIds.FirstOrDefault("");
 
     private sealed class Handler(ClusterIdentity identity, HttpMessageHandler inner) : DelegatingHandler(inner)
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            if (identity.Id is { Length: > 0 } id && !request.Headers.Contains(ClusterNetwork.HistoryHeader))
+            if (identity.Id is { Length: > 0 } id && !request.Headers.Contains(ClusterNetwork.ClusterIdHeader))
             {
-                request.Headers.TryAddWithoutValidation(ClusterNetwork.HistoryHeader, id);
+                request.Headers.TryAddWithoutValidation(ClusterNetwork.ClusterIdHeader, id);
             }
 
             return base.SendAsync(request, cancellationToken);

@@ -10,16 +10,16 @@ namespace JobNode.Raft;
 /// node stamped or applied it. So it never runs faster than real time, whichever node leads, and no lease ends early. It follows
 /// the calendar only by explicit jumps, which do not count against leases or retention.
 /// </summary>
-internal sealed class EntryClock(SteadyClock clock)
+internal sealed class EntryClock(DebouncedClock clock)
 {
     /// <summary>Retention ignores a jump for this long, in case the calendar is corrected.</summary>
     public static readonly TimeSpan JumpGracePeriod = TimeSpan.FromMinutes(10);
 
     /// <summary>Every change of leader costs the log a few milliseconds. They are not worth moving all leases.</summary>
-    private const long JumpMsMin = 1_000;
+    private const long MinJumpMs = 1_000;
 
     /// <summary>Guards all fields.</summary>
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly long _start = clock.GetTimestamp();
 
     /// <summary>Forward jumps within the grace period, at most one a second.</summary>
@@ -39,7 +39,7 @@ internal sealed class EntryClock(SteadyClock clock)
     /// <summary>The time without the forward jumps of the last period, which is at most <see cref="JumpGracePeriod"/>.</summary>
     public long SettledMs(JobTables tables, TimeSpan period)
     {
-        lock (_gate)
+        lock (_lock)
         {
             long nowMs = NowMs(tables);
             long since = UptimeMs - (long)Math.Min(period.TotalMilliseconds, JumpGracePeriod.TotalMilliseconds);
@@ -48,9 +48,9 @@ internal sealed class EntryClock(SteadyClock clock)
     }
 
     /// <summary>Notes the time of the state after an entry was applied.</summary>
-    public void Note(long appliedMs)
+    public void OnApplied(long appliedMs)
     {
-        clock.Hear(DateTimeOffset.FromUnixTimeMilliseconds(appliedMs));
+        clock.ObserveClusterTime(DateTimeOffset.FromUnixTimeMilliseconds(appliedMs));
         NowMs(appliedMs);
     }
 
@@ -62,12 +62,12 @@ internal sealed class EntryClock(SteadyClock clock)
     /// no lease is left.</param>
     public void Stamp(Entry entry, JobTables tables, bool mayMoveLeases)
     {
-        lock (_gate)
+        lock (_lock)
         {
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
-            bool hasLeases = tables.Pulls.LastEndMs > nowMs;
-            if (jumpMs < 0 ? !TurnsBack(entry) : hasLeases && (jumpMs < JumpMsMin || !mayMoveLeases))
+            bool hasLeases = tables.Pulls.LastExpiryMs > nowMs;
+            if (jumpMs < 0 ? !TurnsBack(entry) : hasLeases && (jumpMs < MinJumpMs || !mayMoveLeases))
             {
                 jumpMs = 0;
             }
@@ -85,14 +85,14 @@ internal sealed class EntryClock(SteadyClock clock)
 
     private long NowMs(long appliedMs)
     {
-        lock (_gate)
+        lock (_lock)
         {
             long uptimeMs = UptimeMs;
             if (appliedMs != _appliedMs)
             {
                 // One more, so that the first entry of a new leader has a new time, from which the others count anew.
                 long offsetMs = appliedMs == _stamp.TimeMs ? _stamp.OffsetMs : appliedMs + 1 - uptimeMs;
-                if (_appliedMs > 0 && offsetMs - _offsetMs >= JumpMsMin)
+                if (_appliedMs > 0 && offsetMs - _offsetMs >= MinJumpMs)
                 {
                     AddJump(uptimeMs, offsetMs - _offsetMs);
                 }

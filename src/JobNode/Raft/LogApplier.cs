@@ -10,30 +10,30 @@ namespace JobNode.Raft;
 /// <summary>Applies committed log entries, one after the other: jobs to <see cref="ReplicatedJobs"/>, and changes of the voters
 /// to DotNext's list.</summary>
 internal sealed class LogApplier(
-    VoterLog log,
+    RaftLog log,
     ReplicatedJobs jobs,
     EntryClock clock,
     TimeProvider time,
     IClusterConfigurationStorage<UriEndPoint>? voters = null)
     : IAsyncDisposable
 {
-    private const int EntriesAtOnce = 1_000;
+    private const int MaxBatchEntries = 1_000;
 
     /// <summary>Held while entries are applied or a snapshot is installed.</summary>
     private readonly AsyncLock _applying = AsyncLock.Semaphore(1, 1);
 
     /// <summary>Guards the list of those who wait.</summary>
-    private readonly Lock _gate = new();
-    private readonly LogWaiters _waiting = new();
+    private readonly Lock _lock = new();
+    private readonly LogWaiters _waiters = new();
 
     public async Task ApplyAsync()
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(CancellationToken.None);
         try
         {
-            while (log.Failure is null && log.TakeCommitted(EntriesAtOnce) is { Length: > 0 } entries)
+            while (log.Failure is null && log.TakeCommitted(MaxBatchEntries) is { Length: > 0 } entries)
             {
-                long began = time.GetTimestamp();
+                long startedAt = time.GetTimestamp();
                 foreach (JournalEntry entry in entries)
                 {
                     if (entry.IsConfiguration && voters is not null)
@@ -44,14 +44,14 @@ internal sealed class LogApplier(
                     jobs.Apply(entry);
                 }
 
-                LogMeters.ApplyMs.Record(time.GetElapsedTime(began).TotalMilliseconds);
-                LogMeters.Applied.Add(entries.Length);
-                NoteApplied(entries[^1].Index);
+                LogMetrics.ApplyMs.Record(time.GetElapsedTime(startedAt).TotalMilliseconds);
+                LogMetrics.Applied.Add(entries.Length);
+                OnApplied(entries[^1].Index);
             }
 
             if (jobs.TakeNewSnapshot() is { } snapshot)
             {
-                await OwnThread.RunAsync(() =>
+                await DedicatedThread.RunAsync(() =>
                 {
                     snapshot.DeleteOlder();
                     log.DeleteBefore(snapshot.Index + 1);
@@ -68,15 +68,15 @@ internal sealed class LogApplier(
     public async Task WaitAsync(long index, CancellationToken token)
     {
         var applied = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (_gate)
+        lock (_lock)
         {
             log.RequireOpen();
-            if (index <= log.Applied)
+            if (index <= log.AppliedIndex)
             {
                 return;
             }
 
-            _waiting.Add(index, applied);
+            _waiters.Add(index, applied);
         }
 
         // DotNext cancels this while it steps down. With Task.WaitAsync, its read barrier would go on within that very call, and
@@ -91,7 +91,7 @@ internal sealed class LogApplier(
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(token);
         await log.InstallAsync(index, snapshot.Term, () => jobs.InstallAsync(snapshot, index, log, token));
-        NoteApplied(index);
+        OnApplied(index);
     }
 
     public async ValueTask DisposeAsync()
@@ -100,22 +100,22 @@ internal sealed class LogApplier(
         Fail(new ObjectDisposedException(nameof(LogApplier)));
     }
 
-    private void NoteApplied(long index)
+    private void OnApplied(long index)
     {
-        clock.Note(jobs.Read(tables => tables.LastTimeMs));
-        log.Applied = index;
-        lock (_gate)
+        clock.OnApplied(jobs.Read(tables => tables.LastTimeMs));
+        log.AppliedIndex = index;
+        lock (_lock)
         {
-            _waiting.Release(index);
+            _waiters.Release(index);
         }
     }
 
     private void Fail(Exception error)
     {
         LogFailedException failure = log.Fail(error);
-        lock (_gate)
+        lock (_lock)
         {
-            _waiting.Fail(failure);
+            _waiters.Fail(failure);
         }
     }
 }

@@ -13,17 +13,17 @@ namespace JobNode.Raft;
 /// understand as much as the voters.
 /// </summary>
 /// <remarks>
-/// Whoever adds something to the commands raises <see cref="Own"/>, gives the addition a name here, and asks
-/// <see cref="Roster.Allows"/> before proposing it. Fields that only inform people, such as Pull.client, need not wait: earlier
+/// Whoever adds something to the commands raises <see cref="Current"/>, gives the addition a name here, and asks
+/// <see cref="ClusterMonitor.Allows"/> before proposing it. Fields that only inform people, such as Pull.client, need not wait: earlier
 /// versions ignore them, because neither outcomes nor the digest depend on them.
 /// </remarks>
 internal static class LogProtocol
 {
-    /// <summary>Names of more than <see cref="Limits.OldNameBytesMax"/>.</summary>
+    /// <summary>Names of more than <see cref="Limits.MaxLegacyNameBytes"/>.</summary>
     public const uint LongNames = 2;
 
     /// <summary>Pull.again.</summary>
-    public const uint SecondLooks = 2;
+    public const uint RepeatedPulls = 2;
 
     /// <summary>Keys without their quotation marks, which counted before.</summary>
     public const uint PlainKeys = 2;
@@ -31,28 +31,28 @@ internal static class LogProtocol
     public const uint LeasesAndProofs = 3;
 
     /// <summary>Change, Pause.</summary>
-    public const uint ManyJobs = 4;
+    public const uint BulkChanges = 4;
 
     /// <summary>Command.jump_ms.</summary>
     public const uint TimeJumps = 5;
 
     /// <summary>What this version understands (Member.protocol).</summary>
-    public const uint Own = 5;
+    public const uint Current = 5;
 
     /// <summary>Notes in the leader's report what may be written.</summary>
     /// <param name="report">Has all nodes.</param>
-    /// <param name="admitted">The name of the node that is about to get a vote, or null.</param>
-    /// <param name="used">What the state already needs (<see cref="NeededBy"/>), which then all voters understand.</param>
-    public static void Decide(Report report, string? admitted, uint used)
+    /// <param name="learner">The name of the node that is about to get a vote, or null.</param>
+    /// <param name="required">What the state already needs (<see cref="RequiredBy"/>), which then all voters understand.</param>
+    public static void Negotiate(Report report, string? learner, uint required)
     {
-        Member[] voters = [.. report.Members.Where(member => member.IsVoter || VoterName.Of(member) == admitted)];
+        Member[] voters = [.. report.Members.Where(member => member.IsVoter || VoterName.Of(member) == learner)];
         uint common = voters.Length == 0 ? 0 : voters.Min(voter => voter.Protocol);
-        report.Totals.Protocol = Math.Max(common, used);
+        report.Totals.Protocol = Math.Max(common, required);
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint NeededBy(JobTables tables) =>
-        tables.NeedsPauses ? ManyJobs : tables.NeedsLeases ? LeasesAndProofs : 0;
+    public static uint RequiredBy(JobTables tables) =>
+        tables.UsesPauses ? BulkChanges : tables.UsesLeases ? LeasesAndProofs : 0;
 
     /// <summary>Whether this node understands everything that these voters may have in their logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>
@@ -60,7 +60,7 @@ internal static class LogProtocol
 
     /// <summary>Names a node that does not understand everything that this version does; empty if there is none.</summary>
     public static string FindOutdated(this IEnumerable<Member> members) =>
-        members.MinBy(member => member.Protocol) is not { Protocol: < Own } oldest ? ""
+        members.MinBy(member => member.Protocol) is not { Protocol: < Current } oldest ? ""
         : oldest.Version.Length == 0 ? $"{oldest.Address}, which has not reported its version yet"
         : $"{(oldest.ApiAddress.Length == 0 ? oldest.Address : oldest.ApiAddress)}, which runs jobnode {oldest.Version}";
 }

@@ -16,25 +16,25 @@ namespace JobNode.Raft;
 /// </summary>
 internal sealed class Proposer(
     IRaftCluster raft,
-    Leadership leadership,
-    VoterLog log,
+    RaftNode leadership,
+    RaftLog log,
     Replicator replicator,
     ReplicatedJobs jobs,
-    Roster roster,
+    ClusterMonitor monitor,
     EntryClock clock,
     TimeProvider time)
 {
-    private const int CommandsPerEntryMax = 4_096;
+    private const int MaxCommandsPerEntry = 4_096;
 
     /// <summary>An entry costs the voters as much as ten commands. So while calls are waiting for a thread, the next entry goes
     /// to the end of that queue a few times, and their commands join it.</summary>
-    private const int TurnsToJoinMax = 8;
+    private const int MaxYields = 8;
 
-    private readonly Lock _gate = new();
-    private readonly Queue<Proposal> _waiting = new();
+    private readonly Lock _lock = new();
+    private readonly Queue<Proposal> _queue = new();
 
     /// <summary>Those that share the entry that is being replicated.</summary>
-    private readonly List<Proposal> _underWay = [];
+    private readonly List<Proposal> _inFlight = [];
     private bool _isBusy;
 
     /// <summary>The last term in which this node, as the leader, had applied the entries of all earlier leaders.</summary>
@@ -43,7 +43,7 @@ internal sealed class Proposer(
     private Func<JobTables, Entry>? _createEntry;
 
     /// <summary>Number of calls that wait for their place in the log.</summary>
-    public int Waiting => _waiting.Count;
+    public int QueueLength => _queue.Count;
 
     /// <returns>The outcome of each command, after a majority has it on disk and it was applied here.</returns>
     /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
@@ -58,23 +58,23 @@ internal sealed class Proposer(
         int count = idle.Count(outcome => outcome is not null);
         if (count == 0 || count == commands.Count)
         {
-            return await (count == 0 ? WriteAsync(commands, token) : AnswerAsync(commands, token));
+            return await (count == 0 ? WriteAsync(commands, token) : ReadIdlePullsAsync(commands, token));
         }
 
-        Command[] pulls = [.. commands.Where((_, place) => idle[place] is not null)];
-        IReadOnlyList<Outcome>[] both = await Task.WhenAll(WriteRestAsync(commands, idle, token), AnswerAsync(pulls, token));
+        Command[] pulls = [.. commands.Where((_, i) => idle[i] is not null)];
+        IReadOnlyList<Outcome>[] both = await Task.WhenAll(WriteRestAsync(commands, idle, token), ReadIdlePullsAsync(pulls, token));
         var answers = new Queue<Outcome>(both[1]);
-        return [.. both[0].Select((outcome, place) => idle[place] is null ? outcome : answers.Dequeue())];
+        return [.. both[0].Select((outcome, i) => idle[i] is null ? outcome : answers.Dequeue())];
     }
 
-    private async Task<IReadOnlyList<Outcome>> AnswerAsync(IReadOnlyList<Command> pulls, CancellationToken token)
+    private async Task<IReadOnlyList<Outcome>> ReadIdlePullsAsync(IReadOnlyList<Command> pulls, CancellationToken token)
     {
         // The second look counts: it sees everything that was acknowledged before the call.
-        long asked = time.GetTimestamp();
-        bool isLeader = await leadership.ConfirmAsync(token);
+        long startedAt = time.GetTimestamp();
+        bool isLeader = await leadership.ReadBarrierAsync(token);
         for (int i = 0; i < pulls.Count; i++)
         {
-            PullAge.Add(pulls[i], time.GetElapsedTime(asked));
+            PullAge.AddDelay(pulls[i], time.GetElapsedTime(startedAt));
         }
 
         Outcome?[] idle = isLeader ? FindIdle(pulls) : new Outcome?[pulls.Count];
@@ -85,7 +85,7 @@ internal sealed class Proposer(
     private async Task<IReadOnlyList<Outcome>> WriteRestAsync(
         IReadOnlyList<Command> commands, Outcome?[] known, CancellationToken token)
     {
-        Command[] rest = [.. commands.Where((_, place) => known[place] is null)];
+        Command[] rest = [.. commands.Where((_, i) => known[i] is null)];
         var written = new Queue<Outcome>(rest.Length == 0 ? [] : await WriteAsync(rest, token));
         return [.. known.Select(outcome => outcome ?? written.Dequeue())];
     }
@@ -97,7 +97,7 @@ internal sealed class Proposer(
         var outcomes = new Outcome?[commands.Count];
         for (int i = 0; i < outcomes.Length; i++)
         {
-            outcomes[i] = tables.AnswerIdle(commands[i], now);
+            outcomes[i] = tables.ShortCircuit(commands[i], now);
         }
 
         return outcomes;
@@ -107,16 +107,16 @@ internal sealed class Proposer(
     {
         var proposal = new Proposal(commands);
         bool isFirst;
-        lock (_gate)
+        lock (_lock)
         {
-            _waiting.Enqueue(proposal);
+            _queue.Enqueue(proposal);
             isFirst = !_isBusy;
             _isBusy = true;
         }
 
         if (isFirst)
         {
-            _ = ReplicateWaitingAsync();
+            _ = ReplicateQueuedAsync();
         }
 
         return proposal.Task.WaitAsync(token);
@@ -124,43 +124,43 @@ internal sealed class Proposer(
 
     /// <summary>Runs on whatever thread has something to do: that of the first caller, and later the one that applies the
     /// entries.</summary>
-    private async Task ReplicateWaitingAsync()
+    private async Task ReplicateQueuedAsync()
     {
-        while (TakeWaiting())
+        while (TakeBatch())
         {
             await ReplicateAsync();
-            for (int turn = 0; turn < TurnsToJoinMax && Waiting > 0 && ThreadPool.PendingWorkItemCount > 0; turn++)
+            for (int yields = 0; yields < MaxYields && QueueLength > 0 && ThreadPool.PendingWorkItemCount > 0; yields++)
             {
                 await Task.Yield();
             }
         }
     }
 
-    private bool TakeWaiting()
+    private bool TakeBatch()
     {
-        _underWay.Clear();
+        _inFlight.Clear();
         int commands = 0;
-        lock (_gate)
+        lock (_lock)
         {
-            while (commands < CommandsPerEntryMax && _waiting.TryDequeue(out Proposal? next))
+            while (commands < MaxCommandsPerEntry && _queue.TryDequeue(out Proposal? next))
             {
-                _underWay.Add(next);
+                _inFlight.Add(next);
                 commands += next.Commands.Count;
             }
 
-            return _isBusy = _underWay.Count > 0;
+            return _isBusy = _inFlight.Count > 0;
         }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplicateAsync()
     {
-        long began = time.GetTimestamp();
+        long startedAt = time.GetTimestamp();
         bool mayBeLogged = false;
         try
         {
             long term = raft.Term;
-            CancellationToken leading = leadership.Token;
+            CancellationToken leading = leadership.LeadershipToken;
             await CatchUpAsync(term);
             Entry entry = jobs.Read(_createEntry ??= CreateEntry);
             byte[] content = entry.ToByteArray();
@@ -170,7 +170,7 @@ internal sealed class Proposer(
                 static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
                 proposed);
             mayBeLogged = true;
-            if (replicator.ReachesMajority)
+            if (replicator.StreamsToQuorum)
             {
                 log.Append(term, content, proposed);
                 replicator.Send();
@@ -182,9 +182,9 @@ internal sealed class Proposer(
             }
 
             Outcome[] outcomes = await proposed.Task;
-            LogMeters.Commit.Record(time.GetElapsedTime(began).TotalSeconds);
+            LogMetrics.Commit.Record(time.GetElapsedTime(startedAt).TotalSeconds);
             int next = entry.Commands is [{ HasJumpMs: true }, ..] ? 1 : 0;
-            foreach (Proposal proposal in _underWay)
+            foreach (Proposal proposal in _inFlight)
             {
                 proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
                 next += proposal.Commands.Count;
@@ -193,7 +193,7 @@ internal sealed class Proposer(
         catch (Exception error)
         {
             var lost = error as LeaderLostException ?? new LeaderLostException(mayBeLogged, error);
-            _underWay.ForEach(proposal => proposal.TrySetException(lost));
+            _inFlight.ForEach(proposal => proposal.TrySetException(lost));
         }
     }
 
@@ -207,7 +207,7 @@ internal sealed class Proposer(
             return;
         }
 
-        CancellationToken leading = leadership.Token;
+        CancellationToken leading = leadership.LeadershipToken;
         try
         {
             leading.ThrowIfCancellationRequested();
@@ -223,16 +223,16 @@ internal sealed class Proposer(
     private Entry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
-        foreach (Proposal proposal in _underWay)
+        foreach (Proposal proposal in _inFlight)
         {
             for (int i = 0; i < proposal.Commands.Count; i++)
             {
                 entry.Commands.Add(proposal.Commands[i]);
-                OldForms.Choose(tables, proposal.Commands[i]);
+                LegacyKeys.Resolve(tables, proposal.Commands[i]);
             }
         }
 
-        clock.Stamp(entry, tables, mayMoveLeases: roster.Allows(LogProtocol.TimeJumps));
+        clock.Stamp(entry, tables, mayMoveLeases: monitor.Allows(LogProtocol.TimeJumps));
         return entry;
     }
 

@@ -11,25 +11,25 @@ namespace JobNode.Raft;
 /// <summary>
 /// Applies committed log entries to the job queue, and writes snapshots of its frozen state in the background.
 /// </summary>
-/// <param name="folder">The directory for snapshots.</param>
-/// <param name="failed">Called if a snapshot cannot be written, because the log would then grow for ever.</param>
+/// <param name="directory">The directory for snapshots.</param>
+/// <param name="onSnapshotFailed">Called if a snapshot cannot be written, because the log would then grow for ever.</param>
 /// <param name="entriesPerSnapshot">A snapshot is written after this many log entries, however small they are.</param>
-internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, int entriesPerSnapshot)
+internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnapshotFailed, int entriesPerSnapshot)
 {
     /// <summary>A snapshot is written after this many bytes of log entries, or as many as the last snapshot has.</summary>
-    private const long SnapshotBytesMin = 64 << 20;
+    private const long MinSnapshotBytes = 64 << 20;
 
-    private const int MarksMax = 8;
+    private const int MaxRecentDigests = 8;
 
     /// <summary>A state with fewer jobs is not worth a pause of the collector.</summary>
-    private const int JobsCollectedMin = 10_000;
+    private const int MinJobsForCollection = 10_000;
 
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly JobStateMachine _machine = new();
 
     /// <summary>The state after the first entry of each of the last seconds. As their times are those of the leader, all voters
     /// choose the same entries.</summary>
-    private readonly Queue<(long Index, UInt128 Digest)> _marks = new();
+    private readonly Queue<(long Index, UInt128 Digest)> _recentDigests = new();
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
     private Task _writing = Task.CompletedTask;
@@ -46,35 +46,35 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
     public SnapshotFile? Snapshot => _snapshot;
 
     /// <summary>A snapshot from the leader is here until it has been checked.</summary>
-    private string Received => Path.Combine(folder, "received");
+    private string IncomingPath => Path.Combine(directory, "received");
 
     /// <summary>Reads the newest snapshot.</summary>
     /// <exception cref="InvalidDataException">It is damaged.</exception>
     public void Load()
     {
-        Directory.CreateDirectory(folder);
-        File.Delete(Received);
-        if (SnapshotFile.FindNewest(folder) is { } snapshot)
+        Directory.CreateDirectory(directory);
+        File.Delete(IncomingPath);
+        if (SnapshotFile.FindNewest(directory) is { } snapshot)
         {
             JobTables tables = SnapshotFile.Load(snapshot.File.FullName);
             Replace(tables, snapshot.Index);
-            (_snapshot, _jobsInSnapshot) = (snapshot.Remember(), tables.Jobs.Count);
+            (_snapshot, _jobsInSnapshot) = (snapshot.RecordChecksum(), tables.Jobs.Count);
         }
     }
 
     /// <summary>Runs a query on the state. The result must not keep references to it.</summary>
-    public T Read<T>(Func<JobTables, T> question)
+    public T Read<T>(Func<JobTables, T> query)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            return question(_machine.Tables);
+            return query(_machine.Tables);
         }
     }
 
     /// <summary>Voters with the same index must have the same digest.</summary>
     public (long Index, UInt128 Digest) Fingerprint()
     {
-        lock (_gate)
+        lock (_lock)
         {
             return (AppliedIndex, _machine.Tables.Digest);
         }
@@ -82,19 +82,19 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
 
     /// <summary>Recent states, to compare them with those of other voters. While nothing happens, all have the latest
     /// one.</summary>
-    public Dictionary<long, ByteString> Marks()
+    public Dictionary<long, ByteString> RecentDigests()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            return _marks.Where(mark => mark.Index < AppliedIndex).Append((AppliedIndex, _machine.Tables.Digest))
-                .ToDictionary(mark => mark.Item1, mark => mark.Item2.ToBytes());
+            return _recentDigests.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, _machine.Tables.Digest))
+                .ToDictionary(recent => recent.Item1, recent => recent.Item2.ToBytes());
         }
     }
 
     /// <summary>Returns a frozen copy of the state, which the caller can write.</summary>
     public (JobSnapshot State, long Index) Freeze()
     {
-        lock (_gate)
+        lock (_lock)
         {
             return (new JobSnapshot(_machine.Tables), AppliedIndex);
         }
@@ -103,9 +103,9 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
     public void Apply(JournalEntry entry)
     {
         Entry commands = entry.Commands;
-        Applied applied;
+        ApplyResult applied;
         int jobs;
-        lock (_gate)
+        lock (_lock)
         {
             long secondBefore = _machine.Tables.LastTimeMs / 1_000;
             applied = _machine.Apply(commands);
@@ -113,10 +113,10 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
             jobs = _machine.Tables.Jobs.Count;
             if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
             {
-                _marks.Enqueue((AppliedIndex, _machine.Tables.Digest));
-                if (_marks.Count > MarksMax)
+                _recentDigests.Enqueue((AppliedIndex, _machine.Tables.Digest));
+                if (_recentDigests.Count > MaxRecentDigests)
                 {
-                    _marks.Dequeue();
+                    _recentDigests.Dequeue();
                 }
             }
         }
@@ -130,9 +130,9 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
 
         _bytesSinceSnapshot += entry.Length;
         bool isDue = ++_entriesSinceSnapshot >= entriesPerSnapshot
-            || _snapshot is { IsDamaged: true }
-            || _bytesSinceSnapshot >= Math.Max(SnapshotBytesMin, _snapshot?.File.Length ?? 0)
-            || (_snapshot?.File.Length >= SnapshotBytesMin && jobs < _jobsInSnapshot / 2);
+            || _snapshot is { IsCorrupt: true }
+            || _bytesSinceSnapshot >= Math.Max(MinSnapshotBytes, _snapshot?.File.Length ?? 0)
+            || (_snapshot?.File.Length >= MinSnapshotBytes && jobs < _jobsInSnapshot / 2);
         if (isDue && _writing.IsCompleted)
         {
             BeginSnapshot(entry.Term, jobs);
@@ -158,18 +158,18 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
         _entriesSinceSnapshot = 0;
         _jobsInSnapshot = jobs;
 
-        _writing = OwnThread.RunAsync(Write);
+        _writing = DedicatedThread.RunAsync(Write);
 
         void Write()
         {
             try
             {
-                _snapshot = SnapshotFile.Write(folder, index, term, state.Write);
+                _snapshot = SnapshotFile.Write(directory, index, term, state.Write);
                 _isSnapshotNew = true;
             }
             catch (Exception error)
             {
-                failed(error);
+                onSnapshotFailed(error);
             }
         }
     }
@@ -178,32 +178,32 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
     /// Installs a snapshot from the leader. Two states may not fit into memory, so the old one is dropped once the new one is on
     /// disk. The old snapshot and the log stay until the new one has been checked, and restore the old state if that fails.
     /// </summary>
-    public async Task InstallAsync(IRaftLogEntry entry, long index, VoterLog log, CancellationToken token)
+    public async Task InstallAsync(IRaftLogEntry entry, long index, RaftLog log, CancellationToken token)
     {
         // Calls that still wait from this node's time as the leader must end now, or they could read the empty state.
         Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
         await _writing;
         try
         {
-            await SnapshotFile.ReceiveAsync(entry, Received, token);
-            await OwnThread.RunAsync(() => Install(index, entry.Term, log));
+            await SnapshotFile.ReceiveAsync(entry, IncomingPath, token);
+            await DedicatedThread.RunAsync(() => Install(index, entry.Term, log));
         }
         finally
         {
-            await OwnThread.RunAsync(() => File.Delete(Received));
+            await DedicatedThread.RunAsync(() => File.Delete(IncomingPath));
         }
 
         Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
     }
 
-    private void Install(long index, long term, VoterLog log)
+    private void Install(long index, long term, RaftLog log)
     {
         long applied = AppliedIndex;
-        bool isLarge = Read(tables => tables.Jobs.Count) >= JobsCollectedMin;
+        bool isLarge = Read(tables => tables.Jobs.Count) >= MinJobsForCollection;
         Replace(new JobTables(), index: 0);
         if (isLarge)
         {
-            Garbage.Collect(log);
+            MemoryTrimmer.Collect(log);
         }
 
         try
@@ -219,16 +219,16 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
 
     /// <summary>Not inlined, so that a state that it fails to adopt is garbage afterwards.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private void Adopt(long index, long term, Progress progress)
+    private void Adopt(long index, long term, TransferProgress progress)
     {
-        JobTables tables = SnapshotFile.Load(Received, progress);
-        SnapshotFile snapshot = SnapshotFile.Adopt(Received, folder, index, term);
+        JobTables tables = SnapshotFile.Load(IncomingPath, progress);
+        SnapshotFile snapshot = SnapshotFile.Adopt(IncomingPath, directory, index, term);
         Replace(tables, index);
         (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
     }
 
     /// <summary>Builds the state up to this entry again, from this node's own snapshot and log.</summary>
-    private void Restore(long applied, VoterLog log)
+    private void Restore(long applied, RaftLog log)
     {
         try
         {
@@ -249,10 +249,10 @@ internal sealed class ReplicatedJobs(string folder, Action<Exception> failed, in
 
     private void Replace(JobTables tables, long index)
     {
-        lock (_gate)
+        lock (_lock)
         {
             (_machine.Tables, AppliedIndex) = (tables, index);
-            _marks.Clear();
+            _recentDigests.Clear();
         }
     }
 }

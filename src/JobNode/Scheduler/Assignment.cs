@@ -4,119 +4,119 @@ namespace JobNode.Scheduler;
 internal static class Assignment
 {
     /// <summary>Assigns as many jobs as the workers have room for. The clients take turns.</summary>
-    public static void Fill(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs)
+    public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs)
     {
         if (!jobs.Clients.Any(client => client.PeekBest(hasRoomForShort: true, hasRoomForLong: true) is not null))
         {
             return;
         }
 
-        var forShort = new Room(hands, isShort: true);
-        var forLong = new Room(hands, isShort: false);
-        var turns = new PriorityQueue<Client, (int Rank, long InHand, long LastTurn)>();
-        foreach (Client client in jobs.Clients)
+        var shortCapacity = new Capacity(workers, isShort: true);
+        var longCapacity = new Capacity(workers, isShort: false);
+        var turns = new PriorityQueue<ClientQueues, (int Rank, long InFlight, long LastServed)>();
+        foreach (ClientQueues client in jobs.Clients)
         {
-            LineUp(client);
+            Enqueue(client);
         }
 
-        while (turns.TryDequeue(out Client? client, out (int Rank, long InHand, long LastTurn) turn))
+        while (turns.TryDequeue(out ClientQueues? client, out (int Rank, long InFlight, long LastServed) turn))
         {
             // There may be less room than when it lined up.
             if (FindNext(client) is { } job && -job.Rank == turn.Rank)
             {
                 jobs.Take(job);
-                (job.IsShort ? forShort : forLong).Give(job);
+                (job.IsShort ? shortCapacity : longCapacity).Assign(job);
             }
 
-            LineUp(client);
+            Enqueue(client);
         }
 
-        DispatchedJob? FindNext(Client client) => client.PeekBest(forShort.First is not null, forLong.First is not null);
+        DispatchedJob? FindNext(ClientQueues client) => client.PeekBest(shortCapacity.First is not null, longCapacity.First is not null);
 
-        void LineUp(Client client)
+        void Enqueue(ClientQueues client)
         {
             if (FindNext(client) is { } next)
             {
-                turns.Enqueue(client, (-next.Rank, client.InHand, client.LastTurn));
+                turns.Enqueue(client, (-next.Rank, client.InFlight, client.LastServed));
             }
         }
     }
 
-    /// <summary>Replaces long jobs that have had their slice with others (<see cref="FindNewcomer"/>).</summary>
-    public static void MakeRoom(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs, long tick)
+    /// <summary>Replaces long jobs that have had their slice with others (<see cref="FindPreemptor"/>).</summary>
+    public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
         if (!jobs.NextLong.Any())
         {
             return;
         }
 
-        IEnumerable<DispatchedJob> served = hands
-            .Where(hand => hand.TakesJobs && double.IsPositiveInfinity(hand.Load(isShort: false)))
-            .SelectMany(hand => hand.LongJobs)
-            .Where(job => job.HadSlice)
+        IEnumerable<DispatchedJob> served = workers
+            .Where(worker => worker.AcceptsJobs && double.IsPositiveInfinity(worker.Load(isShort: false)))
+            .SelectMany(worker => worker.LongJobs)
+            .Where(job => job.HasUsedSlice)
             .OrderBy(job => job.Rank)
             .ThenBy(job => job.Priority)
             .ThenByDescending(job => job.Key);
-        foreach (DispatchedJob old in served.ToArray())
+        foreach (DispatchedJob running in served.ToArray())
         {
-            if (FindNewcomer(jobs, old) is { } next)
+            if (FindPreemptor(jobs, running) is { } next)
             {
-                WorkerHand hand = old.Hand!;
+                WorkerState worker = running.Worker!;
                 jobs.Take(next);
-                TakeBack(old, tick);
-                hand.Give(next);
+                Revoke(running, tick);
+                worker.Assign(next);
             }
         }
     }
 
     /// <summary>Takes all jobs from starved workers that are far slower than others, and gives them none until they have
     /// recovered.</summary>
-    public static void AvoidStragglers(IReadOnlyCollection<WorkerHand> hands, long tick)
+    public static void AvoidStragglers(IReadOnlyCollection<WorkerState> workers, long tick)
     {
-        double fastest = FastestChainRate(hands);
-        foreach (WorkerHand hand in hands)
+        double fastest = FastestChainRate(workers);
+        foreach (WorkerState worker in workers)
         {
-            double factor = hand.IsStraggler ? WorkRules.StragglerFactor / 2 : WorkRules.StragglerFactor;
-            hand.IsStraggler = hand.Member.IsStarved && hand.Member.ChainRate * factor < fastest;
-            foreach (DispatchedJob job in hand.IsStraggler ? hand.Jobs.ToArray() : [])
+            double factor = worker.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
+            worker.IsStraggler = worker.Member.IsStarved && worker.Member.ChainRate * factor < fastest;
+            foreach (DispatchedJob job in worker.IsStraggler ? worker.Jobs.ToArray() : [])
             {
-                TakeBack(job, tick);
+                Revoke(job, tick);
             }
         }
     }
 
     /// <summary>Takes long jobs from their workers if free lanes elsewhere would finish them much sooner. <see cref="Fill"/> then
     /// assigns them there.</summary>
-    public static void Migrate(IReadOnlyCollection<WorkerHand> hands, KnownJobs jobs, long tick)
+    public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
-        if (hands.Count < 2 || jobs.NextLong.Any() || hands.Any(hand => hand.Returning.Count > 0))
+        if (workers.Count < 2 || jobs.NextLong.Any() || workers.Any(worker => worker.Revoked.Count > 0))
         {
             return;
         }
 
-        var targets = new PriorityQueue<(WorkerHand Hand, int Chains), double>(hands
-            .Where(hand => double.IsFinite(hand.Load(isShort: false)))
-            .Select(hand => ((hand, hand.LongJobs.Count + 1), -hand.ChainRate(hand.LongJobs.Count + 1))));
-        var sources = new PriorityQueue<WorkerHand, double>(hands
-            .Where(hand => hand.CanWork && hand.LongJobs.Count > 0)
-            .Select(hand => (hand, hand.ChainRate(hand.LongJobs.Count))));
-        while (sources.TryDequeue(out WorkerHand? from, out double slow)
-            && targets.TryPeek(out (WorkerHand Hand, int Chains) to, out double negated)
-            && -negated >= WorkRules.MigrationSpeedup * slow)
+        var targets = new PriorityQueue<(WorkerState Worker, int Chains), double>(workers
+            .Where(worker => double.IsFinite(worker.Load(isShort: false)))
+            .Select(worker => ((worker, worker.LongJobs.Count + 1), -worker.ChainRate(worker.LongJobs.Count + 1))));
+        var sources = new PriorityQueue<WorkerState, double>(workers
+            .Where(worker => worker.CanWork && worker.LongJobs.Count > 0)
+            .Select(worker => (worker, worker.ChainRate(worker.LongJobs.Count))));
+        while (sources.TryDequeue(out WorkerState? from, out double slow)
+            && targets.TryPeek(out (WorkerState Worker, int Chains) to, out double negated)
+            && -negated >= SchedulingPolicy.MigrationSpeedup * slow)
         {
-            if (to.Hand == from
-                || from.LongJobs.Where(job => job.StaysUntil <= tick).MaxBy(job => job.Left) is not { } job
-                || (job.Left / slow) - (job.Left / -negated) < WorkRules.MigrationGainSeconds)
+            if (to.Worker == from
+                || from.LongJobs.Where(job => job.PinnedUntil <= tick).MaxBy(job => job.Left) is not { } job
+                || (job.Left / slow) - (job.Left / -negated) < SchedulingPolicy.MigrationGainSeconds)
             {
                 continue;
             }
 
-            job.StaysUntil = tick + WorkRules.MigrationCooldownTicks;
-            TakeBack(job, tick);
+            job.PinnedUntil = tick + SchedulingPolicy.MigrationCooldownTicks;
+            Revoke(job, tick);
             targets.Dequeue();
-            if (to.Chains < to.Hand.Member.Lanes)
+            if (to.Chains < to.Worker.Member.Lanes)
             {
-                targets.Enqueue((to.Hand, to.Chains + 1), -to.Hand.ChainRate(to.Chains + 1));
+                targets.Enqueue((to.Worker, to.Chains + 1), -to.Worker.ChainRate(to.Chains + 1));
             }
 
             if (from.LongJobs.Count > 0)
@@ -130,31 +130,31 @@ internal static class Assignment
     /// Finds a waiting job that should replace one that has had its slice: one with a higher rank, one of a client with less work
     /// in progress, or, of the same client, one with a higher priority or at least a slice less work left.
     /// </summary>
-    private static DispatchedJob? FindNewcomer(KnownJobs jobs, DispatchedJob old)
+    private static DispatchedJob? FindPreemptor(LoadedJobs jobs, DispatchedJob running)
     {
-        DispatchedJob? next = jobs.NextLong.MinBy(job => (-job.Rank, job.Client.InHand, job.Client.LastTurn));
+        DispatchedJob? next = jobs.NextLong.MinBy(job => (-job.Rank, job.Client.InFlight, job.Client.LastServed));
         if (next is null
-            || next.Rank > old.Rank
-            || (next.Rank == old.Rank && next.Client.InHand < old.Client.InHand))
+            || next.Rank > running.Rank
+            || (next.Rank == running.Rank && next.Client.InFlight < running.Client.InFlight))
         {
             return next;
         }
 
-        next = old.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
+        next = running.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
         return next is not null
-            && (-next.Priority, next.Key.Left + WorkRules.SliceIterations).CompareTo((-old.Priority, old.Key.Left)) < 0
+            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceIterations).CompareTo((-running.Priority, running.Key.Left)) < 0
             ? next
             : null;
     }
 
     /// <summary>Takes a job from its worker. It is ready again once the worker has reported how far it got, so that nothing is
     /// computed twice.</summary>
-    public static void TakeBack(DispatchedJob job, long tick)
+    public static void Revoke(DispatchedJob job, long tick)
     {
-        WorkerHand hand = job.Hand!;
-        if (hand.TakeBack(job) && hand.Member.Protocol > 0)
+        WorkerState worker = job.Worker!;
+        if (worker.Revoke(job) && worker.Member.Protocol > 0)
         {
-            job.ReturnFrom(hand, tick);
+            job.MarkRevoked(worker, tick);
         }
         else
         {
@@ -162,56 +162,56 @@ internal static class Assignment
         }
     }
 
-    private static double FastestChainRate(IEnumerable<WorkerHand> hands) =>
-        hands.Max(hand => hand.CanWork ? hand.Member.ChainRate : (double?)null) ?? 0;
+    private static double FastestChainRate(IEnumerable<WorkerState> workers) =>
+        workers.Max(worker => worker.CanWork ? worker.Member.ChainRate : (double?)null) ?? 0;
 
     /// <summary>The workers with room for another short job, or for a long one: by speed, then by load.</summary>
-    private sealed class Room
+    private sealed class Capacity
     {
         /// <summary>Speeds within these ratios count as equal. For a short job, an idle thread matters more than speed.</summary>
         private const double LongSpeedStep = 1.1;
         private const double ShortSpeedStep = 4;
 
-        private readonly PriorityQueue<WorkerHand, (double Slowness, double Load)> _hands;
+        private readonly PriorityQueue<WorkerState, (double Slowness, double Load)> _workers;
         private readonly bool _isShort;
         private readonly double _fastest;
 
-        public Room(IReadOnlyCollection<WorkerHand> hands, bool isShort)
+        public Capacity(IReadOnlyCollection<WorkerState> workers, bool isShort)
         {
-            (_isShort, _fastest) = (isShort, FastestChainRate(hands));
-            _hands = new(hands.Where(hand => double.IsFinite(hand.Load(isShort))).Select(hand => (hand, RankOf(hand))));
+            (_isShort, _fastest) = (isShort, FastestChainRate(workers));
+            _workers = new(workers.Where(worker => double.IsFinite(worker.Load(isShort))).Select(worker => (worker, RankOf(worker))));
         }
 
         /// <summary>The best worker, or null if none has room.</summary>
-        public WorkerHand? First
+        public WorkerState? First
         {
             get
             {
-                while (_hands.TryPeek(out WorkerHand? hand, out _))
+                while (_workers.TryPeek(out WorkerState? worker, out _))
                 {
-                    if (!double.IsPositiveInfinity(hand.Load(_isShort)))
+                    if (!double.IsPositiveInfinity(worker.Load(_isShort)))
                     {
-                        return hand;
+                        return worker;
                     }
 
-                    _hands.Dequeue();
+                    _workers.Dequeue();
                 }
 
                 return null;
             }
         }
 
-        public void Give(DispatchedJob job)
+        public void Assign(DispatchedJob job)
         {
-            WorkerHand hand = _hands.Peek();
-            hand.Give(job);
-            _hands.DequeueEnqueue(hand, RankOf(hand));
+            WorkerState worker = _workers.Peek();
+            worker.Assign(job);
+            _workers.DequeueEnqueue(worker, RankOf(worker));
         }
 
-        private (double Slowness, double Load) RankOf(WorkerHand hand) => (
+        private (double Slowness, double Load) RankOf(WorkerState worker) => (
             Math.Truncate(_isShort
-                ? Math.Log(_fastest / hand.Member.ChainRate, ShortSpeedStep)
-                : Math.Log(_fastest / hand.ChainRate(hand.LongJobs.Count + 1), LongSpeedStep)),
-            hand.Load(_isShort));
+                ? Math.Log(_fastest / worker.Member.ChainRate, ShortSpeedStep)
+                : Math.Log(_fastest / worker.ChainRate(worker.LongJobs.Count + 1), LongSpeedStep)),
+            worker.Load(_isShort));
     }
 }

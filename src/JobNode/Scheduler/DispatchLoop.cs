@@ -14,8 +14,8 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed partial class DispatchLoop(
     Dispatcher dispatcher,
-    Sessions sessions,
-    Roster roster,
+    LivenessTracker sessions,
+    ClusterMonitor monitor,
     ReplicatedJobs jobs,
     Proposer proposer,
     Action<Report> addEstimates,
@@ -34,7 +34,7 @@ internal sealed partial class DispatchLoop(
     private int _ticksToReport;
     private string _differing = "";
 
-    public Sessions Sessions => sessions;
+    public LivenessTracker Sessions => sessions;
 
     /// <summary>The last report, with all nodes and the current numbers of jobs, or null if there was none yet.</summary>
     public Report? Report
@@ -46,7 +46,7 @@ internal sealed partial class DispatchLoop(
                 return null;
             }
 
-            Report report = jobs.Read(last.Renew);
+            Report report = jobs.Read(last.WithCurrentCounts);
             addEstimates(report);
             return report;
         }
@@ -54,32 +54,32 @@ internal sealed partial class DispatchLoop(
 
     /// <param name="action">What the loop should do.</param>
     /// <param name="canWait">Whether this gives no reason to assign jobs before the next tick.</param>
-    public void Tell(Action<Dispatcher> action, bool canWait = false) => _actions.Writer.TryWrite((action, canWait));
+    public void Post(Action<Dispatcher> action, bool canWait = false) => _actions.Writer.TryWrite((action, canWait));
 
     /// <exception cref="LeaderLostException">This node is no longer the leader.</exception>
-    public async Task<T> AskAsync<T>(Func<Dispatcher, T> question, CancellationToken token, bool canWait = true)
+    public async Task<T> QueryAsync<T>(Func<Dispatcher, T> query, CancellationToken token, bool canWait = true)
     {
-        var answer = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
-        Tell(
+        var result = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Post(
             dispatcher =>
             {
                 try
                 {
-                    answer.SetResult(question(dispatcher));
+                    result.SetResult(query(dispatcher));
                 }
                 catch (Exception error)
                 {
-                    answer.SetException(error);
+                    result.SetException(error);
                 }
             },
             canWait);
-        await Task.WhenAny(answer.Task, _ended.Task).WaitAsync(token);
-        return answer.Task.IsCompleted ? await answer.Task : throw new LeaderLostException(mayBeLogged: false);
+        await Task.WhenAny(result.Task, _ended.Task).WaitAsync(token);
+        return result.Task.IsCompleted ? await result.Task : throw new LeaderLostException(mayBeLogged: false);
     }
 
     public async Task RunAsync(CancellationToken leading)
     {
-        await using ITimer ticks = time.CreateTimer(_ => Tell(_ => _isTick = true), null, TimeSpan.Zero, WorkRules.Tick);
+        await using ITimer ticks = time.CreateTimer(_ => Post(_ => _isTick = true), null, TimeSpan.Zero, SchedulingPolicy.Tick);
         try
         {
             while (await _actions.Reader.WaitToReadAsync(leading))
@@ -104,7 +104,7 @@ internal sealed partial class DispatchLoop(
         }
         finally
         {
-            roster.Nodes = [];
+            monitor.Nodes = [];
             _actions.Writer.Complete();
             _ended.SetResult();
             foreach (Session session in sessions.Connected)
@@ -115,12 +115,12 @@ internal sealed partial class DispatchLoop(
     }
 
     /// <summary>Handles changes of the replicated state.</summary>
-    public void Note(IReadOnlyList<JobEvent> changes) => Tell(dispatcher =>
+    public void OnChanged(IReadOnlyList<JobEvent> changes) => Post(dispatcher =>
     {
         foreach (JobEvent change in changes)
         {
-            dispatcher.Note(change, FindPending);
-            if (change.Kind == JobEventKind.Quarantine)
+            dispatcher.OnChanged(change, FindPending);
+            if (change.Kind == JobEventKind.QuarantineChanged)
             {
                 HashSet<string> nodes = jobs.Read(tables => tables.Quarantined.Select(known => known.Node).ToHashSet());
                 dispatcher.Quarantine(nodes);
@@ -129,19 +129,19 @@ internal sealed partial class DispatchLoop(
     });
 
     /// <summary>Adds a worker, which must <see cref="Leave(Session)"/> in the end. So this cannot be cancelled.</summary>
-    public Task<Session> JoinAsync(FromWorker hello) => AskAsync(
+    public Task<Session> JoinAsync(FromWorker hello) => QueryAsync(
         dispatcher =>
         {
-            if (sessions.Find(VoterName.Of(hello.Me)) is { } old)
+            if (sessions.Find(VoterName.Of(hello.Node)) is { } old)
             {
                 Leave(dispatcher, old);
             }
 
-            Session session = sessions.Add(hello.Me);
-            session.Hand.IsQuarantined = jobs.Read(
-                tables => tables.Quarantined.Exists(quarantined => quarantined.Node == hello.Me.Id));
-            dispatcher.Join(session.Hand, hello.Held, FindPending);
-            dispatcher.Finish(session.Hand, hello.Finished);
+            Session session = sessions.Add(hello.Node);
+            session.Worker.IsQuarantined = jobs.Read(
+                tables => tables.Quarantined.Exists(quarantined => quarantined.Node == hello.Node.Id));
+            dispatcher.Join(session.Worker, hello.Held, FindPending);
+            dispatcher.Finish(session.Worker, hello.Finished);
             return session;
         },
         CancellationToken.None,
@@ -149,13 +149,13 @@ internal sealed partial class DispatchLoop(
 
     /// <summary>Handles a message. It waits for the loop, so that there is at most one message per worker on the way.</summary>
     /// <returns>False if the worker must join again.</returns>
-    public async Task<bool> HearAsync(Session session, FromWorker message, CancellationToken token)
+    public async Task<bool> ReceiveAsync(Session session, FromWorker message, CancellationToken token)
     {
-        sessions.Hear(session, message.Me);
-        if (message.Progress.Count + message.Finished.Count > 0 || message.Me is { Draining: true })
+        sessions.Hear(session, message.Node);
+        if (message.Progress.Count + message.Finished.Count > 0 || message.Node is { Draining: true })
         {
-            bool isReturn = message.Me is null;
-            await AskAsync(
+            bool isReturn = message.Node is null;
+            await QueryAsync(
                 dispatcher => Handle(dispatcher, session, message, isReturn),
                 token,
                 canWait: message.Finished.Count == 0 && !isReturn);
@@ -164,7 +164,7 @@ internal sealed partial class DispatchLoop(
         return session.IsConnected;
     }
 
-    public void Leave(Session session) => Tell(dispatcher => Leave(dispatcher, session));
+    public void Leave(Session session) => Post(dispatcher => Leave(dispatcher, session));
 
     private static void Leave(Dispatcher dispatcher, Session session)
     {
@@ -172,7 +172,7 @@ internal sealed partial class DispatchLoop(
         {
             session.IsConnected = false;
             session.ToWorker.Writer.TryComplete();
-            dispatcher.Leave(session.Hand);
+            dispatcher.Leave(session.Worker);
         }
     }
 
@@ -180,12 +180,12 @@ internal sealed partial class DispatchLoop(
     {
         if (session.IsConnected)
         {
-            dispatcher.Advance(session.Hand, message.Progress, isReturn);
-            dispatcher.Finish(session.Hand, message.Finished);
-            if (message.Me is { Draining: true })
+            dispatcher.Advance(session.Worker, message.Progress, isReturn);
+            dispatcher.Finish(session.Worker, message.Finished);
+            if (message.Node is { Draining: true })
             {
                 // It is about to stop, so replicate all of its progress.
-                Propose(Dispatcher.TakeCheckpoints(session.Hand, 0));
+                Propose(Dispatcher.TakeCheckpoints(session.Worker, 0));
             }
         }
 
@@ -199,10 +199,10 @@ internal sealed partial class DispatchLoop(
         if (!jobs.Read(dispatcher.Jobs.Refill))
         {
             // Continue after handling what has happened meanwhile.
-            Tell(_ => { });
+            Post(_ => { });
         }
 
-        CarryOut(dispatcher.Decide(rearranges: isTick));
+        Execute(dispatcher.Decide(rebalance: isTick));
         if (isTick)
         {
             Inform();
@@ -210,14 +210,14 @@ internal sealed partial class DispatchLoop(
 
         foreach (Session session in sessions.Connected)
         {
-            while (session.Hand.TakeOutbox(isHurried: !isTick) is { } message)
+            while (session.Worker.TakeOutbox(urgentOnly: !isTick) is { } message)
             {
-                foreach (Job given in message.Assigned.Where(job => job.Iterations > WorkRules.ShortIterationsMax))
+                foreach (Job assigned in message.Assigned.Where(job => job.Iterations > SchedulingPolicy.MaxShortIterations))
                 {
                     // It may be a piece to check.
-                    if (dispatcher.Jobs.Find(JobId.From(given.Id)) is { } job)
+                    if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
                     {
-                        dispatcher.Stops.Note(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), session.Hand.Member.ApiAddress);
+                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), session.Worker.Member.ApiAddress);
                     }
                 }
 
@@ -226,29 +226,29 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    private void CarryOut(Decisions decisions)
+    private void Execute(Decisions decisions)
     {
-        foreach ((WorkerHand hand, string reason) in decisions.Faulty)
+        foreach ((WorkerState worker, string reason) in decisions.Faulty)
         {
-            LogFaulty(logger, hand.Member.Address, reason);
-            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = hand.Member.Id, Reason = reason } });
+            LogFaulty(logger, worker.Member.Address, reason);
+            decisions.Commands.Add(new Command { Quarantine = new Quarantine { Node = worker.Member.Id, Reason = reason } });
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _ = JudgeAsync(dispute));
-        foreach ((Job Message, WorkerHand By)[] results in decisions.Results.Chunk(CommandsPerProposal))
+        decisions.Disputes.ForEach(dispute => _ = ArbitrateAsync(dispute));
+        foreach ((Job Message, WorkerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
-            _ = SettleAsync(results);
+            _ = CommitResultsAsync(results);
         }
     }
 
     /// <summary>Tells all nodes, including this one, about the cluster.</summary>
     private void Inform()
     {
-        roster.Nodes = sessions.Nodes;
+        monitor.Nodes = sessions.Nodes;
         foreach (Session session in sessions.Connected)
         {
-            roster.OldAdmission?.AddTo(session.Hand.Outbox, session.Hand.Member);
+            monitor.OldAdmission?.AddTo(session.Worker.Outbox, session.Worker.Member);
         }
 
         if (_ticksToReport-- == 0)
@@ -258,29 +258,29 @@ internal sealed partial class DispatchLoop(
             Report summary = _report.Summarize();
             foreach (Session session in sessions.Connected)
             {
-                session.Hand.Outbox.Report = session.Hand.Member.Protocol == 0 ? _report : summary;
+                session.Worker.Outbox.Report = session.Worker.Member.Protocol == 0 ? _report : summary;
             }
         }
     }
 
     private void Propose(IEnumerable<Command> commands)
     {
-        foreach (Command[] some in commands.Chunk(CommandsPerProposal))
+        foreach (Command[] chunk in commands.Chunk(CommandsPerProposal))
         {
             // If this fails, the next leader will make the same decisions again.
-            _ = proposer.ProposeAsync(some, CancellationToken.None).ContinueWith(
+            _ = proposer.ProposeAsync(chunk, CancellationToken.None).ContinueWith(
                 task => _ = task.Exception, TaskScheduler.Default);
         }
     }
 
     /// <summary>Computes the piece on a thread of its own, because that may take a second.</summary>
-    private async Task JudgeAsync(Dispute dispute)
+    private async Task ArbitrateAsync(Dispute dispute)
     {
-        Digest512 truth = await OwnThread.RunAsync(dispute.Piece.Recompute);
-        Tell(dispatcher => dispatcher.Judge(dispute, truth));
+        Digest512 expected = await DedicatedThread.RunAsync(dispute.Segment.Recompute);
+        Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
     }
 
-    private async Task SettleAsync(IReadOnlyList<(Job Message, WorkerHand By)> results)
+    private async Task CommitResultsAsync(IReadOnlyList<(Job Message, WorkerState By)> results)
     {
         IReadOnlyList<Outcome> outcomes;
         try
@@ -294,7 +294,7 @@ internal sealed partial class DispatchLoop(
             return;
         }
 
-        foreach (((Job message, WorkerHand by), Outcome outcome) in results.Zip(outcomes))
+        foreach (((Job message, WorkerState by), Outcome outcome) in results.Zip(outcomes))
         {
             if (outcome.Code == Code.DifferentResult)
             {
@@ -302,11 +302,11 @@ internal sealed partial class DispatchLoop(
             }
         }
 
-        Tell(_ =>
+        Post(_ =>
         {
-            foreach ((Job message, WorkerHand by) in results)
+            foreach ((Job message, WorkerState by) in results)
             {
-                Dispatcher.Settle(message, by);
+                Dispatcher.Acknowledge(message, by);
             }
         });
     }
@@ -319,16 +319,16 @@ internal sealed partial class DispatchLoop(
         var report = new Report();
         (Dictionary<string, string> quarantined, uint used) = jobs.Read(tables =>
         {
-            report.Count(tables, (ulong)dispatcher.RunningCount);
+            report.SetCounts(tables, (ulong)dispatcher.RunningCount);
             report.IterationsLeft = (double)tables.Pending.IterationsLeft;
-            return (tables.Quarantined.ToDictionary(known => known.Node, known => known.Reason), LogProtocol.NeededBy(tables));
+            return (tables.Quarantined.ToDictionary(known => known.Node, known => known.Reason), LogProtocol.RequiredBy(tables));
         });
         report.IterationsLeft = Math.Max(0, report.IterationsLeft - dispatcher.SinceCheckpoints().Sum(job => job.Iterations));
         addEstimates(report);
         report.Members.Add(sessions.Describe(quarantined));
-        Agreement.Judge(report.Members);
+        DigestCheck.Compare(report.Members);
         string differing = string.Join(", ", report.Members
-            .Where(member => member.Difference.Length > 0).Select(member => member.Address));
+            .Where(member => member.Divergence.Length > 0).Select(member => member.Address));
         if (differing.Length > 0 && differing != _differing)
         {
             LogDifference(logger, differing);
@@ -336,7 +336,7 @@ internal sealed partial class DispatchLoop(
 
         _differing = differing;
         report.Totals = report.Members.Sum();
-        LogProtocol.Decide(report, roster.Admitted, used);
+        LogProtocol.Negotiate(report, monitor.Admitted, used);
         return report;
     }
 

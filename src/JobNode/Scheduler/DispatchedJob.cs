@@ -5,12 +5,12 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>A pending job in the leader's dispatcher.</summary>
-internal sealed class DispatchedJob(JobRecord job, Client client)
+internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (job.Digest, job.Done);
     private string[] _computedBy = [];
-    private ulong _doneWhenGiven;
-    private RunQueue? _readyIn;
+    private ulong _doneWhenAssigned;
+    private RunQueue? _readyQueue;
 
     public JobId Id { get; } = new(job.Id);
 
@@ -21,13 +21,13 @@ internal sealed class DispatchedJob(JobRecord job, Client client)
 
     public ulong Iterations { get; } = job.Iterations;
 
-    public Client Client => client;
+    public ClientQueues Client => client;
 
     /// <summary>Its priority among the jobs of its client.</summary>
     public int Priority { get; private set; } = job.Priority;
 
     /// <summary>Its priority among the jobs of all clients.</summary>
-    public int Rank { get; private set; } = job.Rank;
+    public int Rank { get; private set; } = job.GlobalPriority;
 
     /// <summary>Whether nobody may compute it now.</summary>
     public bool IsPaused { get; private set; } = job.IsPaused;
@@ -43,42 +43,42 @@ internal sealed class DispatchedJob(JobRecord job, Client client)
     public double SinceCheckpoint => (double)(IsFinished ? Iterations : Done) - Checkpointed;
 
     /// <summary>The most iterations between two checkpoints, so that a proof has enough pieces for all lanes.</summary>
-    public ulong CheckpointEvery { get; } = job.HasProof ? job.Iterations / (ulong)job.ProofPointsMax : ulong.MaxValue;
+    public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
 
     /// <summary>The worker that it is assigned to, or null.</summary>
-    public WorkerHand? Hand { get; private set; }
+    public WorkerState? Worker { get; private set; }
 
     /// <summary>The worker that it was taken from and that must still report how far it got, or null.</summary>
-    public WorkerHand? ReturnsFrom { get; private set; }
+    public WorkerState? RevokedFrom { get; private set; }
 
     /// <summary>Iterations done when this leader first read it.</summary>
-    public ulong FoundAt => _origin.Done;
+    public ulong InitialDone => _origin.Done;
 
     /// <summary>Its result, if it has one, and the worker that computed it.</summary>
-    public (Job Message, WorkerHand By)? Result { get; set; }
+    public (Job Message, WorkerState By)? Result { get; set; }
 
     public bool IsFinished => Result is not null;
 
     /// <summary>The piece of the chain that another worker must recompute before the result counts, or null.</summary>
-    public ChainPiece? Piece { get; set; }
+    public ChainSegment? Segment { get; set; }
 
-    /// <summary>The number of pieces from which <see cref="Piece"/> was chosen.</summary>
-    public int Pieces { get; set; }
+    /// <summary>The number of pieces from which <see cref="Segment"/> was chosen.</summary>
+    public int Segments { get; set; }
 
-    public bool IsShort => WorkRules.IsShort(Iterations);
+    public bool IsShort => SchedulingPolicy.IsShort(Iterations);
 
     public ulong Left => Iterations - Done;
 
     /// <summary>Whether its worker has spent a full slice on it, so that it should make room for a waiting job.</summary>
-    public bool HadSlice => !IsShort && Done - _doneWhenGiven >= WorkRules.SliceIterations;
+    public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceIterations;
 
     /// <summary>Its place in the replicated queue of its client and priority.</summary>
-    public ulong Place { get; private set; } = job.Place;
+    public ulong Sequence { get; private set; } = job.Sequence;
 
     /// <summary>Whether it has been overtaken enough, and goes first (<see cref="RunQueue"/>).</summary>
     public bool IsOverdue { get; private set; }
 
-    public SortKey Key => new(IsOverdue ? 0 : Left, Place);
+    public SortKey Key => new(IsOverdue ? 0 : Left, Sequence);
 
     /// <summary>Its <see cref="Key"/> when it became ready. A late report must not change the key of a sorted item.</summary>
     public SortKey ReadyKey { get; private set; }
@@ -86,30 +86,30 @@ internal sealed class DispatchedJob(JobRecord job, Client client)
     public RunQueue Queue => client.QueueOf(IsShort, Priority);
 
     /// <summary>Whether the replicated state says all about it.</summary>
-    public bool IsUnstarted => Done == FoundAt && ChainId == Id && !IsOverdue && !IsFinished;
+    public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue && !IsFinished;
 
     /// <summary>The tick at which it was last taken from a worker.</summary>
-    public long TakenAt { get; private set; }
+    public long RevokedAt { get; private set; }
 
     /// <summary>Before this tick, it does not move to a faster worker again.</summary>
-    public long StaysUntil { get; set; }
+    public long PinnedUntil { get; set; }
 
-    public void GiveTo(WorkerHand? hand)
+    public void AssignTo(WorkerState? worker)
     {
         // A long job soon makes room for others, so it counts as a single slice.
-        long work = (long)Math.Min(Iterations, WorkRules.SliceIterations);
-        client.InHand += (hand is null ? 0 : work) - (Hand is null ? 0 : work);
-        (Hand, _doneWhenGiven) = (hand, Done);
+        long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceIterations);
+        client.InFlight += (worker is null ? 0 : work) - (Worker is null ? 0 : work);
+        (Worker, _doneWhenAssigned) = (worker, Done);
     }
 
     /// <summary>Takes over what a client has changed.</summary>
-    public void Change(JobRecord pending) =>
-        (Priority, Rank, IsPaused, Place) = (pending.Priority, pending.Rank, pending.IsPaused, pending.Place);
+    public void Update(JobRecord pending) =>
+        (Priority, Rank, IsPaused, Sequence) = (pending.Priority, pending.GlobalPriority, pending.IsPaused, pending.Sequence);
 
     public void MakeOverdue()
     {
         IsOverdue = true;
-        if (_readyIn is not null)
+        if (_readyQueue is not null)
         {
             MakeReady();
         }
@@ -118,32 +118,32 @@ internal sealed class DispatchedJob(JobRecord job, Client client)
     /// <summary>Lets it wait for a worker, unless it is paused.</summary>
     public void MakeReady()
     {
-        Invariant.That(!IsFinished && Hand is null, "a ready job needs somebody to compute it");
+        Invariant.That(!IsFinished && Worker is null, "a ready job needs somebody to compute it");
         Withdraw();
         if (!IsPaused)
         {
-            (ReadyKey, _readyIn) = (Key, Queue);
-            _readyIn.Add(this);
+            (ReadyKey, _readyQueue) = (Key, Queue);
+            _readyQueue.Add(this);
         }
     }
 
     /// <summary>Makes it neither ready nor on its way back from a worker.</summary>
     public void Withdraw()
     {
-        _readyIn?.Remove(this);
-        _readyIn = null;
-        ReturnsFrom?.Returning.Remove(this);
-        ReturnsFrom = null;
+        _readyQueue?.Remove(this);
+        _readyQueue = null;
+        RevokedFrom?.Revoked.Remove(this);
+        RevokedFrom = null;
     }
 
-    public void ReturnFrom(WorkerHand hand, long tick)
+    public void MarkRevoked(WorkerState worker, long tick)
     {
-        (ReturnsFrom, TakenAt) = (hand, tick);
-        hand.Returning.Add(this);
+        (RevokedFrom, RevokedAt) = (worker, tick);
+        worker.Revoked.Add(this);
     }
 
     /// <returns>False if this is not progress.</returns>
-    public bool Advance(Job message, WorkerHand by)
+    public bool Advance(Job message, WorkerState by)
     {
         if (message.Done <= Done || message.Done >= Iterations)
         {
@@ -156,23 +156,23 @@ internal sealed class DispatchedJob(JobRecord job, Client client)
     }
 
     /// <summary>Whether this worker has computed any part of it, or has it now.</summary>
-    public bool DependsOn(WorkerHand hand) =>
-        Hand == hand || ReturnsFrom == hand || Result?.By == hand || _computedBy.Contains(hand.Member.Id);
+    public bool DependsOn(WorkerState worker) =>
+        Worker == worker || RevokedFrom == worker || Result?.By == worker || _computedBy.Contains(worker.Member.Id);
 
     /// <summary>Resets it to its state when this leader first read it.</summary>
-    public void StartAgain()
+    public void Restart()
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
         (Digest, Done) = _origin;
         Checkpointed = Done;
         Result = null;
-        Piece = null;
-        Pieces = 0;
+        Segment = null;
+        Segments = 0;
         _computedBy = [];
     }
 
     /// <summary>Returns a command that replicates its progress.</summary>
-    public Command Save()
+    public Command Checkpoint()
     {
         Checkpointed = Done;
         return new Command { Checkpoint = ToJob(Id) };

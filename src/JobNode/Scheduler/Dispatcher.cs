@@ -8,7 +8,7 @@ namespace JobNode.Scheduler;
 /// Decides, on the leader, which worker computes which job. Uses no clock or I/O. Assignments are not replicated, because it does
 /// no harm if two nodes compute the same job: a new leader simply starts anew.
 /// </summary>
-internal sealed class Dispatcher(double verifyShare, Random random)
+internal sealed class Dispatcher(double verifyFraction, Random random)
 {
     /// <summary>Jobs that may have progress that is not in the log.</summary>
     private readonly HashSet<DispatchedJob> _unsaved = [];
@@ -16,18 +16,18 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     private Decisions _decisions = new();
     private long _tick;
 
-    public KnownJobs Jobs { get; } = new();
+    public LoadedJobs Jobs { get; } = new();
 
-    public List<WorkerHand> Hands { get; } = [];
+    public List<WorkerState> Workers { get; } = [];
 
-    public Stops Stops { get; } = new();
+    public AssignmentHistory History { get; } = new();
 
-    public int RunningCount => Hands.Sum(hand => hand.Jobs.Count);
+    public int RunningCount => Workers.Sum(worker => worker.Jobs.Count);
 
     /// <summary>Adds a worker, perhaps with jobs from an earlier leader. It keeps those in which it is ahead.</summary>
-    public void Join(WorkerHand hand, IEnumerable<Job> held, Func<JobId, JobRecord?> findPending)
+    public void Join(WorkerState worker, IEnumerable<Job> held, Func<JobId, JobRecord?> findPending)
     {
-        Hands.Add(hand);
+        Workers.Add(worker);
         foreach (Job message in held)
         {
             JobId id = JobId.From(message.Id);
@@ -38,12 +38,12 @@ internal sealed class Dispatcher(double verifyShare, Random random)
                 || job.IsFinished
                 || job.IsPaused
                 || job.ChainId != id
-                || hand.IsQuarantined
+                || worker.IsQuarantined
                 || message.Done < job.Done
-                || (message.Done == job.Done && (job.Hand is not null || message.Digest != job.Digest.ToBytes())))
+                || (message.Done == job.Done && (job.Worker is not null || message.Digest != job.Digest.ToBytes())))
             {
-                hand.Outbox.Dropped.Add(message.Id);
-                if (job is { IsFinished: false, Hand: null, ReturnsFrom: null })
+                worker.Outbox.Dropped.Add(message.Id);
+                if (job is { IsFinished: false, Worker: null, RevokedFrom: null })
                 {
                     job.MakeReady();
                 }
@@ -51,54 +51,54 @@ internal sealed class Dispatcher(double verifyShare, Random random)
                 continue;
             }
 
-            job.Hand?.TakeBack(job);
+            job.Worker?.Revoke(job);
             job.Withdraw();
-            job.Advance(message, hand);
+            job.Advance(message, worker);
             _unsaved.Add(job);
-            hand.Add(job);
+            worker.Add(job);
         }
     }
 
     /// <summary>Removes a worker. Its jobs are ready again, with their last known progress.</summary>
-    public void Leave(WorkerHand hand)
+    public void Leave(WorkerState worker)
     {
-        Hands.Remove(hand);
-        foreach (DispatchedJob job in hand.Jobs.ToArray())
+        Workers.Remove(worker);
+        foreach (DispatchedJob job in worker.Jobs.ToArray())
         {
-            hand.Remove(job);
+            worker.Remove(job);
             job.MakeReady();
         }
 
-        foreach (DispatchedJob job in hand.Returning.ToArray())
+        foreach (DispatchedJob job in worker.Revoked.ToArray())
         {
             job.MakeReady();
         }
 
-        PassChecksOn(hand);
+        ReassignChecks(worker);
     }
 
     /// <summary>Assigns jobs, and returns everything that was decided since the last call.</summary>
-    /// <param name="rearranges">True once per <see cref="WorkRules.Tick"/>.</param>
-    public Decisions Decide(bool rearranges)
+    /// <param name="rebalance">True once per <see cref="SchedulingPolicy.Tick"/>.</param>
+    public Decisions Decide(bool rebalance)
     {
-        Assignment.Fill(Hands, Jobs);
-        if (rearranges)
+        Assignment.Fill(Workers, Jobs);
+        if (rebalance)
         {
             _tick++;
-            EndOverdueReturns();
-            Assignment.AvoidStragglers(Hands, _tick);
-            Assignment.MakeRoom(Hands, Jobs, _tick);
-            Assignment.Migrate(Hands, Jobs, _tick);
+            ExpireRevocations();
+            Assignment.AvoidStragglers(Workers, _tick);
+            Assignment.Preempt(Workers, Jobs, _tick);
+            Assignment.Migrate(Workers, Jobs, _tick);
             Checkpoint();
         }
 
         Decisions decisions = _decisions;
         _decisions = new Decisions();
-        decisions.Results.ForEach(result => result.By.Unsettled++);
+        decisions.Results.ForEach(result => result.By.Unacked++);
         return decisions;
     }
 
-    public void Note(JobEvent change, Func<JobId, JobRecord?> findPending)
+    public void OnChanged(JobEvent change, Func<JobId, JobRecord?> findPending)
     {
         if (change.Kind == JobEventKind.Changed)
         {
@@ -122,7 +122,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
         }
         else if (change.Kind == JobEventKind.Recalled
             && findPending(change.Id) is { } pending
-            && pending.Done < job.FoundAt)
+            && pending.Done < job.InitialDone)
         {
             // An earlier leader has discovered that the progress known to this one is wrong.
             Forget(job);
@@ -131,7 +131,7 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     }
 
     /// <summary>Handles a worker's progress report. If that is a return, the worker has dropped these jobs.</summary>
-    public void Advance(WorkerHand hand, IEnumerable<Job> progress, bool isReturn)
+    public void Advance(WorkerState worker, IEnumerable<Job> progress, bool isReturn)
     {
         foreach (Job message in progress)
         {
@@ -140,156 +140,156 @@ internal sealed class Dispatcher(double verifyShare, Random random)
             if (Jobs.Find(id) is not { } job
                 || job.ChainId != id
                 || job.IsFinished
-                || hand.IsQuarantined
-                || (job.Hand is not null && job.Hand != hand))
+                || worker.IsQuarantined
+                || (job.Worker is not null && job.Worker != worker))
             {
                 continue;
             }
 
             (Digest512 start, ulong startDone) = (job.Digest, job.Done);
-            if (job.Advance(message, hand))
+            if (job.Advance(message, worker))
             {
                 _unsaved.Add(job);
                 if (job.IsPaused)
                 {
-                    _decisions.Commands.Add(job.Save());
+                    _decisions.Commands.Add(job.Checkpoint());
                 }
 
-                Consider(new ChainPiece(job, start, startDone, job.Digest, job.Done, hand));
+                SampleSegment(new ChainSegment(job, start, startDone, job.Digest, job.Done, worker));
             }
 
-            if (isReturn && job.ReturnsFrom == hand)
+            if (isReturn && job.RevokedFrom == worker)
             {
                 job.MakeReady();
             }
         }
     }
 
-    public void Finish(WorkerHand hand, IEnumerable<Job> finished)
+    public void Finish(WorkerState worker, IEnumerable<Job> finished)
     {
         foreach (Job message in finished)
         {
             JobId id = JobId.From(message.Id);
             Digest512 result = Digest512.From(message.Digest.Span);
             DispatchedJob? job = Jobs.Find(id);
-            if (hand.Checks.Remove(id, out ChainPiece? piece))
+            if (worker.Checks.Remove(id, out ChainSegment? segment))
             {
-                hand.Outbox.Settled.Add(message.Id);
-                if (result == piece.End)
+                worker.Outbox.Acked.Add(message.Id);
+                if (result == segment.End)
                 {
-                    Accept(piece);
+                    Accept(segment);
                 }
                 else
                 {
-                    _decisions.Disputes.Add(new Dispute(piece, hand, result));
+                    _decisions.Disputes.Add(new Dispute(segment, worker, result));
                 }
             }
-            else if (hand.IsQuarantined || (job is not null && job.ChainId != id))
+            else if (worker.IsQuarantined || (job is not null && job.ChainId != id))
             {
-                hand.Outbox.Dropped.Add(message.Id);
+                worker.Outbox.Dropped.Add(message.Id);
             }
             else if (job is null)
             {
                 // Assigned by an earlier leader. The state machine decides whether this result is still needed.
-                _decisions.Results.Add((message, hand));
+                _decisions.Results.Add((message, worker));
             }
             else if (job.IsFinished)
             {
-                if (job.Result!.Value.By != hand)
+                if (job.Result!.Value.By != worker)
                 {
-                    hand.Outbox.Dropped.Add(message.Id);
+                    worker.Outbox.Dropped.Add(message.Id);
                 }
             }
             else
             {
-                Consider(new ChainPiece(job, job.Digest, job.Done, result, job.Iterations, hand));
-                if (job.Hand == hand)
+                SampleSegment(new ChainSegment(job, job.Digest, job.Done, result, job.Iterations, worker));
+                if (job.Worker == worker)
                 {
-                    hand.Remove(job);
+                    worker.Remove(job);
                 }
 
-                job.Hand?.TakeBack(job);
+                job.Worker?.Revoke(job);
                 job.Withdraw();
-                job.Result = (new Job(message) { Id = job.Id.ToBytes() }, hand);
+                job.Result = (new Job(message) { Id = job.Id.ToBytes() }, worker);
                 AcceptOrCheck(job);
             }
         }
     }
 
     /// <summary>Handles the confirmation that a result is in the log.</summary>
-    public static void Settle(Job result, WorkerHand by)
+    public static void Acknowledge(Job result, WorkerState by)
     {
-        by.Unsettled--;
-        by.Outbox.Settled.Add(result.Id);
+        by.Unacked--;
+        by.Outbox.Acked.Add(result.Id);
     }
 
     /// <summary>Returns the progress of a worker's jobs that have done more than this many iterations since the last
     /// checkpoint, or enough for the next point of their proof.</summary>
-    public static IEnumerable<Command> TakeCheckpoints(WorkerHand hand, double iterations)
+    public static IEnumerable<Command> TakeCheckpoints(WorkerState worker, double iterations)
     {
-        foreach (DispatchedJob job in hand.LongJobs.Where(
-            job => job.Done - job.Checkpointed > Math.Min(iterations, job.CheckpointEvery)))
+        foreach (DispatchedJob job in worker.LongJobs.Where(
+            job => job.Done - job.Checkpointed > Math.Min(iterations, job.CheckpointInterval)))
         {
-            yield return job.Save();
+            yield return job.Checkpoint();
         }
     }
 
     /// <summary>Puts these nodes in quarantine, and ends that of all others.</summary>
     public void Quarantine(IReadOnlySet<string> nodes)
     {
-        foreach (WorkerHand hand in Hands)
+        foreach (WorkerState worker in Workers)
         {
-            bool isQuarantined = nodes.Contains(hand.Member.Id);
-            if (isQuarantined && !hand.IsQuarantined)
+            bool isQuarantined = nodes.Contains(worker.Member.Id);
+            if (isQuarantined && !worker.IsQuarantined)
             {
-                Quarantine(hand);
+                Quarantine(worker);
             }
 
-            hand.IsQuarantined = isQuarantined;
+            worker.IsQuarantined = isQuarantined;
         }
     }
 
     /// <summary>Takes all work from a worker. Every chain that it has worked on is reset to where this leader first read
     /// it.</summary>
-    public void Quarantine(WorkerHand hand)
+    public void Quarantine(WorkerState worker)
     {
-        hand.IsQuarantined = true;
-        _decisions.Results.RemoveAll(result => result.By == hand);
-        foreach (DispatchedJob job in Jobs.All.Where(job => job.DependsOn(hand)).ToArray())
+        worker.IsQuarantined = true;
+        _decisions.Results.RemoveAll(result => result.By == worker);
+        foreach (DispatchedJob job in Jobs.All.Where(job => job.DependsOn(worker)).ToArray())
         {
-            StartAgain(job);
+            Restart(job);
         }
 
-        PassChecksOn(hand);
+        ReassignChecks(worker);
     }
 
     /// <summary>Settles a dispute with the leader's own result. If that differs from both, nobody is blamed.</summary>
-    public void Judge(Dispute dispute, Digest512 truth)
+    public void Arbitrate(Dispute dispute, Digest512 expected)
     {
-        (ChainPiece piece, WorkerHand other, Digest512 otherEnd) = dispute;
-        bool isRight = truth == piece.End;
+        (ChainSegment segment, WorkerState other, Digest512 otherEnd) = dispute;
+        bool isRight = expected == segment.End;
         if (isRight)
         {
-            Accept(piece);
+            Accept(segment);
         }
-        else if (piece.IsWanted)
+        else if (segment.IsCurrent)
         {
-            StartAgain(piece.Job);
+            Restart(segment.Job);
         }
 
-        if (isRight || truth == otherEnd)
+        if (isRight || expected == otherEnd)
         {
-            (WorkerHand wrong, WorkerHand right) = isRight ? (other, piece.By) : (piece.By, other);
+            (WorkerState wrong, WorkerState right) = isRight ? (other, segment.By) : (segment.By, other);
             Quarantine(wrong);
             _decisions.Faulty.Add((
-                wrong, $"Its result for job {piece.Job.Id} was wrong: {right.Member.ApiAddress} and the leader got another."));
+                wrong, $"Its result for job {segment.Job.Id} was wrong: {right.Member.ApiAddress} and the leader got another."));
         }
     }
 
-    private void EndOverdueReturns()
+    private void ExpireRevocations()
     {
-        foreach (DispatchedJob job in Hands.SelectMany(hand => hand.Returning)
-            .Where(job => _tick - job.TakenAt > WorkRules.ReturnTimeoutTicks).ToArray())
+        foreach (DispatchedJob job in Workers.SelectMany(worker => worker.Revoked)
+            .Where(job => _tick - job.RevokedAt > SchedulingPolicy.RevokeTimeoutTicks).ToArray())
         {
             job.MakeReady();
         }
@@ -299,18 +299,18 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     /// would otherwise fill the log.</summary>
     private void Checkpoint()
     {
-        foreach (WorkerHand hand in Hands)
+        foreach (WorkerState worker in Workers)
         {
-            double laneRate = Math.Min(hand.Member.ChainRate, hand.Member.FullRate / Math.Max(1, hand.Member.Lanes));
-            _decisions.Commands.AddRange(TakeCheckpoints(hand, WorkRules.CheckpointSeconds * laneRate));
+            double laneRate = Math.Min(worker.Member.ChainRate, worker.Member.FullRate / Math.Max(1, worker.Member.Lanes));
+            _decisions.Commands.AddRange(TakeCheckpoints(worker, SchedulingPolicy.CheckpointSeconds * laneRate));
         }
 
         _unsaved.RemoveWhere(job => job.IsFinished || job.SinceCheckpoint == 0);
-        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Hand is null)];
+        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Worker is null)];
         if (preempted.Sum(job => job.SinceCheckpoint)
-            > WorkRules.PreemptedCheckpointSeconds * Hands.Sum(hand => hand.Member.FullRate))
+            > SchedulingPolicy.PreemptedCheckpointSeconds * Workers.Sum(worker => worker.Member.FullRate))
         {
-            _decisions.Commands.AddRange(preempted.Select(job => job.Save()));
+            _decisions.Commands.AddRange(preempted.Select(job => job.Checkpoint()));
         }
     }
 
@@ -318,32 +318,32 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     /// sooner than it could be taken back.</summary>
     private void Change(JobRecord pending)
     {
-        Jobs.QueueOf(pending).Rewind(pending.Place);
+        Jobs.QueueOf(pending).Rewind(pending.Sequence);
         if (Jobs.Find(new JobId(pending.Id)) is not { } job)
         {
-            Jobs.ReadAgain(pending);
+            Jobs.Reindex(pending);
             return;
         }
 
-        job.Change(pending);
-        if (job.IsFinished || job.ReturnsFrom is not null)
+        job.Update(pending);
+        if (job.IsFinished || job.RevokedFrom is not null)
         {
             return;
         }
 
-        if (job.Hand is null)
+        if (job.Worker is null)
         {
             job.Withdraw();
             job.MakeReady();
         }
         else if (job is { IsPaused: true, IsShort: false })
         {
-            Assignment.TakeBack(job, _tick);
+            Assignment.Revoke(job, _tick);
         }
 
         if (job.IsPaused && job.SinceCheckpoint > 0)
         {
-            _decisions.Commands.Add(job.Save());
+            _decisions.Commands.Add(job.Checkpoint());
         }
     }
 
@@ -351,16 +351,16 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     {
         Jobs.Remove(job);
         _unsaved.Remove(job);
-        job.Hand?.TakeBack(job);
+        job.Worker?.Revoke(job);
         job.Withdraw();
-        job.Piece = null;
+        job.Segment = null;
     }
 
-    private void StartAgain(DispatchedJob job)
+    private void Restart(DispatchedJob job)
     {
         job.Result?.By.Drop(job.ChainId);
         Forget(job);
-        Jobs.AddAgain(job);
+        Jobs.Restart(job);
         _decisions.Commands.Add(new Command { Recall = job.ToJob(job.Id) });
         job.MakeReady();
     }
@@ -370,24 +370,24 @@ internal sealed class Dispatcher(double verifyShare, Random random)
     /// differ, the leader computes the piece itself, with the readable code, and the worker that was wrong gets no more work.
     /// This chooses the piece, each with the same probability (reservoir sampling).
     /// </summary>
-    private void Consider(ChainPiece piece)
+    private void SampleSegment(ChainSegment segment)
     {
-        DispatchedJob job = piece.Job;
-        if (job.Hand == piece.By || job.ReturnsFrom == piece.By)
+        DispatchedJob job = segment.Job;
+        if (job.Worker == segment.By || job.RevokedFrom == segment.By)
         {
-            bool isChecked = job.Pieces++ == 0 ? random.NextDouble() < verifyShare : job.Piece is not null;
-            job.Piece = isChecked && random.Next(job.Pieces) == 0 ? piece : job.Piece;
+            bool isChecked = job.Segments++ == 0 ? random.NextDouble() < verifyFraction : job.Segment is not null;
+            job.Segment = isChecked && random.Next(job.Segments) == 0 ? segment : job.Segment;
         }
     }
 
     /// <summary>Accepts a result, unless it must be checked and there is another worker to do that.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
-        if (job.Piece is { } piece
-            && Hands.Where(hand => hand.CanWork && hand.Member.Id != piece.By.Member.Id)
-                .MinBy(hand => (hand.IsStraggler, hand.Jobs.Count)) is { } other)
+        if (job.Segment is { } segment
+            && Workers.Where(worker => worker.CanWork && worker.Member.Id != segment.By.Member.Id)
+                .MinBy(worker => (worker.IsStraggler, worker.Jobs.Count)) is { } other)
         {
-            other.Give(piece);
+            other.Assign(segment);
         }
         else
         {
@@ -395,20 +395,20 @@ internal sealed class Dispatcher(double verifyShare, Random random)
         }
     }
 
-    private void PassChecksOn(WorkerHand hand)
+    private void ReassignChecks(WorkerState worker)
     {
-        foreach (ChainPiece piece in hand.TakeChecks())
+        foreach (ChainSegment segment in worker.TakeChecks())
         {
-            AcceptOrCheck(piece.Job);
+            AcceptOrCheck(segment.Job);
         }
     }
 
     /// <summary>Accepts the job's result after its piece was confirmed, unless the job was cancelled or restarted.</summary>
-    private void Accept(ChainPiece piece)
+    private void Accept(ChainSegment segment)
     {
-        if (piece.IsWanted)
+        if (segment.IsCurrent)
         {
-            _decisions.Results.Add(piece.Job.Result!.Value);
+            _decisions.Results.Add(segment.Job.Result!.Value);
         }
     }
 }

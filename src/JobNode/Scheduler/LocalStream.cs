@@ -21,12 +21,12 @@ internal sealed class LocalStream<T> : IClientStreamWriter<T>, IServerStreamWrit
 
     public Task CompleteAsync()
     {
-        End(null);
+        Complete(null);
         return Task.CompletedTask;
     }
 
     /// <param name="error">What the reader gets after the last message, or null.</param>
-    public void End(Exception? error) => _messages.Writer.TryComplete(error);
+    public void Complete(Exception? error) => _messages.Writer.TryComplete(error);
 
     public async Task<bool> MoveNext(CancellationToken cancellationToken)
     {

@@ -9,7 +9,7 @@ namespace JobNode.Scheduler;
 /// </summary>
 /// <remarks>
 /// SRPT alone starves long jobs. So jobs that arrive later earn credit for the oldest one, which goes first once they have done
-/// <see cref="WorkRules.OvertakingFactor"/> times its work. A backlog without arrivals earns nothing, and stays in SRPT order.
+/// <see cref="SchedulingPolicy.OvertakingFactor"/> times its work. A backlog without arrivals earns nothing, and stays in SRPT order.
 /// </remarks>
 internal sealed class RunQueue(bool isShort)
 {
@@ -42,33 +42,33 @@ internal sealed class RunQueue(bool isShort)
 
     /// <summary>Counts the work done on a job that has ended.</summary>
     public void Credit(DispatchedJob job) =>
-        _credit += job.Place < _horizon ? 0 : (double)(job.IsFinished ? job.Iterations : job.Done) - job.FoundAt;
+        _credit += job.Sequence < _horizon ? 0 : (double)(job.IsFinished ? job.Iterations : job.Done) - job.InitialDone;
 
     /// <summary>Lets a job get credit that was paused when its turn came.</summary>
-    public void Rewind(ulong place) => _oldest = Math.Min(_oldest, place);
+    public void Rewind(ulong sequence) => _oldest = Math.Min(_oldest, sequence);
 
     /// <summary>Returns the oldest job if the credit covers it, and charges for it.</summary>
     public JobRecord? TakeOverdue(JobTables tables, SequenceQueue pending)
     {
-        for (int looks = 0; looks < WorkRules.JobsPerRead; looks++, _oldest++)
+        for (int scanned = 0; scanned < SchedulingPolicy.JobsPerRead; scanned++, _oldest++)
         {
-            if (!pending.TryNext(_oldest, out _oldest, out int slot, isFree: true))
+            if (!pending.TryNext(_oldest, out _oldest, out int slot, skipHidden: true))
             {
                 return null;
             }
 
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (WorkRules.IsShort(job.Iterations) != isShort)
+            if (SchedulingPolicy.IsShort(job.Iterations) != isShort)
             {
                 continue;
             }
 
-            if (job.Place >= _horizon)
+            if (job.Sequence >= _horizon)
             {
                 (_horizon, _credit) = (pending.Next, 0);
             }
 
-            double price = WorkRules.OvertakingFactor * (job.Iterations - job.Done);
+            double price = SchedulingPolicy.OvertakingFactor * (job.Iterations - job.Done);
             if (_credit < price)
             {
                 return null;
@@ -85,10 +85,10 @@ internal sealed class RunQueue(bool isShort)
 
 /// <summary>A job's position in its <see cref="RunQueue"/>; lower goes first.</summary>
 /// <param name="Left">Iterations left; 0 if it is overdue.</param>
-/// <param name="Place">Its place in the replicated queue, which is the same for every leader.</param>
-internal readonly record struct SortKey(ulong Left, ulong Place) : IComparable<SortKey>
+/// <param name="Sequence">Its place in the replicated queue, which is the same for every leader.</param>
+internal readonly record struct SortKey(ulong Left, ulong Sequence) : IComparable<SortKey>
 {
-    public static SortKey Of(in JobRecord job) => new(job.Iterations - job.Done, job.Place);
+    public static SortKey Of(in JobRecord job) => new(job.Iterations - job.Done, job.Sequence);
 
-    public int CompareTo(SortKey other) => Left != other.Left ? Left.CompareTo(other.Left) : Place.CompareTo(other.Place);
+    public int CompareTo(SortKey other) => Left != other.Left ? Left.CompareTo(other.Left) : Sequence.CompareTo(other.Sequence);
 }

@@ -11,15 +11,15 @@ internal static class RunningJobs
         .OfType<DispatchedJob>()
         .ToDictionary(job => job.Id, job => new JobProgress(
             job.IsFinished ? job.Iterations : job.Done,
-            (job.Result?.By ?? job.Hand ?? job.ReturnsFrom)?.Member.ApiAddress));
+            (job.Result?.By ?? job.Worker ?? job.RevokedFrom)?.Member.ApiAddress));
 
     /// <summary>Returns the jobs that are assigned to workers, in order of their ids.</summary>
     public static JobId[] ListRunning(this Dispatcher dispatcher) =>
-        [.. dispatcher.Hands.SelectMany(hand => hand.Jobs).Select(job => job.Id).Order()];
+        [.. dispatcher.Workers.SelectMany(worker => worker.Jobs).Select(job => job.Id).Order()];
 
     /// <summary>Returns a job if it is assigned or finished, or null if it is still waiting.</summary>
     public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id) =>
-        dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Hand ?? job.ReturnsFrom) is not null) ? job : null;
+        dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Worker ?? job.RevokedFrom) is not null) ? job : null;
 
     /// <summary>Iterations done since the last checkpoint, for each job that has any.</summary>
     public static IReadOnlyCollection<(JobId Id, double Iterations)> SinceCheckpoints(this Dispatcher dispatcher) =>

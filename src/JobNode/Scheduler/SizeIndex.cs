@@ -10,7 +10,7 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class SizeIndex
 {
-    public const int BlockPlaces = 64;
+    public const int BlockSize = 64;
 
     private readonly PriorityQueue<Block, SortKey> _blocks = new();
 
@@ -25,14 +25,14 @@ internal sealed class SizeIndex
 
     public void Add(SortKey job)
     {
-        if (_open.Members != 0 && job.Place - _open.First >= BlockPlaces)
+        if (_open.Members != 0 && job.Sequence - _open.First >= BlockSize)
         {
             _blocks.Enqueue(_open, _openMin);
             _open = default;
         }
 
         _openMin = _open.Members == 0 || job.CompareTo(_openMin) < 0 ? job : _openMin;
-        _open = (_open.Members == 0 ? new Block(job.Place, 0) : _open).With(job.Place);
+        _open = (_open.Members == 0 ? new Block(job.Sequence, 0) : _open).With(job.Sequence);
     }
 
     /// <summary>Moves the smallest jobs of the first block to a list. There may be none, if they have ended.</summary>
@@ -59,7 +59,7 @@ internal sealed class SizeIndex
             else
             {
                 restMin = rest.Members == 0 || job.CompareTo(restMin) < 0 ? job : restMin;
-                rest = rest.With(job.Place);
+                rest = rest.With(job.Sequence);
             }
         }
 
@@ -77,6 +77,6 @@ internal sealed class SizeIndex
     /// <param name="Members">A bit for each place that is in the index.</param>
     private readonly record struct Block(ulong First, ulong Members)
     {
-        public Block With(ulong place) => this with { Members = Members | (1UL << (int)(place - First)) };
+        public Block With(ulong sequence) => this with { Members = Members | (1UL << (int)(sequence - First)) };
     }
 }

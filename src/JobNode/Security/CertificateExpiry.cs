@@ -6,13 +6,13 @@ namespace JobNode.Security;
 /// <summary>Says in good time that a certificate expires.</summary>
 internal static class CertificateExpiry
 {
-    private static readonly TimeSpan WarningTimeMax = TimeSpan.FromDays(30);
+    private static readonly TimeSpan MaxWarningPeriod = TimeSpan.FromDays(30);
 
     /// <summary>Says which file expires soon and what to do, or returns null. For the API, there are no authorities.</summary>
     public static string? FindWarning(
         X509Certificate2 own, X509Certificate2Collection authorities, TlsFiles files, DateTimeOffset now)
     {
-        if (FindEarly([own], now) is { } early)
+        if (FindNotYetValid([own], now) is { } early)
         {
             return $"The certificate {files.Certificate} {early}";
         }
@@ -30,7 +30,7 @@ internal static class CertificateExpiry
     }
 
     /// <summary>Returns a clause if one of these certificates is not valid yet. Mostly, a clock is behind.</summary>
-    public static string? FindEarly(IEnumerable<X509Certificate2> certificates, DateTimeOffset now) =>
+    public static string? FindNotYetValid(IEnumerable<X509Certificate2> certificates, DateTimeOffset now) =>
         certificates.FirstOrDefault(certificate => now.UtcDateTime < certificate.NotBefore.ToUniversalTime()) is not { } early
             ? null
             : $"is not valid before {early.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm} UTC, but the clock of "
@@ -47,8 +47,8 @@ internal static class CertificateExpiry
         string date = $"{end.UtcDateTime:yyyy-MM-dd HH:mm} UTC";
         return left < TimeSpan.Zero
             ? $"expired on {date}, according to the clock here, so others refuse to connect to this node"
-            : left < WarningTimeMax && left < (end - start) / 5
-            ? $"expires in {Figures.Duration(left.TotalSeconds)}, on {date}"
+            : left < MaxWarningPeriod && left < (end - start) / 5
+            ? $"expires in {HumanFormat.Duration(left.TotalSeconds)}, on {date}"
             : null;
     }
 }

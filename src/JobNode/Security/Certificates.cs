@@ -21,49 +21,49 @@ namespace JobNode.Security;
 /// the CA or the join token.
 /// </remarks>
 internal sealed class Certificates(
-    NodeOptions options, Refusals refusals, TimeProvider time, ILogger<Certificates> logger)
+    NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<Certificates> logger)
 {
-    private static readonly TimeSpan PauseBetweenChecks = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    private readonly WatchedFiles<Material>? _api = Watch("API certificate", options.ApiTls, time, logger);
-    private readonly WatchedFiles<Material>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
-    private readonly RefusalLog _log = new(logger, time);
+    private readonly WatchedFiles<Credentials>? _api = Watch("API certificate", options.ApiTls, time, logger);
+    private readonly WatchedFiles<Credentials>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
+    private readonly RejectionLog _log = new(logger, time);
 
     /// <summary>When the API's certificate expires; null without one.</summary>
-    public DateTime? ApiEnd => _api?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
+    public DateTime? ApiExpiry => _api?.Current.Context.TargetCertificate.NotAfter.ToUniversalTime();
 
     /// <summary>When the certificate for the cluster port expires; null without one.</summary>
-    public DateTime? ClusterEnd => _cluster?.Current.Own.TargetCertificate.NotAfter.ToUniversalTime();
+    public DateTime? ClusterExpiry => _cluster?.Current.Context.TargetCertificate.NotAfter.ToUniversalTime();
 
     /// <summary>The certificate of the cluster port, as in <see cref="TokenProof.BindingOf"/>.</summary>
-    public string Binding => TokenProof.BindingOf(_cluster?.Current.Own.TargetCertificate);
+    public string Binding => TokenProof.BindingOf(_cluster?.Current.Context.TargetCertificate);
 
     /// <summary>Which of this node's certificates expire soon, and what to do.</summary>
-    public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Material>>()
+    public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Credentials>>()
         .Select(files => files.Current)
-        .Select(now => CertificateExpiry.FindWarning(now.Own.TargetCertificate, now.Trusted, now.Files, time.GetUtcNow()))
+        .Select(now => CertificateExpiry.FindWarning(now.Context.TargetCertificate, now.Trusted, now.Files, time.GetUtcNow()))
         .OfType<string>()
         .Distinct();
 
     /// <summary>TLS options for calls to other nodes; null for plain HTTP.</summary>
-    public SslClientAuthenticationOptions? ForCallsToNodes => _cluster is null ? null : new()
+    public SslClientAuthenticationOptions? ClientOptions => _cluster is null ? null : new()
     {
         AllowTlsResume = false,
         // WhyRefused decides, based on the current files. This only keeps .NET from downloading certificates.
-        CertificateChainPolicy = Policy([], TlsFiles.ServerAuthentication),
-        LocalCertificateSelectionCallback = (_, _, _, _, _) => _cluster.Current.Own.TargetCertificate,
-        RemoteCertificateValidationCallback = (_, certificate, chain, _) => AdmitsServer(certificate, chain),
+        CertificateChainPolicy = Policy([], TlsFiles.ServerAuthOid),
+        LocalCertificateSelectionCallback = (_, _, _, _, _) => _cluster.Current.Context.TargetCertificate,
+        RemoteCertificateValidationCallback = (_, certificate, chain, _) => ValidateServer(certificate, chain),
     };
 
     /// <summary>TLS options for calls from other nodes of this cluster; null for plain HTTP.</summary>
-    public SslServerAuthenticationOptions? ForCallsFrom(EndPoint? node) => _cluster is null ? null : new()
+    public SslServerAuthenticationOptions? ServerOptionsFor(EndPoint? node) => _cluster is null ? null : new()
     {
-        ServerCertificateContext = _cluster.Current.Own,
+        ServerCertificateContext = _cluster.Current.Context,
         ClientCertificateRequired = true,
         // A resumed session would not be checked again after the files have changed.
         AllowTlsResume = false,
-        CertificateChainPolicy = Policy([], TlsFiles.ClientAuthentication),
-        RemoteCertificateValidationCallback = (_, certificate, chain, _) => Admits(certificate, chain, node),
+        CertificateChainPolicy = Policy([], TlsFiles.ClientAuthOid),
+        RemoteCertificateValidationCallback = (_, certificate, chain, _) => ValidateClient(certificate, chain, node),
     };
 
     /// <summary>Enables HTTPS if the API has a certificate.</summary>
@@ -87,7 +87,7 @@ internal sealed class Certificates(
             {
                 OnConnection = _ => ValueTask.FromResult(new SslServerAuthenticationOptions
                 {
-                    ServerCertificateContext = _api.Current.Own,
+                    ServerCertificateContext = _api.Current.Context,
                 }),
             });
             port.Use(next => afterTls = next);
@@ -101,11 +101,11 @@ internal sealed class Certificates(
         {
             port.UseHttps(new TlsHandshakeCallbackOptions
             {
-                OnConnection = context => ValueTask.FromResult(ForCallsFrom(context.Connection.RemoteEndPoint)!),
+                OnConnection = context => ValueTask.FromResult(ServerOptionsFor(context.Connection.RemoteEndPoint)!),
             });
             port.Use(next => async connection =>
             {
-                await using ITimer? check = EndWith(
+                await using ITimer? check = AbortWhenRevoked(
                     connection.Features.Get<ITlsConnectionFeature>()?.ClientCertificate, connection.Abort);
                 await next(connection);
             });
@@ -114,19 +114,19 @@ internal sealed class Certificates(
 
     /// <summary>Ends the connection of a node soon after its CA was removed from the file, because it could last for months.
     /// Dispose of the timer after the connection.</summary>
-    public ITimer? EndWith(X509Certificate? shown, Action abort, string usage = TlsFiles.ClientAuthentication)
+    public ITimer? AbortWhenRevoked(X509Certificate? presented, Action abort, string usage = TlsFiles.ClientAuthOid)
     {
         if (_cluster is null)
         {
             return null;
         }
 
-        Material checkedWith = _cluster.Current;
+        Credentials checkedWith = _cluster.Current;
         return time.CreateTimer(
             _ =>
             {
-                Material current = _cluster.Current;
-                if (current != checkedWith && WhyRefused(shown, sent: null, usage) is not null)
+                Credentials current = _cluster.Current;
+                if (current != checkedWith && FindRejection(presented, sent: null, usage) is not null)
                 {
                     // If the node has a new certificate by now, it connects again.
                     abort();
@@ -135,21 +135,21 @@ internal sealed class Certificates(
                 checkedWith = current;
             },
             state: null,
-            PauseBetweenChecks,
-            PauseBetweenChecks);
+            CheckInterval,
+            CheckInterval);
     }
 
     /// <summary>Looks at the first byte, and leaves it to be read again. Returns null if none comes.</summary>
     private async Task<bool?> StartsWithTlsAsync(ConnectionContext connection)
     {
         const byte Handshake = 22; // RFC 8446, section 5.1
-        using var timeout = new CancellationTokenSource(options.SilenceMax, time);
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(
+        using var idle = new CancellationTokenSource(options.IdleTimeout, time);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(
             connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default,
-            timeout.Token);
+            idle.Token);
         try
         {
-            ReadResult begin = await connection.Transport.Input.ReadAsync(patience.Token);
+            ReadResult begin = await connection.Transport.Input.ReadAsync(linked.Token);
             bool? isTls = begin.Buffer.IsEmpty ? null : begin.Buffer.FirstSpan[0] == Handshake;
             connection.Transport.Input.AdvanceTo(begin.Buffer.Start);
             return isTls;
@@ -160,70 +160,70 @@ internal sealed class Certificates(
         }
     }
 
-    private static WatchedFiles<Material>? Watch(string subject, TlsFiles? files, TimeProvider time, ILogger logger)
+    private static WatchedFiles<Credentials>? Watch(string subject, TlsFiles? files, TimeProvider time, ILogger logger)
     {
         string?[] paths = [files?.Certificate, files?.Key, files?.Ca];
         return files is null ? null : new(subject, [.. paths.OfType<string>()], () => Read(files), time, logger);
     }
 
     /// <exception cref="IOException">A file cannot be used; the message says which and why.</exception>
-    private static Material Read(TlsFiles files)
+    private static Credentials Read(TlsFiles files)
     {
         (X509Certificate2 own, X509Certificate2Collection chain) = CertificateFile.ReadPair(files.Certificate, files.Key);
         X509Certificate2Collection trusted = files.Ca is null ? [] : CertificateFile.Read(files.Ca);
-        string? refusal = files.Ca is not null
-            ? WhyRefused(own, chain, trusted, TlsFiles.ServerAuthentication)
-                ?? WhyRefused(own, chain, trusted, TlsFiles.ClientAuthentication)
+        string? rejection = files.Ca is not null
+            ? FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
+                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid)
             : DateTime.Now > own.NotAfter
             ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
-        return refusal is null
-            ? new Material(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
-            : throw new IOException($"{files.Certificate}: {refusal}");
+        return rejection is null
+            ? new Credentials(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
+            : throw new IOException($"{files.Certificate}: {rejection}");
     }
 
-    /// <exception cref="PeerRefusedException">It is refused. Returning false would hide the reason from the
+    /// <exception cref="PeerRejectedException">It is refused. Returning false would hide the reason from the
     /// caller.</exception>
-    private bool AdmitsServer(X509Certificate? shown, X509Chain? sent)
+    private bool ValidateServer(X509Certificate? presented, X509Chain? sent)
     {
-        if (WhyRefused(shown, sent, TlsFiles.ServerAuthentication) is { } refusal)
+        if (FindRejection(presented, sent, TlsFiles.ServerAuthOid) is { } rejection)
         {
-            _log.Write("a node that was called", refusal);
-            throw new PeerRefusedException(refusal);
+            _log.Write("a node that was called", rejection);
+            throw new PeerRejectedException(rejection);
         }
 
         return true;
     }
 
-    private bool Admits(X509Certificate? shown, X509Chain? sent, EndPoint? caller)
+    private bool ValidateClient(X509Certificate? presented, X509Chain? sent, EndPoint? caller)
     {
-        string? refusal = WhyRefused(shown, sent, TlsFiles.ClientAuthentication);
-        if (refusal is not null)
+        string? rejection = FindRejection(presented, sent, TlsFiles.ClientAuthOid);
+        if (rejection is not null)
         {
-            _log.Write(caller, refusal);
-            refusals.Note(Refusals.NameOf((caller as IPEndPoint)?.Address), refusal);
+            _log.Write(caller, rejection);
+            authFailures.Record(PeerAuthFailures.NameOf((caller as IPEndPoint)?.Address), rejection);
         }
 
-        return refusal is null;
+        return rejection is null;
     }
 
-    private string? WhyRefused(X509Certificate? shown, X509Chain? sent, string usage)
+    private string? FindRejection(X509Certificate? presented, X509Chain? sent, string usage)
     {
         // .NET sends no intermediate certificates from a callback, but the nodes of a cluster usually have the same ones.
         (SslStreamCertificateContext own, X509Certificate2Collection trusted, _) = _cluster!.Current;
-        X509Certificate2Collection others = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
-        return shown is X509Certificate2 certificate
-            ? WhyRefused(certificate, others, trusted, usage)
+        X509Certificate2Collection intermediates = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
+        return presented is X509Certificate2 certificate
+            ? FindRejection(certificate, intermediates, trusted, usage)
             : "it shows no certificate.";
     }
 
-    private static string? WhyRefused(
+    private static string? FindRejection(
         X509Certificate2 certificate,
-        X509Certificate2Collection others,
+        X509Certificate2Collection intermediates,
         X509Certificate2Collection trusted,
         string usage)
     {
         using var chain = new X509Chain { ChainPolicy = Policy(trusted, usage) };
-        chain.ChainPolicy.ExtraStore.AddRange(others);
+        chain.ChainPolicy.ExtraStore.AddRange(intermediates);
         if (chain.Build(certificate))
         {
             return null;
@@ -233,7 +233,7 @@ internal sealed class Certificates(
             is X509ChainStatusFlags.PartialChain
             or X509ChainStatusFlags.UntrustedRoot
             or X509ChainStatusFlags.NotSignatureValid);
-        string? early = CertificateExpiry.FindEarly(chain.ChainElements.Select(part => part.Certificate), DateTimeOffset.UtcNow);
+        string? early = CertificateExpiry.FindNotYetValid(chain.ChainElements.Select(part => part.Certificate), DateTimeOffset.UtcNow);
         string reason = isOfAnotherAuthority
             ? "was not signed by the cluster's CA"
             : early ?? $"is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: "
@@ -258,5 +258,5 @@ internal sealed class Certificates(
         return policy;
     }
 
-    private sealed record Material(SslStreamCertificateContext Own, X509Certificate2Collection Trusted, TlsFiles Files);
+    private sealed record Credentials(SslStreamCertificateContext Context, X509Certificate2Collection Trusted, TlsFiles Files);
 }

@@ -14,27 +14,27 @@ internal sealed class JoinToken
     /// <summary>Marks the calls of nodes that send a token only after a handshake.</summary>
     private const string HandshakeHeader = "Jobnode-Handshake";
 
-    private readonly Refusals _refusals;
+    private readonly PeerAuthFailures _authFailures;
     private readonly TimeProvider _time;
-    private readonly RefusalLog _log;
+    private readonly RejectionLog _log;
     private readonly WatchedFiles<TokenFile>? _file;
 
-    /// <summary>The tokens that <see cref="ForEarlierNodes"/> may return.</summary>
-    private readonly ConcurrentDictionary<string, bool> _ofEarlierNodes = new();
+    /// <summary>The tokens that <see cref="LegacyToken"/> may return.</summary>
+    private readonly ConcurrentDictionary<string, bool> _legacyTokens = new();
     private string _first;
 
-    public JoinToken(NodeOptions options, Refusals refusals, TimeProvider time, ILogger<JoinToken> logger)
+    public JoinToken(NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<JoinToken> logger)
     {
-        (_refusals, _time, _log) = (refusals, time, new RefusalLog(logger, time));
+        (_authFailures, _time, _log) = (authFailures, time, new RejectionLog(logger, time));
         _file = options.JoinTokenFile is { } path
             ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
             : null;
         _first = _file?.Current.First ?? "";
-        _ofEarlierNodes[_first] = true;
+        _legacyTokens[_first] = true;
     }
 
     /// <summary>Happens when this node has a new secret. Its calls to the others still have the old one.</summary>
-    public event Action? Replaced;
+    public event Action? Rotated;
 
     public bool IsRequired => _file is not null;
 
@@ -47,7 +47,7 @@ internal sealed class JoinToken
             string first = tokens.First;
             if (Interlocked.Exchange(ref _first, first) != first)
             {
-                Replaced?.Invoke();
+                Rotated?.Invoke();
             }
 
             return tokens;
@@ -57,7 +57,7 @@ internal sealed class JoinToken
     /// <summary>The token for nodes up to version 0.9, which cannot prove that they know one; null if there is none. A node
     /// that was shut out may pose as one. So it is the token that this node started with, or one that such a node has
     /// shown.</summary>
-    public string? ForEarlierNodes => _file?.Current.All.FirstOrDefault(_ofEarlierNodes.ContainsKey);
+    public string? LegacyToken => _file?.Current.All.FirstOrDefault(_legacyTokens.ContainsKey);
 
     public static void AddTo(HttpRequestMessage request, string token)
     {
@@ -65,27 +65,27 @@ internal sealed class JoinToken
         request.Headers.TryAddWithoutValidation(HandshakeHeader, "1");
     }
 
-    public bool Admits(string shown) => _file is null || _file.Current.Find(shown) is not null;
+    public bool IsValid(string presented) => _file is null || _file.Current.Find(presented) is not null;
 
     /// <summary>Ends a connection soon after its token was removed from the file.</summary>
-    public ITimer? EndWith(string shown, Action abort) => _file?.EndWithToken(shown, abort, _time);
+    public ITimer? AbortWhenRevoked(string presented, Action abort) => _file?.AbortWhenRevoked(presented, abort, _time);
 
     /// <summary>Middleware of the cluster port.</summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        string shown = http.Request.Headers[Header].ToString();
-        if (!Admits(shown))
+        string presented = http.Request.Headers[Header].ToString();
+        if (!IsValid(presented))
         {
-            Refuse(http, shown.Length == 0 ? "it sent no" : "it sent a different");
+            Reject(http, presented.Length == 0 ? "it sent no" : "it sent a different");
             return;
         }
 
         if (IsRequired && !http.Request.Headers.ContainsKey(HandshakeHeader))
         {
-            _ofEarlierNodes[shown] = true;
+            _legacyTokens[presented] = true;
         }
 
-        await using ITimer? check = EndWith(shown, http.Abort);
+        await using ITimer? check = AbortWhenRevoked(presented, http.Abort);
         await next(http);
     }
 
@@ -95,36 +95,36 @@ internal sealed class JoinToken
     public Task ProveAsync(HttpContext http, string binding)
     {
         string nonce = http.Request.Headers[TokenProof.NonceHeader].ToString();
-        string shown = http.Request.Headers[TokenProof.Header].ToString();
-        if (_file?.Current.All.FirstOrDefault(own => TokenProof.Matches(TokenProof.OfCaller(own, binding, nonce), shown))
+        string presented = http.Request.Headers[TokenProof.Header].ToString();
+        if (_file?.Current.All.FirstOrDefault(own => TokenProof.Matches(TokenProof.OfClient(own, binding, nonce), presented))
             is { } token)
         {
-            http.Response.Headers[TokenProof.Header] = TokenProof.OfCalled(token, binding, nonce);
+            http.Response.Headers[TokenProof.Header] = TokenProof.OfServer(token, binding, nonce);
         }
         else
         {
-            Refuse(http, "it sent a different");
+            Reject(http, "it sent a different");
         }
 
         return Task.CompletedTask;
     }
 
-    private void Refuse(HttpContext http, string beginning)
+    private void Reject(HttpContext http, string prefix)
     {
-        string reason = $"{beginning} join token. Use the same --join-token-file on all nodes.";
+        string reason = $"{prefix} join token. Use the same --join-token-file on all nodes.";
         _log.Write(http.Connection.RemoteIpAddress, reason);
-        _refusals.Note(Refusals.NameOf(http.Connection.RemoteIpAddress), reason);
+        _authFailures.Record(PeerAuthFailures.NameOf(http.Connection.RemoteIpAddress), reason);
         http.Response.StatusCode = StatusCodes.Status403Forbidden;
     }
 }
 
-internal static class TokenFiles
+internal static class TokenFileExtensions
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>Ends a call soon after its token was removed from the file, because the streams of nodes and clients can last
     /// for days. Dispose of the timer after the call.</summary>
-    public static ITimer EndWithToken(this WatchedFiles<TokenFile> file, string token, Action abort, TimeProvider time) =>
+    public static ITimer AbortWhenRevoked(this WatchedFiles<TokenFile> file, string token, Action abort, TimeProvider time) =>
         time.CreateTimer(
             _ =>
             {
@@ -134,6 +134,6 @@ internal static class TokenFiles
                 }
             },
             state: null,
-            Pause,
-            Pause);
+            CheckInterval,
+            CheckInterval);
 }

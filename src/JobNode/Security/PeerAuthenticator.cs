@@ -21,17 +21,17 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         + "Upgrade it. If it is known to have the token, restarting the nodes that refuse it also helps.";
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan RetryAfterRefusal = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
     private readonly ConcurrentDictionary<(string Host, int Port), Peer> _peers = new();
 
     /// <summary>Creates a handler for calls to other nodes.</summary>
-    /// <param name="wrap">See <see cref="Wires.Calls"/>.</param>
+    /// <param name="wrap">See <see cref="NetworkHooks.Http"/>.</param>
     public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap)
     {
         SocketsHttpHandler sockets = CreateSockets();
-        if (joinToken.IsRequired || certificates.ForCallsToNodes is not null)
+        if (joinToken.IsRequired || certificates.ClientOptions is not null)
         {
             sockets.PlaintextStreamFilter = (connection, _) =>
                 new(Watch(connection.InitialRequestMessage.RequestUri!, connection.PlaintextStream));
@@ -52,60 +52,60 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         Peer peer = PeerAt(node);
         TokenFile tokens = joinToken.Tokens;
         Task<Handshake> handshake;
-        lock (peer.Gate)
+        lock (peer.Lock)
         {
             if (peer.Handshake is not { } last || (last.IsCompleted && !(last.IsCompletedSuccessfully && IsValid(last.Result))))
             {
                 // Callers share it, and it outlasts those whose timeout is short.
-                peer.Handshake = ShakeHandsAsync(node, peer, tokens);
+                peer.Handshake = HandshakeAsync(node, peer, tokens);
             }
 
             handshake = peer.Handshake;
         }
 
         Handshake result = await handshake.WaitAsync(token);
-        return result.Refusal is { } reason
-            ? throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRefusedException(reason))
+        return result.Rejection is { } reason
+            ? throw new HttpRequestException($"{node.Authority}: {reason}", new PeerRejectedException(reason))
             : result.Token;
 
         bool IsValid(Handshake last) =>
-            last.Tokens == tokens && (last.Refusal is null || time.GetElapsedTime(last.At) < RetryAfterRefusal);
+            last.Tokens == tokens && (last.Rejection is null || time.GetElapsedTime(last.At) < RetryDelay);
     }
 
     /// <summary>Returns a new connection to a node as one that is closed when that node is shut out.</summary>
     /// <exception cref="IOException">Another node has answered than the one that has proved the token.</exception>
     public Stream Watch(Uri node, Stream connection)
     {
-        X509Certificate? shown = (connection as SslStream)?.RemoteCertificate;
+        X509Certificate? presented = (connection as SslStream)?.RemoteCertificate;
         Peer? peer = joinToken.IsRequired ? PeerAt(node) : null;
-        if (peer is null && shown is null)
+        if (peer is null && presented is null)
         {
             return connection;
         }
 
-        if (peer is not null && peer.Accepted?.Binding != TokenProof.BindingOf(shown))
+        if (peer is not null && peer.Accepted?.Binding != TokenProof.BindingOf(presented))
         {
-            peer.Forget();
+            peer.Reset();
             connection.Dispose();
             throw new IOException($"{node.Authority} has changed its certificate since it proved the join token.");
         }
 
-        ITimer? certificateCheck = certificates.EndWith(shown, connection.Dispose, TlsFiles.ServerAuthentication);
+        ITimer? certificateCheck = certificates.AbortWhenRevoked(presented, connection.Dispose, TlsFiles.ServerAuthOid);
         ITimer? tokenCheck = peer is null ? null : time.CreateTimer(_ => CheckToken(), state: null, CheckInterval, CheckInterval);
-        return new WatchedStream(connection, () =>
+        return new NotifyingStream(connection, () =>
         {
             certificateCheck?.Dispose();
             tokenCheck?.Dispose();
-            if (shown is null)
+            if (presented is null)
             {
                 // Without a certificate, nothing shows that the next connection reaches the same node.
-                peer?.Forget();
+                peer?.Reset();
             }
         });
 
         void CheckToken()
         {
-            if (!joinToken.Admits(peer.Accepted!.Token))
+            if (!joinToken.IsValid(peer.Accepted!.Token))
             {
                 connection.Dispose();
             }
@@ -117,11 +117,11 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
     private SocketsHttpHandler CreateSockets()
     {
         SocketsHttpHandler sockets = ClusterNetwork.CreateHandler();
-        sockets.SslOptions = certificates.ForCallsToNodes ?? sockets.SslOptions;
+        sockets.SslOptions = certificates.ClientOptions ?? sockets.SslOptions;
         return sockets;
     }
 
-    private async Task<Handshake> ShakeHandsAsync(Uri node, Peer peer, TokenFile tokens)
+    private async Task<Handshake> HandshakeAsync(Uri node, Peer peer, TokenFile tokens)
     {
         string nonce = RandomNumberGenerator.GetHexString(32);
         string binding = "";
@@ -130,7 +130,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         {
             // The request is written after this, and to this connection only.
             binding = TokenProof.BindingOf((connection.PlaintextStream as SslStream)?.RemoteCertificate);
-            connection.InitialRequestMessage.Headers.Add(TokenProof.Header, TokenProof.OfCaller(tokens.First, binding, nonce));
+            connection.InitialRequestMessage.Headers.Add(TokenProof.Header, TokenProof.OfClient(tokens.First, binding, nonce));
             return new(connection.PlaintextStream);
         };
         using var client = new HttpMessageInvoker(sockets, disposeHandler: false);
@@ -143,14 +143,14 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         using var timeout = new CancellationTokenSource(HandshakeTimeout, time);
         try
         {
-            using HttpResponseMessage answer = await client.SendAsync(request, timeout.Token);
-            bool isProved = answer.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
-                && TokenProof.Matches(TokenProof.OfCalled(tokens.First, binding, nonce), proofs.First());
-            bool isEarlier = answer.StatusCode == HttpStatusCode.BadRequest;
-            string? token = isProved ? tokens.First : isEarlier ? joinToken.ForEarlierNodes : null;
-            string? refusal = token is not null ? null : isEarlier ? CannotProve : DifferentToken;
-            var result = new Handshake(tokens, token ?? "", binding, refusal, time.GetTimestamp());
-            peer.Accepted = refusal is null ? result : peer.Accepted;
+            using HttpResponseMessage response = await client.SendAsync(request, timeout.Token);
+            bool isProved = response.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
+                && TokenProof.Matches(TokenProof.OfServer(tokens.First, binding, nonce), proofs.First());
+            bool isLegacy = response.StatusCode == HttpStatusCode.BadRequest;
+            string? token = isProved ? tokens.First : isLegacy ? joinToken.LegacyToken : null;
+            string? rejection = token is not null ? null : isLegacy ? CannotProve : DifferentToken;
+            var result = new Handshake(tokens, token ?? "", binding, rejection, time.GetTimestamp());
+            peer.Accepted = rejection is null ? result : peer.Accepted;
             return result;
         }
         catch (OperationCanceledException error)
@@ -162,15 +162,15 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
     /// <param name="Tokens">This node's tokens at that time.</param>
     /// <param name="Token">The one to show.</param>
     /// <param name="Binding">See <see cref="TokenProof.BindingOf"/>.</param>
-    /// <param name="Refusal">Why the other node gets nothing, or null.</param>
+    /// <param name="Rejection">Why the other node gets nothing, or null.</param>
     /// <param name="At">Timestamp of its end.</param>
-    private sealed record Handshake(TokenFile Tokens, string Token, string Binding, string? Refusal, long At);
+    private sealed record Handshake(TokenFile Tokens, string Token, string Binding, string? Rejection, long At);
 
     /// <summary>What is known about the node at an address.</summary>
     private sealed class Peer
     {
         /// <summary>Guards <see cref="Handshake"/>.</summary>
-        public Lock Gate { get; } = new();
+        public Lock Lock { get; } = new();
 
         /// <summary>The last one, which may be under way.</summary>
         public Task<Handshake>? Handshake { get; set; }
@@ -179,9 +179,9 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         public volatile Handshake? Accepted;
 
         /// <summary>Makes the next call begin with a handshake.</summary>
-        public void Forget()
+        public void Reset()
         {
-            lock (Gate)
+            lock (Lock)
             {
                 Handshake = Handshake is { IsCompleted: false } ? Handshake : null;
             }
@@ -208,7 +208,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             }
             catch (HttpRequestException)
             {
-                peers.PeerAt(node).Forget();
+                peers.PeerAt(node).Reset();
                 throw;
             }
         }

@@ -21,12 +21,12 @@ internal static class TokenProof
     public static string BindingOf(X509Certificate? certificate) =>
         certificate?.GetCertHashString(HashAlgorithmName.SHA256) ?? "";
 
-    public static string OfCaller(string token, string binding, string nonce) => Sign(token, $"caller {binding} {nonce}");
+    public static string OfClient(string token, string binding, string nonce) => Sign(token, $"caller {binding} {nonce}");
 
-    public static string OfCalled(string token, string binding, string nonce) => Sign(token, $"called {binding} {nonce}");
+    public static string OfServer(string token, string binding, string nonce) => Sign(token, $"called {binding} {nonce}");
 
-    public static bool Matches(string expected, string shown) =>
-        CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(expected), Encoding.UTF8.GetBytes(shown));
+    public static bool Matches(string expected, string presented) =>
+        CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(expected), Encoding.UTF8.GetBytes(presented));
 
     private static string Sign(string token, string text) =>
         Convert.ToHexString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(token), Encoding.UTF8.GetBytes(text)));

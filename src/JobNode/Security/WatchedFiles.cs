@@ -10,27 +10,27 @@ internal sealed partial class WatchedFiles<T>(
     string subject, string[] paths, Func<T> read, TimeProvider time, ILogger logger)
     where T : class
 {
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
 
     // Taken before the files are read, so that a change in between is noticed next time.
-    private string _stamp = StampOf(paths);
+    private string _fingerprint = FingerprintOf(paths);
     private volatile T _value = read();
-    private string? _unusableStamp;
-    private long _lookedAt = time.GetTimestamp();
+    private string? _invalidFingerprint;
+    private long _checkedAt = time.GetTimestamp();
 
     public T Current
     {
         get
         {
-            if (time.GetElapsedTime(Volatile.Read(ref _lookedAt)).TotalSeconds >= 1 && _gate.TryEnter())
+            if (time.GetElapsedTime(Volatile.Read(ref _checkedAt)).TotalSeconds >= 1 && _lock.TryEnter())
             {
                 try
                 {
-                    Look();
+                    ReloadIfChanged();
                 }
                 finally
                 {
-                    _gate.Exit();
+                    _lock.Exit();
                 }
             }
 
@@ -38,34 +38,34 @@ internal sealed partial class WatchedFiles<T>(
         }
     }
 
-    private void Look()
+    private void ReloadIfChanged()
     {
-        Volatile.Write(ref _lookedAt, time.GetTimestamp());
-        string stamp = "";
+        Volatile.Write(ref _checkedAt, time.GetTimestamp());
+        string fingerprint = "";
         try
         {
-            stamp = StampOf(paths);
-            if (stamp == _stamp)
+            fingerprint = FingerprintOf(paths);
+            if (fingerprint == _fingerprint)
             {
                 return;
             }
 
             _value = read();
-            _stamp = stamp;
+            _fingerprint = fingerprint;
             LogRead(subject);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             // A certificate and its key are replaced one after the other. So keep trying, but log only once.
-            if (stamp != _unusableStamp)
+            if (fingerprint != _invalidFingerprint)
             {
-                _unusableStamp = stamp;
+                _invalidFingerprint = fingerprint;
                 LogUnusable(subject, error.Message);
             }
         }
     }
 
-    private static string StampOf(string[] paths) => string.Join('|', paths.Select(UnixFile.StampOf));
+    private static string FingerprintOf(string[] paths) => string.Join('|', paths.Select(UnixFile.FingerprintOf));
 
     [LoggerMessage(5002, LogLevel.Information, "now using the changed {Subject}", EventName = "LogRead")]
     private partial void LogRead(string subject);

@@ -16,16 +16,16 @@ internal static class CertificateFile
     /// <summary>Finds the certificate that belongs to the key. Either file may have both.</summary>
     /// <returns>The certificate with its key, and all others from the files.</returns>
     /// <inheritdoc cref="Read"/>
-    public static (X509Certificate2 Own, X509Certificate2Collection All) ReadPair(string certificate, string key)
+    public static (X509Certificate2 Leaf, X509Certificate2Collection All) ReadPair(string certificate, string key)
     {
         string pem = $"{ReadPem(certificate)}\n{ReadPem(key)}";
         X509Certificate2Collection all = Import(certificate, pem);
         string[] keys = [.. FindBlocks(pem, "PRIVATE KEY")];
-        X509Certificate2? own = keys.SelectMany(_ => all, TryJoin).OfType<X509Certificate2>().FirstOrDefault();
-        return own is not null ? (own, all) : throw new IOException(
+        X509Certificate2? leaf = keys.SelectMany(_ => all, TryAttachKey).OfType<X509Certificate2>().FirstOrDefault();
+        return leaf is not null ? (leaf, all) : throw new IOException(
             pem.Contains("ENCRYPTED", StringComparison.Ordinal)
-                ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey -in {Values.ForShell(key)} "
-                    + $"-out {Values.ForShell($"{key}.plain")}"
+                ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey -in {InputParser.ShellQuote(key)} "
+                    + $"-out {InputParser.ShellQuote($"{key}.plain")}"
                 : keys.Length == 0
                 ? $"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----"
                 : $"{key} is not the key of the certificate in {certificate}: name two files that were made together");
@@ -60,7 +60,7 @@ internal static class CertificateFile
             $"{path} has no certificate in PEM, DER or PKCS#12. 'openssl pkcs7 -print_certs' converts PKCS#7 to PEM");
     }
 
-    private static X509Certificate2? TryJoin(string key, X509Certificate2 certificate)
+    private static X509Certificate2? TryAttachKey(string key, X509Certificate2 certificate)
     {
         try
         {
@@ -115,16 +115,16 @@ internal static class CertificateFile
         {
             throw new IOException(
                 $"{path} has a password, which a node cannot enter. Remove it with: openssl pkcs12 -nodes "
-                + $"-in {Values.ForShell(path)} -out {Values.ForShell($"{path}.pem")}",
+                + $"-in {InputParser.ShellQuote(path)} -out {InputParser.ShellQuote($"{path}.pem")}",
                 error);
         }
     }
 
     /// <summary>Finds what has a beginning and an end, in one pass. .NET would search the whole file for each end that is
     /// missing.</summary>
-    private static IEnumerable<string> FindBlocks(string pem, string kind) => pem.Split("-----BEGIN ").Skip(1)
+    private static IEnumerable<string> FindBlocks(string pem, string labelSuffix) => pem.Split("-----BEGIN ").Skip(1)
         .Select(text => text.Split("-----", 4))
-        .Where(parts => parts is [var label, _, var end, _] && label.EndsWith(kind, StringComparison.Ordinal)
+        .Where(parts => parts is [var label, _, var end, _] && label.EndsWith(labelSuffix, StringComparison.Ordinal)
             && end == $"END {label}")
         .Select(parts => $"-----BEGIN {parts[0]}-----{parts[1]}-----{parts[2]}-----");
 }

@@ -26,31 +26,31 @@ internal readonly partial record struct HostPort(string Host, int Port)
 
     /// <summary>Reads an address, also from a URL without a path. Without a default, as when listening, the text must have a
     /// port.</summary>
-    public static bool TryParse(string text, int? defaultPort, out HostPort place, out string? hint)
+    public static bool TryParse(string text, int? defaultPort, out HostPort endpoint, out string? hint)
     {
-        place = default;
-        Match url = Url().Match(text);
-        string written = url.Groups["place"].Value;
-        if (!url.Success || !TrySplit(written, out string host, out string port, out hint))
+        endpoint = default;
+        Match url = UrlRegex().Match(text);
+        string authority = url.Groups["place"].Value;
+        if (!url.Success || !TrySplit(authority, out string host, out string port, out hint))
         {
-            hint = written.StartsWith(':') && defaultPort is null
-                ? $"it has no host, so write *{written} for every interface, or 127.0.0.1{written}"
+            hint = authority.StartsWith(':') && defaultPort is null
+                ? $"it has no host, so write *{authority} for every interface, or 127.0.0.1{authority}"
                 : null;
             return false;
         }
 
-        int number = defaultPort ?? 0;
+        int portNumber = defaultPort ?? 0;
         if (hint is not null || (port.Length > 0
-            && (!int.TryParse(port, NumberStyles.None, CultureInfo.InvariantCulture, out number) || number > 65535)))
+            && (!int.TryParse(port, NumberStyles.None, CultureInfo.InvariantCulture, out portNumber) || portNumber > 65535)))
         {
             return false;
         }
 
-        place = new HostPort(host, number);
-        hint = port.Length == 0 && defaultPort is null ? $"it has no port, so write {place with { Port = DefaultApiPort }}"
-            : url.Groups["path"].Length > 0 ? $"it has a path, so write {place}"
+        endpoint = new HostPort(host, portNumber);
+        hint = port.Length == 0 && defaultPort is null ? $"it has no port, so write {endpoint with { Port = DefaultApiPort }}"
+            : url.Groups["path"].Length > 0 ? $"it has a path, so write {endpoint}"
             : url.Groups["scheme"].Length == "https".Length && defaultPort is null
-            ? $"HTTPS depends on the certificates, so write {place}"
+            ? $"HTTPS depends on the certificates, so write {endpoint}"
             : null;
         return hint is null;
     }
@@ -63,13 +63,13 @@ internal readonly partial record struct HostPort(string Host, int Port)
     {
         hint = null;
         int colon = text.LastIndexOf(':');
-        (string front, port) = colon < 0 || text.EndsWith(']') ? (text, "") : (text[..colon], text[(colon + 1)..]);
-        bool hasBrackets = front.StartsWith('[') && front.EndsWith(']');
-        bool isSplit = TryReadV6(hasBrackets ? front[1..^1] : front, out host) && port.All(char.IsAsciiDigit);
-        if (!hasBrackets && TryReadV6(text, out string whole))
+        (string hostPart, port) = colon < 0 || text.EndsWith(']') ? (text, "") : (text[..colon], text[(colon + 1)..]);
+        bool hasBrackets = hostPart.StartsWith('[') && hostPart.EndsWith(']');
+        bool isSplit = TryParseV6(hasBrackets ? hostPart[1..^1] : hostPart, out host) && port.All(char.IsAsciiDigit);
+        if (!hasBrackets && TryParseV6(text, out string v6Host))
         {
-            hint = isSplit ? $"it could mean [{text}]:{DefaultClusterPort} or [{front}]:{port}, so write one of these" : null;
-            (host, port) = (whole, "");
+            hint = isSplit ? $"it could mean [{text}]:{DefaultClusterPort} or [{hostPart}]:{port}, so write one of these" : null;
+            (host, port) = (v6Host, "");
             return true;
         }
 
@@ -78,10 +78,10 @@ internal readonly partial record struct HostPort(string Host, int Port)
             return !text.EndsWith(':');
         }
 
-        host = front.ToLowerInvariant();
+        host = hostPart.ToLowerInvariant();
         if (IPAddress.TryParse(host, out IPAddress? v4))
         {
-            if (Misread().IsMatch(host))
+            if (AmbiguousV4Regex().IsMatch(host))
             {
                 return false;
             }
@@ -90,10 +90,10 @@ internal readonly partial record struct HostPort(string Host, int Port)
             host = v4.ToString();
         }
 
-        return Name().IsMatch(host) && !text.EndsWith(':');
+        return HostNameRegex().IsMatch(host) && !text.EndsWith(':');
     }
 
-    private static bool TryReadV6(string text, out string host)
+    private static bool TryParseV6(string text, out string host)
     {
         bool isV6 = IPAddress.TryParse(text, out IPAddress? address) && address.AddressFamily == AddressFamily.InterNetworkV6;
         host = isV6 ? address!.ToString() : "";
@@ -103,14 +103,14 @@ internal readonly partial record struct HostPort(string Host, int Port)
     [GeneratedRegex(
         @"^\s*(?:(?<scheme>https?|tcp)://)?(?<place>[^/\s]+)(?:/(?<path>\S+)?)?\s*$",
         RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase,
-        Values.MatchMillisecondsMax)]
-    private static partial Regex Url();
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex UrlRegex();
 
     // "*" for listening, or a DNS name (RFC 1123). Container networks also use underscores.
-    [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, Values.MatchMillisecondsMax)]
-    private static partial Regex Name();
+    [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    private static partial Regex HostNameRegex();
 
     // .NET takes 5000 for 0.0.19.136, and 010 for 8.
-    [GeneratedRegex(@"^[1-9]\d*$|\b0\d", RegexOptions.None, Values.MatchMillisecondsMax)]
-    private static partial Regex Misread();
+    [GeneratedRegex(@"^[1-9]\d*$|\b0\d", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    private static partial Regex AmbiguousV4Regex();
 }

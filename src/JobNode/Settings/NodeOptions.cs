@@ -7,7 +7,7 @@ namespace JobNode.Settings;
 internal sealed record NodeOptions
 {
     /// <summary>Directory for the node's identity, log and snapshots; created if missing.</summary>
-    public required string DataFolder { get; init; }
+    public required string DataDirectory { get; init; }
 
     public HostPort Listen { get; init; } = new("127.0.0.1", HostPort.DefaultApiPort);
     public HostPort ClusterListen { get; init; } = new("127.0.0.1", HostPort.DefaultClusterPort);
@@ -39,13 +39,13 @@ internal sealed record NodeOptions
     public IReadOnlyList<string> AllowedHosts { get; init; } = [];
     public bool Insecure { get; init; }
 
-    public int JobsMax { get; init; } = Limits.JobsHeldMax;
-    public int? ClientJobsMax { get; init; }
-    public int? ConnectionsMax { get; init; }
-    public long? MemoryBytesMax { get; init; }
-    public long BodyBytesMax { get; init; } = 1L << 40;
-    public ulong IterationsMax { get; init; } = Limits.IterationsMax;
-    public long FreeDiskBytesMin { get; init; } = 256L << 20;
+    public int MaxJobs { get; init; } = Limits.MaxJobs;
+    public int? MaxClientJobs { get; init; }
+    public int? MaxConnections { get; init; }
+    public long? MaxMemoryBytes { get; init; }
+    public long MaxBodyBytes { get; init; } = 1L << 40;
+    public ulong MaxIterations { get; init; } = Limits.MaxIterations;
+    public long MinFreeDiskBytes { get; init; } = 256L << 20;
     public TimeSpan DrainTarget { get; init; } = TimeSpan.FromMinutes(10);
     public TimeSpan Retention { get; init; } = TimeSpan.FromDays(1);
 
@@ -54,23 +54,23 @@ internal sealed record NodeOptions
 
     /// <summary>A client that stalls for this long, while it sends a request or reads its answers, is disconnected. Only tests
     /// change this, and what follows.</summary>
-    public TimeSpan SilenceMax { get; init; } = TimeSpan.FromSeconds(30);
+    public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>How many bytes of answers may wait for a client that still sends: those to 700,000 jobs.</summary>
-    public int AnswerBytesMax { get; init; } = 32 << 20;
+    public int MaxResponseBufferBytes { get; init; } = 32 << 20;
 
     /// <summary>Log entries after which the node writes a snapshot, however small they are.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;
 
-    public long BytesPerLogFile { get; init; } = 64 << 20;
+    public long JournalSegmentBytes { get; init; } = 64 << 20;
 }
 
 /// <summary>Paths of PEM files.</summary>
 internal sealed record TlsFiles(string? Ca, string Certificate, string Key)
 {
     /// <summary>What a certificate may be used for, as its identifier in X.509.</summary>
-    public const string ServerAuthentication = "1.3.6.1.5.5.7.3.1";
+    public const string ServerAuthOid = "1.3.6.1.5.5.7.3.1";
 
-    /// <inheritdoc cref="ServerAuthentication"/>
-    public const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
+    /// <inheritdoc cref="ServerAuthOid"/>
+    public const string ClientAuthOid = "1.3.6.1.5.5.7.3.2";
 }

@@ -10,12 +10,12 @@ namespace JobNode.Settings;
 /// </summary>
 internal sealed partial class TokenFile
 {
-    private const string Everybody = "*";
+    private const string Anonymous = "*";
 
     private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "admin"];
 
     private readonly List<Token> _tokens = [];
-    private readonly Token? _everybody;
+    private readonly Token? _anonymous;
 
     /// <exception cref="IOException">The file is invalid. The message names the line, but never shows a token.</exception>
     public TokenFile(string path, bool hasScopes)
@@ -23,21 +23,21 @@ internal sealed partial class TokenFile
         string[] lines = TextFile.Read(path).ReplaceLineEndings("\n").Split('\n');
         for (int i = 0; i < lines.Length; i++)
         {
-            string text = Values.Unwrap(lines[i]);
+            string text = InputParser.Unwrap(lines[i]);
             if (text.Length == 0 || text[0] == '#')
             {
                 continue;
             }
 
-            Match line = Line().Match(text);
+            Match line = LineRegex().Match(text);
             string token = line.Groups["token"].Value;
-            if (token == Everybody && !hasScopes)
+            if (token == Anonymous && !hasScopes)
             {
                 // Clients read the nodes' file, too, and need a token from it.
                 continue;
             }
 
-            if (token != Everybody && (token.Length is < 16 or > 256 || !IsToken(token)))
+            if (token != Anonymous && (token.Length is < 16 or > 256 || !IsToken(token)))
             {
                 throw new IOException(
                     $"{path}, line {i + 1}: a token must have 16 to 256 letters, digits or -._~+/=; create one with: "
@@ -55,9 +55,9 @@ internal sealed partial class TokenFile
                     + "admin");
             }
 
-            if (token == Everybody)
+            if (token == Anonymous)
             {
-                _everybody = !scopes.Contains("admin") ? new Token([], scopes, "everybody", "everybody") : throw new IOException(
+                _anonymous = !scopes.Contains("admin") ? new Token([], scopes, "everybody", "everybody") : throw new IOException(
                     $"{path}, line {i + 1}: callers without a token cannot have the scope admin; give it to a token");
                 continue;
             }
@@ -80,21 +80,21 @@ internal sealed partial class TokenFile
     public IEnumerable<string> All => _tokens.Select(token => Encoding.ASCII.GetString(token.Secret));
 
     /// <summary>Reads a token outside of a file. Returns null if it cannot be sent. That of a proxy may be longer.</summary>
-    public static string? Read(string text)
+    public static string? ParseToken(string text)
     {
-        string token = Line().Match(Values.Unwrap(text)).Groups["token"].Value;
+        string token = LineRegex().Match(InputParser.Unwrap(text)).Groups["token"].Value;
         return IsToken(token) ? token : null;
     }
 
     /// <summary>Returns null if the token is not in the file. An empty one stands for a caller without a token.</summary>
-    public Token? Find(string shown)
+    public Token? Find(string presented)
     {
-        if (shown.Length == 0)
+        if (presented.Length == 0)
         {
-            return _everybody;
+            return _anonymous;
         }
 
-        byte[] secret = Encoding.UTF8.GetBytes(shown);
+        byte[] secret = Encoding.UTF8.GetBytes(presented);
         Token? found = null;
         // Always compares all tokens, so that the time taken reveals nothing.
         foreach (Token token in _tokens)
@@ -116,12 +116,12 @@ internal sealed partial class TokenFile
         (?:\s+(?<scopes>(?>\w+(?:\s*[,;]\s*\w+)*))(?!\S))?(?<name>.*)$
         """,
         RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase | RegexOptions.IgnorePatternWhitespace,
-        Values.MatchMillisecondsMax)]
-    private static partial Regex Line();
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex LineRegex();
 
     /// <summary>One line of the file. If it has no name, the token itself serves as one, but never in the log.</summary>
-    public sealed record Token(byte[] Secret, string[] Scopes, string Name, string NameInLog)
+    public sealed record Token(byte[] Secret, string[] Scopes, string Name, string LogName)
     {
-        public bool Has(string scope) => Scopes.Contains(scope) || Scopes.Contains("admin");
+        public bool HasScope(string scope) => Scopes.Contains(scope) || Scopes.Contains("admin");
     }
 }

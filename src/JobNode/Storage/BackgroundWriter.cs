@@ -7,8 +7,8 @@ namespace JobNode.Storage;
 internal sealed class BackgroundWriter : IAsyncDisposable
 {
     /// <summary>Guards the fields below. No write runs under it.</summary>
-    private readonly Lock _gate = new();
-    private readonly Dictionary<object, Action> _waiting = [];
+    private readonly Lock _lock = new();
+    private readonly Dictionary<object, Action> _pending = [];
     private Task? _writing;
     private bool _isDisposed;
 
@@ -16,13 +16,13 @@ internal sealed class BackgroundWriter : IAsyncDisposable
     /// <param name="write">Handles its own I/O errors.</param>
     public void Post(object owner, Action write)
     {
-        lock (_gate)
+        lock (_lock)
         {
             // After disposal, the directory may belong to the node's next run.
             if (!_isDisposed)
             {
-                _waiting[owner] = write;
-                _writing ??= OwnThread.RunAsync(WriteWaiting);
+                _pending[owner] = write;
+                _writing ??= DedicatedThread.RunAsync(WritePending);
             }
         }
     }
@@ -30,27 +30,27 @@ internal sealed class BackgroundWriter : IAsyncDisposable
     /// <summary>Waits for all writes.</summary>
     public ValueTask DisposeAsync()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _isDisposed = true;
             return new(_writing ?? Task.CompletedTask);
         }
     }
 
-    private void WriteWaiting()
+    private void WritePending()
     {
-        while (TakeWaiting() is { Length: > 0 } writes)
+        while (TakePending() is { Length: > 0 } writes)
         {
             Array.ForEach(writes, write => write());
         }
     }
 
-    private Action[] TakeWaiting()
+    private Action[] TakePending()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            Action[] writes = [.. _waiting.Values];
-            _waiting.Clear();
+            Action[] writes = [.. _pending.Values];
+            _pending.Clear();
             _writing = writes.Length == 0 ? null : _writing;
             return writes;
         }

@@ -7,7 +7,7 @@ namespace JobNode.Storage;
 /// <summary>Writes files atomically, even if the power fails.</summary>
 internal static partial class DurableFile
 {
-    private const string Unfinished = ".new";
+    private const string TempSuffix = ".new";
 
     /// <summary>Null, except in tests, where a simulated disk may take over a sync. Returns whether one did.</summary>
     public static Func<SyncRequest, bool>? Simulator { get; set; }
@@ -15,21 +15,21 @@ internal static partial class DurableFile
     /// <summary>Writes and syncs a new file, then renames it.</summary>
     public static void Write(string path, Action<Stream> write)
     {
-        string unfinished = path + Unfinished;
+        string tempPath = path + TempSuffix;
         try
         {
-            using (FileStream stream = Create(unfinished))
+            using (FileStream stream = Create(tempPath))
             {
                 write(stream);
                 Sync(stream);
             }
 
-            File.Move(unfinished, path, overwrite: true);
-            SyncFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
+            File.Move(tempPath, path, overwrite: true);
+            SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
         }
         catch (Exception error)
         {
-            File.Delete(unfinished);
+            File.Delete(tempPath);
             if (error is not ArgumentOutOfRangeException)
             {
                 throw;
@@ -53,7 +53,7 @@ internal static partial class DurableFile
     });
 
     /// <summary>Creates a directory that only its owner can use, and any missing parents, and syncs their names.</summary>
-    public static void CreateFolder(string path)
+    public static void CreateDirectory(string path)
     {
         path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
         string existing = path;
@@ -65,7 +65,7 @@ internal static partial class DurableFile
         Directory.CreateDirectory(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
         while (path != existing)
         {
-            SyncFolder(path = Path.GetDirectoryName(path)!);
+            SyncDirectory(path = Path.GetDirectoryName(path)!);
         }
     }
 
@@ -73,7 +73,7 @@ internal static partial class DurableFile
         Write(path, stream => stream.Write(System.Text.Encoding.UTF8.GetBytes(text)));
 
     /// <summary>Sets the umask, so that only the owner can read files created by this process. (.NET cannot do this.)</summary>
-    public static void KeepNewFilesPrivate() => _ = SetMask(Convert.ToUInt32("077", 8));
+    public static void RestrictUmask() => _ = SetMask(Convert.ToUInt32("077", 8));
 
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void Sync(FileStream file, [CallerMemberName] string caller = "")
@@ -85,7 +85,7 @@ internal static partial class DurableFile
     /// <summary>
     /// Waits until everything written to a file is on disk. Everything must use this, because .NET 10 ignores it if that fails.
     /// </summary>
-    /// <exception cref="NotSyncedException">It failed. Linux may never write this data, although it can still be read, and the
+    /// <exception cref="SyncFailedException">It failed. Linux may never write this data, although it can still be read, and the
     /// next sync succeeds. So write it again before you trust it.</exception>
     public static void Sync(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
         Sync(new SyncRequest(SyncKind.File, file, path, caller));
@@ -93,26 +93,26 @@ internal static partial class DurableFile
     /// <summary>Waits only for the content and the size of a file. The time of its last change would cost another write, or a
     /// whole transaction of the file system.</summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
-    public static void SyncContent(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
-        Sync(new SyncRequest(SyncKind.Content, file, path, caller));
+    public static void SyncData(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
+        Sync(new SyncRequest(SyncKind.Data, file, path, caller));
 
     /// <summary>Syncs a directory, so that new file names survive a power failure. (.NET cannot do this.)</summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
-    public static void SyncFolder(string folder, [CallerMemberName] string caller = "")
+    public static void SyncDirectory(string directory, [CallerMemberName] string caller = "")
     {
         const int ReadOnly = 0;
-        int descriptor = Open(folder, ReadOnly);
+        int descriptor = Open(directory, ReadOnly);
         if (descriptor < 0)
         {
-            throw new NotSyncedException(folder, Marshal.GetLastPInvokeError());
+            throw new SyncFailedException(directory, Marshal.GetLastPInvokeError());
         }
 
         using var opened = new SafeFileHandle(descriptor, ownsHandle: true);
         try
         {
-            Sync(new SyncRequest(SyncKind.Folder, opened, folder, caller));
+            Sync(new SyncRequest(SyncKind.Directory, opened, directory, caller));
         }
-        catch (NotSyncedException error) when (error.IsUnsupported)
+        catch (SyncFailedException error) when (error.IsUnsupported)
         {
             // Some network file systems cannot sync directories, and need not.
         }
@@ -126,12 +126,12 @@ internal static partial class DurableFile
         }
 
         const int Interrupted = 4;
-        while ((request.Kind == SyncKind.Content ? FDataSync(request.File) : FSync(request.File)) != 0)
+        while ((request.Kind == SyncKind.Data ? FDataSync(request.File) : FSync(request.File)) != 0)
         {
             int error = Marshal.GetLastPInvokeError();
             if (error != Interrupted)
             {
-                throw new NotSyncedException(request.Path, error);
+                throw new SyncFailedException(request.Path, error);
             }
         }
     }
@@ -152,15 +152,15 @@ internal static partial class DurableFile
 internal enum SyncKind
 {
     File,
-    Content,
-    Folder,
+    Data,
+    Directory,
 }
 
 /// <summary>A sync, and the name of the method that asks for it.</summary>
 internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, string Path, string Caller);
 
 /// <summary>Data may not be on disk, although writing it succeeded.</summary>
-internal sealed class NotSyncedException(string path, int error) : IOException(
+internal sealed class SyncFailedException(string path, int error) : IOException(
     $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.")
 {
     /// <summary>Whether the file system has no such operation (EINVAL).</summary>

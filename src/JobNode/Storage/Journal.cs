@@ -9,85 +9,85 @@ namespace JobNode.Storage;
 /// An append-only record of log entries and votes, in files of limited size. Everything that is waiting is written as one block,
 /// with a single sync. An entry replaces all earlier ones with the same or a higher index.
 /// </summary>
-/// <remarks>Lock order: <see cref="_disk"/>, then <see cref="_gate"/>.</remarks>
+/// <remarks>Lock order: <see cref="_diskLock"/>, then <see cref="_lock"/>.</remarks>
 internal sealed class Journal : IDisposable
 {
-    /// <summary>The number of writes in <see cref="WriteTime"/>, roughly.</summary>
+    /// <summary>The number of writes in <see cref="WriteLatency"/>, roughly.</summary>
     private const int WritesAveraged = 8;
 
     /// <summary>How long after a write the index up to which the log is committed is written.</summary>
-    private static readonly TimeSpan PauseBeforeCommitted = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CommitIndexInterval = TimeSpan.FromSeconds(1);
 
     private const long NotWriting = long.MinValue;
 
-    private readonly long _bytesPerFile;
+    private readonly long _segmentBytes;
     private readonly TimeProvider _time;
 
     /// <summary>Guards the files. Held during a write, which may take seconds.</summary>
-    private readonly Lock _disk = new();
-    private readonly JournalFiles _files;
+    private readonly Lock _diskLock = new();
+    private readonly JournalSegments _segments;
     private JournalBlock _writing = new();
-    private readonly ITimer _committedTimer;
-    private volatile bool _isCommittedDue;
-    private volatile bool _isCommittedWritten;
-    private readonly JournalBlock _committedBlock = new();
+    private readonly ITimer _commitIndexTimer;
+    private volatile bool _isCommitIndexDue;
+    private volatile bool _isCommitIndexWritten;
+    private readonly JournalBlock _commitIndexBlock = new();
 
     /// <summary>Guards what is waiting to be written, and who is waiting for that.</summary>
-    private readonly Lock _gate = new();
-    private readonly LogWaiters _waiting = new();
+    private readonly Lock _lock = new();
+    private readonly LogWaiters _waiters = new();
     private JournalBlock _filling = new();
-    private long _added;
-    private long _synced;
-    private long _committed;
+    private long _endOffset;
+    private long _syncedOffset;
+    private long _commitIndex;
 
     private readonly AutoResetEvent _wake = new(false);
     private long _writeTicks;
-    private long _writeBegan = NotWriting;
+    private long _writeStartedAt = NotWriting;
     private int _writes;
 
     /// <summary>Opens a journal, or creates it if it may be new.</summary>
     /// <exception cref="IntegrityException">It is damaged or missing.</exception>
     public Journal(
-        string folder,
-        Action<JournalEntry> entryRead,
-        long bytesPerFile = 64 << 20,
+        string directory,
+        Action<JournalEntry> onEntry,
+        long segmentBytes = 64 << 20,
         bool mayBeNew = true,
         TimeProvider? time = null)
     {
-        (_bytesPerFile, _time) = (bytesPerFile, time ?? TimeProvider.System);
+        (_segmentBytes, _time) = (segmentBytes, time ?? TimeProvider.System);
         if (mayBeNew)
         {
-            Directory.CreateDirectory(folder);
+            Directory.CreateDirectory(directory);
         }
 
-        _files = new JournalFiles(folder, FileAccess.ReadWrite);
+        _segments = new JournalSegments(directory, FileAccess.ReadWrite);
         try
         {
-            _files.Read(entryRead, Note, mayBeNew);
-            _files.Continue(Head());
+            _segments.Read(onEntry, ApplyMetadata, mayBeNew);
+            _segments.PrepareForAppend(HeaderBlock());
         }
         catch
         {
-            _files.Dispose();
+            _segments.Dispose();
             throw;
         }
 
-        _committedTimer = _time.CreateTimer(
+        _commitIndexTimer = _time.CreateTimer(
             _ =>
             {
-                _isCommittedDue = true;
+                _isCommitIndexDue = true;
                 _wake.Set();
             },
             state: null,
-            PauseBeforeCommitted,
+            CommitIndexInterval,
             Timeout.InfiniteTimeSpan);
 
         // Syncs may take seconds. On a thread of the pool, which has few, they would delay heartbeats.
-        new Thread(WriteWhenWoken) { IsBackground = true, Name = "journal" }.Start();
+        new Thread(WriteLoop) { IsBackground = true, Name = "journal" }.Start();
     }
 
     /// <summary>Called after each write. It must be quick, because it delays the next one.</summary>
-    public Action? Wrote { get; set; }
+    public Action? OnWritten { get; set; }
 
     /// <summary>The last term, and the vote in it.</summary>
     public (long Term, ReadOnlyMemory<byte> Vote) Vote { get; private set; }
@@ -96,27 +96,27 @@ internal sealed class Journal : IDisposable
 
     /// <summary>The entries up to this index will never be replaced. It is written down soon, so that after a restart, this node
     /// knows its jobs before there is a leader.</summary>
-    public long Committed
+    public long CommitIndex
     {
-        get => Volatile.Read(ref _committed);
+        get => Volatile.Read(ref _commitIndex);
         set
         {
-            Volatile.Write(ref _committed, value);
-            if (_isCommittedWritten)
+            Volatile.Write(ref _commitIndex, value);
+            if (_isCommitIndexWritten)
             {
-                _isCommittedWritten = false;
+                _isCommitIndexWritten = false;
                 _wake.Set();
             }
         }
     }
 
     /// <summary>Everything up to this place is on disk.</summary>
-    public long Synced => Volatile.Read(ref _synced);
+    public long SyncedOffset => Volatile.Read(ref _syncedOffset);
 
     /// <summary>How long a write takes, on average over the last ones, or how long the running one has taken if that is
     /// longer: it may never end.</summary>
-    public TimeSpan WriteTime => new(Math.Max(
-        Volatile.Read(ref _writeBegan) is not NotWriting and var began ? _time.GetElapsedTime(began).Ticks : 0,
+    public TimeSpan WriteLatency => new(Math.Max(
+        Volatile.Read(ref _writeStartedAt) is not NotWriting and var startedAt ? _time.GetElapsedTime(startedAt).Ticks : 0,
         Volatile.Read(ref _writeTicks)));
 
     /// <summary>Why nothing can be written any more, or null.</summary>
@@ -124,46 +124,46 @@ internal sealed class Journal : IDisposable
 
     /// <summary>Reads the log entries of a journal without changing it.</summary>
     /// <inheritdoc cref="Journal(string, Action{JournalEntry}, long, bool, TimeProvider)"/>
-    public static void Read(string folder, Action<JournalEntry> entryRead, bool mayBeNew) =>
-        new JournalFiles(folder, FileAccess.Read).Read(entryRead, _ => { }, mayBeNew);
+    public static void Read(string directory, Action<JournalEntry> onEntry, bool mayBeNew) =>
+        new JournalSegments(directory, FileAccess.Read).Read(onEntry, _ => { }, mayBeNew);
 
     /// <summary>Adds a log entry to the next block, and sets its place.</summary>
     public void Add(JournalEntry entry)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _added += _filling.Add(entry);
-            entry.Place = _added;
+            _endOffset += _filling.Add(entry);
+            entry.Offset = _endOffset;
         }
     }
 
     /// <summary>Adds the term and the vote in it.</summary>
     /// <returns>The place of this record.</returns>
-    public long AddVote(long term, ReadOnlyMemory<byte> vote) => AddOther(new(RecordKind.Vote, 0, term, vote, 0));
+    public long AddVote(long term, ReadOnlyMemory<byte> vote) => AddMetadata(new(RecordKind.Vote, 0, term, vote, 0));
 
     /// <summary>Notes whose journal it is, once the rest of the directory is on disk: new entries will depend on it.</summary>
     /// <exception cref="IntegrityException">It belongs to another node.</exception>
-    public async Task ClaimAsync(DataFolder folder)
+    public async Task ClaimAsync(DataDirectory directory)
     {
-        folder.Sync();
+        directory.Sync();
         if (Owner.Node.Length == 0)
         {
             await SyncAsync(AddOwner(
-                new JournalOwner(Owner) { Node = folder.NodeId, History = folder.Founders.FirstOrDefault("") }));
+                new JournalOwner(Owner) { Node = directory.NodeId, ClusterId = directory.BootstrapIds.FirstOrDefault("") }));
         }
-        else if (Owner.Node != folder.NodeId)
+        else if (Owner.Node != directory.NodeId)
         {
-            throw new IntegrityException($"{folder.Journal} belongs to another node, {Owner.Node}");
+            throw new IntegrityException($"{directory.Journal} belongs to another node, {Owner.Node}");
         }
     }
 
     /// <summary>Notes to which cluster the data belongs, if that is unknown. Waits for the disk: a node that has saved
     /// a list of voters is never told again, and would accept the messages of any cluster.</summary>
-    public void Found(string history)
+    public void SetClusterId(string clusterId)
     {
-        if (Owner.History.Length == 0 && history.Length > 0)
+        if (Owner.ClusterId.Length == 0 && clusterId.Length > 0)
         {
-            Sync(AddOwner(new JournalOwner(Owner) { History = history }));
+            Sync(AddOwner(new JournalOwner(Owner) { ClusterId = clusterId }));
         }
     }
 
@@ -172,13 +172,13 @@ internal sealed class Journal : IDisposable
 
     /// <summary>Writes everything up to this place on the calling thread, which saves a change of threads.</summary>
     /// <exception cref="LogFailedException">It cannot be written.</exception>
-    public void Sync(long place)
+    public void Sync(long offset)
     {
-        lock (_disk)
+        lock (_diskLock)
         {
-            if (Synced < place)
+            if (SyncedOffset < offset)
             {
-                if (_isCommittedWritten)
+                if (_isCommitIndexWritten)
                 {
                     // The thread that writes how far the log is committed sleeps until there is something new.
                     _wake.Set();
@@ -188,17 +188,17 @@ internal sealed class Journal : IDisposable
             }
         }
 
-        Wrote?.Invoke();
+        OnWritten?.Invoke();
     }
 
     /// <summary>Waits until everything up to this place is on disk.</summary>
     /// <exception cref="LogFailedException">It cannot be written.</exception>
-    public Task SyncAsync(long place)
+    public Task SyncAsync(long offset)
     {
         var synced = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (_gate)
+        lock (_lock)
         {
-            if (_synced >= place)
+            if (_syncedOffset >= offset)
             {
                 return Task.CompletedTask;
             }
@@ -208,7 +208,7 @@ internal sealed class Journal : IDisposable
                 return Task.FromException(new LogFailedException(Failure));
             }
 
-            _waiting.Add(place, synced);
+            _waiters.Add(offset, synced);
         }
 
         _wake.Set();
@@ -219,9 +219,9 @@ internal sealed class Journal : IDisposable
     /// <returns>The first index that is left.</returns>
     public long DeleteBefore(long index)
     {
-        lock (_disk)
+        lock (_diskLock)
         {
-            return _files.DeleteBefore(index);
+            return _segments.DeleteBefore(index);
         }
     }
 
@@ -229,28 +229,28 @@ internal sealed class Journal : IDisposable
     /// <param name="snapshotIndex">The last entry in that snapshot.</param>
     public void Clear(long snapshotIndex)
     {
-        lock (_disk)
+        lock (_diskLock)
         {
             Write();
-            lock (_gate)
+            lock (_lock)
             {
                 Owner = new JournalOwner(Owner) { SnapshotIndex = snapshotIndex };
             }
 
             // Entries that are left if this is interrupted are in the snapshot.
-            using RunningWrite running = new(this);
-            _files.Begin(Head());
-            _files.DeleteOlder();
+            using WriteScope running = new(this);
+            _segments.Roll(HeaderBlock());
+            _segments.DeleteOlder();
         }
     }
 
     public void Dispose()
     {
-        lock (_disk)
+        lock (_diskLock)
         {
             try
             {
-                Write(withCommitted: true);
+                Write(withCommitIndex: true);
             }
             catch (LogFailedException)
             {
@@ -258,26 +258,26 @@ internal sealed class Journal : IDisposable
             }
 
             Fail(new ObjectDisposedException(nameof(Journal)));
-            _committedTimer.Dispose();
-            _files.Dispose();
+            _commitIndexTimer.Dispose();
+            _segments.Dispose();
         }
 
         _wake.Set();
     }
 
-    private long AddOwner(JournalOwner owner) => AddOther(new(RecordKind.Owner, 0, 0, owner.ToByteArray(), 0));
+    private long AddOwner(JournalOwner owner) => AddMetadata(new(RecordKind.Owner, 0, 0, owner.ToByteArray(), 0));
 
-    private long AddOther(JournalRecord record)
+    private long AddMetadata(JournalRecord record)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            Note(record);
-            return _added += _filling.Add(record.Kind, record.Index, record.Term, record.Content.Span);
+            ApplyMetadata(record);
+            return _endOffset += _filling.Add(record.Kind, record.Index, record.Term, record.Content.Span);
         }
     }
 
     /// <summary>Remembers a record that is not a log entry.</summary>
-    private void Note(JournalRecord record)
+    private void ApplyMetadata(JournalRecord record)
     {
         if (record.Kind == RecordKind.Vote)
         {
@@ -287,25 +287,25 @@ internal sealed class Journal : IDisposable
         {
             Owner = JournalOwner.Parser.ParseFrom(record.Content.Span);
         }
-        else if (record.Kind == RecordKind.Committed)
+        else if (record.Kind == RecordKind.CommitIndex)
         {
-            _committed = BitConverter.ToInt64(record.Content.Span);
+            _commitIndex = BitConverter.ToInt64(record.Content.Span);
         }
     }
 
-    private void WriteWhenWoken()
+    private void WriteLoop()
     {
         while (Failure is null)
         {
             _wake.WaitOne();
             try
             {
-                lock (_disk)
+                lock (_diskLock)
                 {
-                    Write(withCommitted: _isCommittedDue);
+                    Write(withCommitIndex: _isCommitIndexDue);
                 }
 
-                Wrote?.Invoke();
+                OnWritten?.Invoke();
             }
             catch (LogFailedException)
             {
@@ -315,49 +315,49 @@ internal sealed class Journal : IDisposable
     }
 
     /// <summary>Writes and syncs the waiting block. The caller holds the lock of the files.</summary>
-    /// <param name="withCommitted">Whether to write <see cref="Committed"/>, too, if anything has changed.</param>
-    private void Write(bool withCommitted = false)
+    /// <param name="withCommitIndex">Whether to write <see cref="CommitIndex"/>, too, if anything has changed.</param>
+    private void Write(bool withCommitIndex = false)
     {
         if (Failure is not null)
         {
             throw new LogFailedException(Failure);
         }
 
-        long place;
-        lock (_gate)
+        long offset;
+        lock (_lock)
         {
             (_filling, _writing) = (_writing, _filling);
-            place = _added;
+            offset = _endOffset;
         }
 
         try
         {
             if (!_writing.IsEmpty)
             {
-                if (_files.Last.Size > _bytesPerFile)
+                if (_segments.Last.Size > _segmentBytes)
                 {
-                    using RunningWrite running = new(this);
-                    _files.Begin(Head());
+                    using WriteScope running = new(this);
+                    _segments.Roll(HeaderBlock());
                 }
 
                 Write(_writing);
                 _writing.Clear();
-                _isCommittedWritten = false;
+                _isCommitIndexWritten = false;
                 ConfirmLastBlock();
             }
 
-            lock (_gate)
+            lock (_lock)
             {
-                Volatile.Write(ref _synced, place);
-                _waiting.Release(place);
+                Volatile.Write(ref _syncedOffset, offset);
+                _waiters.Release(offset);
             }
 
-            if (withCommitted && !_isCommittedWritten)
+            if (withCommitIndex && !_isCommitIndexWritten)
             {
-                _isCommittedWritten = true;
-                Write(CommittedBlock());
-                _isCommittedDue = false;
-                _committedTimer.Change(PauseBeforeCommitted, Timeout.InfiniteTimeSpan);
+                _isCommitIndexWritten = true;
+                Write(CommitIndexBlock());
+                _isCommitIndexDue = false;
+                _commitIndexTimer.Change(CommitIndexInterval, Timeout.InfiniteTimeSpan);
                 ConfirmLastBlock();
             }
         }
@@ -373,18 +373,18 @@ internal sealed class Journal : IDisposable
     /// does not fail, it is there when the journal is opened again. On a slow disk, every entry would wait for it.</summary>
     private void ConfirmLastBlock()
     {
-        if (_writeTicks < NodeCondition.SlowWrite.Ticks)
+        if (_writeTicks < NodeHealth.SlowWriteLatency.Ticks)
         {
-            using RunningWrite running = new(this);
-            _files.Last.WriteAfterEnd(CommittedBlock());
+            using WriteScope running = new(this);
+            _segments.Last.WriteTrailer(CommitIndexBlock());
         }
     }
 
     /// <summary>Returns the first block of a new file, with the current owner and vote.</summary>
-    private JournalBlock Head()
+    private JournalBlock HeaderBlock()
     {
         var head = new JournalBlock();
-        lock (_gate)
+        lock (_lock)
         {
             head.Add(RecordKind.Owner, 0, 0, Owner.ToByteArray());
             head.Add(RecordKind.Vote, 0, Vote.Term, Vote.Vote.Span);
@@ -394,50 +394,50 @@ internal sealed class Journal : IDisposable
     }
 
     /// <summary>Returns a block that only says how far the log is committed.</summary>
-    private JournalBlock CommittedBlock()
+    private JournalBlock CommitIndexBlock()
     {
-        _committedBlock.Clear();
-        _committedBlock.Add(RecordKind.Committed, 0, 0, BitConverter.GetBytes(Committed));
-        return _committedBlock;
+        _commitIndexBlock.Clear();
+        _commitIndexBlock.Add(RecordKind.CommitIndex, 0, 0, BitConverter.GetBytes(CommitIndex));
+        return _commitIndexBlock;
     }
 
     private void Write(JournalBlock block)
     {
-        using RunningWrite running = new(this);
-        _files.Last.Write(block);
-        TimeSpan time = _time.GetElapsedTime(_writeBegan);
+        using WriteScope running = new(this);
+        _segments.Last.Write(block);
+        TimeSpan time = _time.GetElapsedTime(_writeStartedAt);
         _writes = Math.Min(_writes + 1, WritesAveraged);
 
         // A single write that hung must not lengthen the election timeouts for minutes. A disk that stays slow doubles the mean.
         long ticks = _writes == 1 ? time.Ticks
-            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, NodeCondition.SlowWrite.Ticks / 2));
+            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, NodeHealth.SlowWriteLatency.Ticks / 2));
         Volatile.Write(ref _writeTicks, _writeTicks + ((ticks - _writeTicks) / _writes));
-        LogMeters.WriteMs.Record(time.TotalMilliseconds);
-        LogMeters.Sync.Record(time.TotalSeconds);
-        LogMeters.Written.Add(block.Entries.Count);
+        LogMetrics.WriteMs.Record(time.TotalMilliseconds);
+        LogMetrics.Sync.Record(time.TotalSeconds);
+        LogMetrics.Written.Add(block.Entries.Count);
     }
 
     private void Fail(Exception error)
     {
-        lock (_gate)
+        lock (_lock)
         {
             Failure ??= error;
-            _waiting.Fail(new LogFailedException(error));
+            _waiters.Fail(new LogFailedException(error));
         }
     }
 
-    /// <summary>Counts in <see cref="WriteTime"/> until it is disposed of. The caller holds the lock of the files.</summary>
-    private readonly ref struct RunningWrite
+    /// <summary>Counts in <see cref="WriteLatency"/> until it is disposed of. The caller holds the lock of the files.</summary>
+    private readonly ref struct WriteScope
     {
         private readonly Journal _journal;
 
-        public RunningWrite(Journal journal)
+        public WriteScope(Journal journal)
         {
             _journal = journal;
-            Volatile.Write(ref journal._writeBegan, journal._time.GetTimestamp());
+            Volatile.Write(ref journal._writeStartedAt, journal._time.GetTimestamp());
         }
 
-        public void Dispose() => Volatile.Write(ref _journal._writeBegan, NotWriting);
+        public void Dispose() => Volatile.Write(ref _journal._writeStartedAt, NotWriting);
     }
 }
 

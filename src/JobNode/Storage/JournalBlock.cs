@@ -24,7 +24,7 @@ internal enum RecordKind : byte
 
     /// <summary>The index up to which the log is committed. Always in a block of its own, which also confirms the one before it:
     /// if that is invalid, it is damaged, and not just incomplete.</summary>
-    Committed = 129,
+    CommitIndex = 129,
 
     /// <summary>The journal goes on in the next file.</summary>
     Continuation = 130,
@@ -45,7 +45,7 @@ internal sealed class JournalBlock
     private const int Format = 2;
     private const int HeaderSize = 32;
     private const int RecordHeaderSize = 21;
-    private const int BytesKept = 4 << 20;
+    private const int MaxRetainedBytes = 4 << 20;
 
     private ArrayBufferWriter<byte> _bytes = new();
 
@@ -90,12 +90,12 @@ internal sealed class JournalBlock
     }
 
     /// <summary>Returns the block as it must be written at this position of a file.</summary>
-    public ReadOnlySpan<byte> Seal(long file, long position)
+    public ReadOnlySpan<byte> Seal(long segment, long position)
     {
         Span<byte> bytes = MemoryMarshal.AsMemory(_bytes.WrittenMemory).Span;
         BinaryPrimitives.WriteInt32LittleEndian(bytes[8..], bytes.Length - HeaderSize);
         BinaryPrimitives.WriteInt32LittleEndian(bytes[12..], Format);
-        BinaryPrimitives.WriteInt64LittleEndian(bytes[16..], file);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[16..], segment);
         BinaryPrimitives.WriteInt64LittleEndian(bytes[24..], position);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, XxHash3.HashToUInt64(bytes[8..]));
         return bytes;
@@ -104,7 +104,7 @@ internal sealed class JournalBlock
     public void Clear()
     {
         Entries.Clear();
-        if (_bytes.Capacity > BytesKept)
+        if (_bytes.Capacity > MaxRetainedBytes)
         {
             _bytes = new();
         }
@@ -114,7 +114,7 @@ internal sealed class JournalBlock
 
     /// <summary>Returns the size of the complete block at this position of a file, or 0 if there is none.</summary>
     /// <exception cref="IntegrityException">It has a newer format.</exception>
-    public static int SizeAt(ReadOnlySpan<byte> bytes, int position, long file)
+    public static int SizeAt(ReadOnlySpan<byte> bytes, int position, long segment)
     {
         ReadOnlySpan<byte> block = bytes[position..];
         if (block.Length < HeaderSize || BinaryPrimitives.ReadInt64LittleEndian(block[24..]) != position)
@@ -124,7 +124,7 @@ internal sealed class JournalBlock
 
         long size = HeaderSize + (long)BinaryPrimitives.ReadUInt32LittleEndian(block[8..]);
         if (size > block.Length
-            || BinaryPrimitives.ReadInt64LittleEndian(block[16..]) != file
+            || BinaryPrimitives.ReadInt64LittleEndian(block[16..]) != segment
             || BinaryPrimitives.ReadUInt64LittleEndian(block) != XxHash3.HashToUInt64(block[8..(int)size]))
         {
             return 0;

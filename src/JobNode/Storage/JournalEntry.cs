@@ -14,7 +14,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     private volatile byte[]? _content = content;
     private volatile SafeFileHandle? _file; // set after the position, because other threads read both
     private long _position;
-    private ulong _sum;
+    private ulong _checksum;
 
     public long Index => index;
 
@@ -25,7 +25,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     public int Length { get; } = content.Length;
 
     /// <summary>Its place in the journal. See <see cref="Journal.SyncAsync"/>.</summary>
-    public long Place { get; set; }
+    public long Offset { get; set; }
 
     /// <summary>What its proposer waits for, on the node that led when it was written. Null once it was applied, because the
     /// outcomes may be much larger than the entry.</summary>
@@ -55,10 +55,10 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     /// <exception cref="IntegrityException">The disk has changed it.</exception>
     public JournalEntry Load() => new(index, term, isConfiguration, _content ?? ReadContent());
 
-    public void StoredAt(SafeFileHandle file, long position) => (_position, _file) = (position, file);
+    public void SetLocation(SafeFileHandle file, long position) => (_position, _file) = (position, file);
 
     /// <summary>Keeps the content only on disk, if it is already there.</summary>
-    public bool TryForgetContent()
+    public bool TryEvict()
     {
         if (_file is null)
         {
@@ -67,7 +67,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
 
         if (_content is { } known)
         {
-            _sum = XxHash3.HashToUInt64(known);
+            _checksum = XxHash3.HashToUInt64(known);
             _content = null;
         }
 
@@ -77,7 +77,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     private byte[] ReadContent()
     {
         byte[] bytes = new byte[Length];
-        return RandomAccess.Read(_file!, bytes, _position) == Length && XxHash3.HashToUInt64(bytes) == _sum
+        return RandomAccess.Read(_file!, bytes, _position) == Length && XxHash3.HashToUInt64(bytes) == _checksum
             ? bytes
             : throw new IntegrityException($"log entry {index} has changed on the disk");
     }

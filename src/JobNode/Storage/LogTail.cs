@@ -6,15 +6,15 @@ namespace JobNode.Storage;
 /// <summary>
 /// The log entries that are still in the journal. The content of the older ones is only on disk. Not synchronized.
 /// </summary>
-/// <param name="bytesInMemoryMax">How much content to keep in memory.</param>
-internal sealed class LogTail(long bytesInMemoryMax = 8 << 20)
+/// <param name="maxCachedBytes">How much content to keep in memory.</param>
+internal sealed class LogTail(long maxCachedBytes = 8 << 20)
 {
     /// <summary>A message has at most this many bytes of entries, because it is held in memory.</summary>
-    private const long BytesPerMessage = 8 << 20;
+    private const long MaxMessageBytes = 8 << 20;
 
     private readonly List<JournalEntry> _entries = [];
-    private long _bytesInMemory;
-    private int _forgotten;
+    private long _cachedBytes;
+    private int _evicted;
 
     public bool IsEmpty => _entries.Count == 0;
 
@@ -32,14 +32,14 @@ internal sealed class LogTail(long bytesInMemoryMax = 8 << 20)
 
     /// <summary>Returns the next entries for a message: at least the first one, and no more than fit.</summary>
     /// <param name="first">The index of the first one.</param>
-    /// <param name="isWanted">Where it is false, the message ends.</param>
-    public JournalEntry[] TakeMessage(long first, Predicate<JournalEntry> isWanted)
+    /// <param name="include">Where it is false, the message ends.</param>
+    public JournalEntry[] TakeMessage(long first, Predicate<JournalEntry> include)
     {
         long end = first;
-        for (long bytes = 0; Find(end) is { } entry && isWanted(entry); end++)
+        for (long bytes = 0; Find(end) is { } entry && include(entry); end++)
         {
             bytes += entry.Length;
-            if (end > first && bytes > BytesPerMessage)
+            if (end > first && bytes > MaxMessageBytes)
             {
                 break;
             }
@@ -63,20 +63,20 @@ internal sealed class LogTail(long bytesInMemoryMax = 8 << 20)
         RemoveRange((int)Math.Max(0, entry.Index - FirstIndex), _entries.Count);
         _entries.Add(entry);
         LastIndex = entry.Index;
-        _bytesInMemory += entry.Length;
-        ForgetContent(bytesInMemoryMax);
+        _cachedBytes += entry.Length;
+        Evict(maxCachedBytes);
     }
 
     /// <summary>Keeps only so many bytes in memory, and the rest on disk.</summary>
     /// <returns>How many there are now.</returns>
-    public long ForgetContent(long bytesMax)
+    public long Evict(long maxBytes)
     {
-        while (_bytesInMemory > bytesMax && _forgotten < _entries.Count && _entries[_forgotten].TryForgetContent())
+        while (_cachedBytes > maxBytes && _evicted < _entries.Count && _entries[_evicted].TryEvict())
         {
-            _bytesInMemory -= _entries[_forgotten++].Length;
+            _cachedBytes -= _entries[_evicted++].Length;
         }
 
-        return _bytesInMemory;
+        return _cachedBytes;
     }
 
     /// <summary>Removes all entries. The next one comes after this index.</summary>
@@ -99,12 +99,12 @@ internal sealed class LogTail(long bytesInMemoryMax = 8 << 20)
 
     private void RemoveRange(int start, int end)
     {
-        for (int i = Math.Max(start, _forgotten); i < end; i++)
+        for (int i = Math.Max(start, _evicted); i < end; i++)
         {
-            _bytesInMemory -= _entries[i].Length;
+            _cachedBytes -= _entries[i].Length;
         }
 
-        _forgotten -= Math.Clamp(_forgotten - start, 0, end - start);
+        _evicted -= Math.Clamp(_evicted - start, 0, end - start);
         _entries.RemoveRange(start, end - start);
     }
 }

@@ -3,32 +3,32 @@ namespace JobNode.Storage;
 /// <summary>Those who wait until the log has come to a place. Not synchronized.</summary>
 internal sealed class LogWaiters
 {
-    private readonly List<(long Place, TaskCompletionSource Reached)> _all = [];
+    private readonly List<(long Position, TaskCompletionSource Reached)> _waiters = [];
 
-    public void Add(long place, TaskCompletionSource reached) => _all.Add((place, reached));
+    public void Add(long position, TaskCompletionSource reached) => _waiters.Add((position, reached));
 
     /// <summary>Lets all go on who wait for this place or an earlier one, in their order.</summary>
-    public void Release(long place)
+    public void Release(long position)
     {
         int left = 0;
-        for (int i = 0; i < _all.Count; i++)
+        for (int i = 0; i < _waiters.Count; i++)
         {
-            if (_all[i].Place <= place)
+            if (_waiters[i].Position <= position)
             {
-                _all[i].Reached.TrySetResult();
+                _waiters[i].Reached.TrySetResult();
             }
             else
             {
-                _all[left++] = _all[i];
+                _waiters[left++] = _waiters[i];
             }
         }
 
-        _all.RemoveRange(left, _all.Count - left);
+        _waiters.RemoveRange(left, _waiters.Count - left);
     }
 
     public void Fail(Exception error)
     {
-        _all.ForEach(waiter => waiter.Reached.TrySetException(error));
-        _all.Clear();
+        _waiters.ForEach(waiter => waiter.Reached.TrySetException(error));
+        _waiters.Clear();
     }
 }

@@ -17,27 +17,27 @@ internal static class OfflineData
     /// <summary>Reads and checks the whole log and the snapshot. If asked to mend, gives a directory that still has the jobs of
     /// version 0.1 back to that version.</summary>
     /// <exception cref="InvalidDataException">The data is damaged.</exception>
-    public static async Task<string> CheckAsync(string folder, CancellationToken cancellation, bool mend = false)
+    public static async Task<string> CheckAsync(string directory, CancellationToken cancellation, bool repair = false)
     {
-        string? warning = OldFolder.FindWarning(folder);
-        if (mend && warning is not null)
+        string? warning = LegacyDirectory.FindWarning(directory);
+        if (repair && warning is not null)
         {
-            return OldFolder.Mend(folder);
+            return LegacyDirectory.Repair(directory);
         }
 
-        using DataFolder data = Open(folder);
-        (JobTables tables, long lastIndex, _) = await ReadAsync(data, takesRest: false, cancellation);
-        return $"{folder} is intact: {Describe(tables)}, {lastIndex} log entries.{(warning is null ? "" : "\n")}{warning}";
+        using DataDirectory data = Open(directory);
+        (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, cancellation);
+        return $"{directory} is intact: {Describe(tables)}, {lastIndex} log entries.{(warning is null ? "" : "\n")}{warning}";
     }
 
     /// <summary>Creates the data directory for a new cluster of one from a backup.</summary>
-    public static async Task<string> RestoreAsync(string backupFile, string folder)
+    public static async Task<string> RestoreAsync(string backupFile, string directory)
     {
         // A new file system has a lost+found.
-        if (Directory.Exists(folder)
-            && Directory.EnumerateFileSystemEntries(folder).Any(path => Path.GetFileName(path) != "lost+found"))
+        if (Directory.Exists(directory)
+            && Directory.EnumerateFileSystemEntries(directory).Any(path => Path.GetFileName(path) != "lost+found"))
         {
-            throw new IOException($"{folder} is not empty. Choose a new directory, so that nothing is overwritten.");
+            throw new IOException($"{directory} is not empty. Choose a new directory, so that nothing is overwritten.");
         }
 
         if (Directory.Exists(backupFile))
@@ -59,11 +59,11 @@ internal static class OfflineData
                 error);
         }
 
-        using var data = new DataFolder(folder);
-        DurableFile.CreateFolder(data.Snapshots);
+        using var data = new DataDirectory(directory);
+        DurableFile.CreateDirectory(data.Snapshots);
         SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
-        return $"{folder} now holds {tables.Jobs.Count} jobs. Its node founds a new cluster, which nodes with empty data "
-            + $"directories can join. Start it with its usual flags: jobnode serve --data-dir {Values.ForShell(folder)}";
+        return $"{directory} now holds {tables.Jobs.Count} jobs. Its node founds a new cluster, which nodes with empty data "
+            + $"directories can join. Start it with its usual flags: jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
     }
 
     /// <summary>
@@ -71,57 +71,57 @@ internal static class OfflineData
     /// it does not know to be committed, because clients may have got an acknowledgement for them. Unless told to do it, only
     /// explains what would be done.
     /// </summary>
-    public static async Task<string> RecoverAsync(string folder, bool doIt, CancellationToken cancellation)
+    public static async Task<string> RecoverAsync(string directory, bool apply, CancellationToken cancellation)
     {
-        using DataFolder data = Open(folder);
-        (JobTables tables, _, string? damage) = await ReadAsync(data, takesRest: true, cancellation);
-        string jobs = Describe(tables) + (damage is null ? "" : $", which may not be all, because {damage}");
-        if (!doIt)
+        using DataDirectory data = Open(directory);
+        (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, cancellation);
+        string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
+        if (!apply)
         {
-            return $"{folder} holds {jobs}. With --yes, this node becomes a new cluster of one. Do this only if a majority of "
+            return $"{directory} holds {jobs}. With --yes, this node becomes a new cluster of one. Do this only if a majority of "
                 + "the voters is lost for good, on the node with the most jobs, and never on two nodes. Jobs that only the lost "
                 + "voters had will be missing, and if those voters come back, there will be two clusters.";
         }
 
-        string aside = data.SetAside(
+        string archive = data.Archive(
             snapshots => SnapshotFile.Write(snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write));
-        return $"{folder} is now a cluster of one, with {jobs}. Start this node as usual, and the others with empty data "
-            + $"directories. The old log is in {aside}.";
+        return $"{directory} is now a cluster of one, with {jobs}. Start this node as usual, and the others with empty data "
+            + $"directories. The old log is in {archive}.";
     }
 
     /// <summary>Reads a backup of any version, packed by gzip or not.</summary>
     private static async Task<JobTables> ReadBackupAsync(Stream file)
     {
         PipeReader reader = PipeReader.Create(file, new StreamPipeReaderOptions(bufferSize: 1 << 16));
-        ReadResult start = await reader.ReadAtLeastAsync(OldBackup.Magic.Length);
-        byte[] mark = start.Buffer.Slice(0, Math.Min(OldBackup.Magic.Length, start.Buffer.Length)).ToArray();
+        ReadResult start = await reader.ReadAtLeastAsync(LegacyBackup.Magic.Length);
+        byte[] magic = start.Buffer.Slice(0, Math.Min(LegacyBackup.Magic.Length, start.Buffer.Length)).ToArray();
         reader.AdvanceTo(start.Buffer.Start);
         Stream whole = reader.AsStream();
-        return mark is [0x1f, 0x8b, ..] ? await ReadBackupAsync(new GZipStream(whole, CompressionMode.Decompress))
-            : OldBackup.Magic.SequenceEqual(mark) ? OldBackup.Read(whole)
+        return magic is [0x1f, 0x8b, ..] ? await ReadBackupAsync(new GZipStream(whole, CompressionMode.Decompress))
+            : LegacyBackup.Magic.SequenceEqual(magic) ? LegacyBackup.Read(whole)
             : JobSnapshot.Read(whole);
     }
 
-    private static DataFolder Open(string folder) => DataFolder.Exists(folder) || OldFolder.Is(folder)
-        ? new DataFolder(folder)
-        : throw new IOException($"{folder} is not a data directory of jobnode. Use the node's --data-dir.");
+    private static DataDirectory Open(string directory) => DataDirectory.Exists(directory) || LegacyDirectory.Is(directory)
+        ? new DataDirectory(directory)
+        : throw new IOException($"{directory} is not a data directory of jobnode. Use the node's --data-dir.");
 
     private static string Describe(JobTables tables) =>
         $"{tables.Jobs.Count} jobs ({tables.Pending.Count} to do, {tables.Completed.Count} to pull)";
 
     /// <summary>Reads the state with all log entries, even those that may not be committed. Changes nothing. If it takes the rest
     /// of damaged data, it also returns the damage.</summary>
-    private static async Task<(JobTables Tables, long LastIndex, string? Damage)> ReadAsync(
-        DataFolder data, bool takesRest, CancellationToken cancellation)
+    private static async Task<(JobTables Tables, long LastIndex, string? Corruption)> ReadAsync(
+        DataDirectory data, bool salvage, CancellationToken cancellation)
     {
         string converted = Path.Combine(data.Root, "converted");
-        string? damage = null;
+        string? corruption = null;
         try
         {
             string journal = data.Journal;
-            if (OldLog.IsIn(data))
+            if (LegacyLog.IsIn(data))
             {
-                await OldLog.CopyAsync(data, journal = converted, cancellation);
+                await LegacyLog.CopyAsync(data, journal = converted, cancellation);
             }
 
             var machine = new JobStateMachine();
@@ -141,7 +141,7 @@ internal static class OfflineData
                 machine.Apply(entry.Commands);
             }
 
-            return (machine.Tables, index, damage);
+            return (machine.Tables, index, corruption);
         }
         catch (IntegrityException error)
         {
@@ -161,9 +161,9 @@ internal static class OfflineData
             {
                 read();
             }
-            catch (Exception error) when (takesRest && error is IntegrityException or InvalidDataException)
+            catch (Exception error) when (salvage && error is IntegrityException or InvalidDataException)
             {
-                damage ??= error.Message;
+                corruption ??= error.Message;
             }
         }
     }

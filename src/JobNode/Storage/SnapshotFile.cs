@@ -11,10 +11,10 @@ namespace JobNode.Storage;
 /// <summary>A snapshot on disk. Its name contains the index and term of the last entry in it.</summary>
 internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnapshot
 {
-    private const int BytesAtOnce = 1 << 20;
+    private const int ChunkBytes = 1 << 20;
     private const string Prefix = "snapshot-";
 
-    private ulong _sum;
+    private ulong _checksum;
 
     public FileInfo File => file;
 
@@ -23,29 +23,29 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     public long Term => term;
 
     /// <summary>Whether it has changed since it was checked. Another node would refuse it.</summary>
-    public bool IsDamaged { get; private set; }
+    public bool IsCorrupt { get; private set; }
 
     long? IDataTransferObject.Length => file.Length;
 
     bool IDataTransferObject.IsReusable => true;
 
-    public static SnapshotFile Write(string folder, long index, long term, Action<Stream> write)
+    public static SnapshotFile Write(string directory, long index, long term, Action<Stream> write)
     {
-        string path = Path.Combine(folder, $"{Prefix}{index}-{term}");
+        string path = Path.Combine(directory, $"{Prefix}{index}-{term}");
         DurableFile.Write(path, write);
-        return new SnapshotFile(new FileInfo(path), index, term).Remember();
+        return new SnapshotFile(new FileInfo(path), index, term).RecordChecksum();
     }
 
     /// <summary>Makes a complete and synced file in the directory a snapshot.</summary>
-    public static SnapshotFile Adopt(string file, string folder, long index, long term)
+    public static SnapshotFile Adopt(string file, string directory, long index, long term)
     {
-        string path = Path.Combine(folder, $"{Prefix}{index}-{term}");
+        string path = Path.Combine(directory, $"{Prefix}{index}-{term}");
         System.IO.File.Move(file, path, overwrite: true);
-        DurableFile.SyncFolder(folder);
-        return new SnapshotFile(new FileInfo(path), index, term).Remember();
+        DurableFile.SyncDirectory(directory);
+        return new SnapshotFile(new FileInfo(path), index, term).RecordChecksum();
     }
 
-    public static SnapshotFile? FindNewest(string folder) => Find(folder).MaxBy(snapshot => snapshot.Index);
+    public static SnapshotFile? FindNewest(string directory) => Find(directory).MaxBy(snapshot => snapshot.Index);
 
     public void DeleteOlder()
     {
@@ -58,8 +58,8 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     /// <summary>Writes a snapshot from the leader to a file, and syncs it.</summary>
     public static async Task ReceiveAsync(IDataTransferObject snapshot, string path, CancellationToken token)
     {
-        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: BytesAtOnce, resumeWriterThreshold: BytesAtOnce / 2));
-        Task writing = OwnThread.RunAsync(() =>
+        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: ChunkBytes, resumeWriterThreshold: ChunkBytes / 2));
+        Task writing = DedicatedThread.RunAsync(() =>
         {
             try
             {
@@ -89,9 +89,9 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     }
 
     /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
-    public static JobTables Load(string path, Progress? progress = null)
+    public static JobTables Load(string path, TransferProgress? progress = null)
     {
-        using FileStream stream = new CountedFile(path, progress);
+        using FileStream stream = new ProgressStream(path, progress);
         try
         {
             return JobSnapshot.Read(stream);
@@ -103,12 +103,12 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     }
 
     /// <summary>Remembers the content, which was just checked.</summary>
-    public SnapshotFile Remember()
+    public SnapshotFile RecordChecksum()
     {
         using FileStream stream = file.OpenRead();
-        var sum = new XxHash3();
-        sum.Append(stream);
-        _sum = sum.GetCurrentHashAsUInt64();
+        var checksum = new XxHash3();
+        checksum.Append(stream);
+        _checksum = checksum.GetCurrentHashAsUInt64();
         return this;
     }
 
@@ -116,18 +116,18 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         where TWriter : IAsyncBinaryWriter
     {
         await using FileStream stream = file.OpenRead();
-        var sum = new XxHash3();
-        byte[] bytes = new byte[BytesAtOnce];
+        var checksum = new XxHash3();
+        byte[] bytes = new byte[ChunkBytes];
         for (long left = file.Length; left > 0;)
         {
-            int count = await OwnThread.RunAsync(() => stream.Read(bytes));
-            sum.Append(bytes.AsSpan(0, count));
+            int count = await DedicatedThread.RunAsync(() => stream.Read(bytes));
+            checksum.Append(bytes.AsSpan(0, count));
             left -= count;
 
             // Without the last part, the receiver does not give up its state for a damaged one.
-            if (count == 0 || (left <= 0 && sum.GetCurrentHashAsUInt64() != _sum))
+            if (count == 0 || (left <= 0 && checksum.GetCurrentHashAsUInt64() != _checksum))
             {
-                IsDamaged = true;
+                IsCorrupt = true;
                 throw new IntegrityException($"{file} has changed on the disk");
             }
 
@@ -135,10 +135,10 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         }
     }
 
-    private static List<SnapshotFile> Find(string folder)
+    private static List<SnapshotFile> Find(string directory)
     {
         var found = new List<SnapshotFile>();
-        foreach (FileInfo file in new DirectoryInfo(folder).EnumerateFiles(Prefix + "*"))
+        foreach (FileInfo file in new DirectoryInfo(directory).EnumerateFiles(Prefix + "*"))
         {
             string[] parts = file.Name.Split('-');
             if (parts.Length == 3 && long.TryParse(parts[1], out long index) && long.TryParse(parts[2], out long term))
@@ -150,7 +150,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         return found;
     }
 
-    private sealed class CountedFile(string path, Progress? progress) : FileStream(path, FileMode.Open, FileAccess.Read)
+    private sealed class ProgressStream(string path, TransferProgress? progress) : FileStream(path, FileMode.Open, FileAccess.Read)
     {
         /// <summary>In a derived class, the other synchronous overload ends here, too.</summary>
         public override int Read(byte[] buffer, int offset, int count)

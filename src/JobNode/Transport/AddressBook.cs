@@ -8,10 +8,10 @@ namespace JobNode.Transport;
 /// that a restarted node finds the others, and knows what may be written to the log while one is still away.</summary>
 internal sealed class AddressBook
 {
-    private readonly DataFolder _folder;
+    private readonly DataDirectory _directory;
     private readonly BackgroundWriter? _writer;
-    private readonly string _own;
-    private readonly Lock _gate = new();
+    private readonly string _self;
+    private readonly Lock _lock = new();
 
     /// <summary>The last known address of each voter. Another node may run there now.</summary>
     private ImmutableDictionary<string, string> _addresses;
@@ -25,32 +25,32 @@ internal sealed class AddressBook
     /// <summary>Addresses of voters that were removed during this run, until a node is heard there.</summary>
     private ImmutableHashSet<string> _retired = [];
 
-    /// <param name="folder">Where the book is kept.</param>
+    /// <param name="directory">Where the book is kept.</param>
     /// <param name="self">This node.</param>
     /// <param name="writer">Null to write on the caller's thread.</param>
-    public AddressBook(DataFolder folder, NodeAddress self, BackgroundWriter? writer = null)
+    public AddressBook(DataDirectory directory, NodeAddress self, BackgroundWriter? writer = null)
     {
-        (_folder, _writer, _own, _saved) = (folder, writer, folder.VoterName!.Authority, folder.KnownVoters);
+        (_directory, _writer, _self, _saved) = (directory, writer, directory.VoterName!.Authority, directory.KnownVoters);
 
         // A line has the name, the protocol if known, and the address. Up to version 0.3, it had only the address, which was also
         // the name. The disk may have changed it.
         string[][] lines = [.. _saved.Select(line => line.Split(' '))
-            .Where(words => Uri.TryCreate($"http://{words[^1]}/", UriKind.Absolute, out _))];
-        _addresses = lines.ToImmutableDictionary(words => words[0], words => words[^1]);
+            .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))];
+        _addresses = lines.ToImmutableDictionary(fields => fields[0], fields => fields[^1]);
         _names = ImmutableDictionary.CreateRange(
-            lines.DistinctBy(words => words[^1]).Select(words => KeyValuePair.Create(words[^1], words[0])));
-        _protocols = lines.Where(words => words.Length > 2)
-            .ToImmutableDictionary(words => words[0], words => uint.TryParse(words[1], out uint known) ? known : 0);
+            lines.DistinctBy(fields => fields[^1]).Select(fields => KeyValuePair.Create(fields[^1], fields[0])));
+        _protocols = lines.Where(fields => fields.Length > 2)
+            .ToImmutableDictionary(fields => fields[0], fields => uint.TryParse(fields[1], out uint known) ? known : 0);
         _voters = [.. _addresses.Keys];
-        MovedFrom = Find(_own) is { } last && last != self.Cluster ? last : null;
-        Set(_own, self.Cluster);
+        MovedFrom = Find(_self) is { } last && last != self.Cluster ? last : null;
+        Set(_self, self.Cluster);
     }
 
     /// <summary>Where this node ran before, or null if it has not moved.</summary>
     public string? MovedFrom { get; }
 
     /// <summary>The addresses of the last known voters.</summary>
-    public IEnumerable<string> OfVoters => _voters.Select(Find).OfType<string>();
+    public IEnumerable<string> VoterAddresses => _voters.Select(Find).OfType<string>();
 
     public bool HasVoters => _voters.Count > 0;
 
@@ -70,7 +70,7 @@ internal sealed class AddressBook
 
     public void Learn(string name, string address)
     {
-        if ((Find(name) != address || IsRetired(address)) && name != _own)
+        if ((Find(name) != address || IsRetired(address)) && name != _self)
         {
             Set(name, address);
         }
@@ -78,7 +78,7 @@ internal sealed class AddressBook
 
     public void LearnVoters(IReadOnlyCollection<string> names)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (names.Count == 0 || names.SequenceEqual(_voters))
             {
@@ -102,7 +102,7 @@ internal sealed class AddressBook
     /// <summary>Remembers what the voters understand, apart from those that the leader has never heard from.</summary>
     public void LearnProtocols(IEnumerable<Member> voters)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _protocols = _protocols.SetItems(voters.Where(voter => voter.Protocol > 0)
                 .Select(voter => KeyValuePair.Create(VoterName.Of(voter), voter.Protocol)));
@@ -112,13 +112,13 @@ internal sealed class AddressBook
 
     private void Set(string name, string address)
     {
-        lock (_gate)
+        lock (_lock)
         {
             // Whoever had this address before is somewhere else now, and will say where, or has lost its data. This node knows
             // best where it is: a leader that has just been elected may still name a voter that was here before.
             _addresses = _addresses.SetItem(name, address);
             _retired = _retired.Remove(address);
-            _names = _names.SetItem(address, address == _addresses.GetValueOrDefault(_own) ? _own : name);
+            _names = _names.SetItem(address, address == _addresses.GetValueOrDefault(_self) ? _self : name);
             Save();
         }
     }
@@ -149,12 +149,12 @@ internal sealed class AddressBook
     {
         try
         {
-            _folder.KnownVoters = known;
+            _directory.KnownVoters = known;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             // NodeCondition reports a disk that is full or fails. The leader's next report leads to another attempt.
-            lock (_gate)
+            lock (_lock)
             {
                 _saved = [];
             }

@@ -14,14 +14,14 @@ namespace JobNode.Transport;
 
 /// <summary>Connects this node to the others, for raft, gRPC and forwarded API calls.</summary>
 internal sealed class ClusterNetwork(
-    string scheme, Func<HttpMessageHandler> connect, NodeAddress self, VoterLog log, AddressBook book, TimeProvider? time = null)
+    string scheme, Func<HttpMessageHandler> createHandler, NodeAddress self, RaftLog log, AddressBook addresses, TimeProvider? time = null)
     : IHttpMessageHandlerFactory, IDisposable
 {
     /// <summary>A header of every API response: the address of the node that sent it.</summary>
     public const string NodeHeader = "Jobnode-Node";
 
-    /// <summary>The header of raft messages that names the sender's cluster (<see cref="VoterLog.History"/>).</summary>
-    public const string HistoryHeader = "X-Jobnode-History";
+    /// <summary>The header of raft messages that names the sender's cluster (<see cref="RaftLog.ClusterId"/>).</summary>
+    public const string ClusterIdHeader = "X-Jobnode-History";
 
     /// <summary>The header of raft messages that names the voter they are for (<see cref="VoterName"/>), because another node may
     /// have got its address.</summary>
@@ -29,12 +29,12 @@ internal sealed class ClusterNetwork(
 
     /// <summary>The longest message that a node may send to the leader. Workers of earlier versions send all their jobs in
     /// one.</summary>
-    public const int RequestBytesMax = 64 << 20;
+    public const int MaxRequestBytes = 64 << 20;
 
     private const string TypeHeader = "X-Raft-Message-Type";
 
-    /// <summary>A voter that does not report its <see cref="Progress"/> must receive at least this much.</summary>
-    private const long BytesPerSecondMin = 10_000;
+    /// <summary>A voter that does not report its <see cref="TransferProgress"/> must receive at least this much.</summary>
+    private const long MinBytesPerSecond = 10_000;
 
     /// <summary>A slow disk may take seconds.</summary>
     private static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
@@ -47,10 +47,10 @@ internal sealed class ClusterNetwork(
     private readonly ConcurrentDictionary<string, long> _answeredAt = new();
 
     /// <summary>For API calls that are forwarded to the leader.</summary>
-    public HttpClient Calls { get; } = new(connect()) { Timeout = Timeout.InfiniteTimeSpan };
+    public HttpClient Http { get; } = new(createHandler()) { Timeout = Timeout.InfiniteTimeSpan };
 
-    /// <summary>The longest time without a message after which a follower stands for election (<see cref="RaftPace"/>).</summary>
-    public int ElectionMsMax { get; set; } = RaftSettings.ElectionMsMax;
+    /// <summary>The longest time without a message after which a follower stands for election (<see cref="AdaptiveElectionTimeout"/>).</summary>
+    public int MaxElectionMs { get; set; } = RaftSettings.MaxElectionMs;
 
     /// <summary>Whether a majority of the voters, with this node, has answered a raft message within this time.</summary>
     public bool HearsMajority(TimeSpan within)
@@ -65,27 +65,27 @@ internal sealed class ClusterNetwork(
         return heard > voters.Count / 2;
     }
 
-    /// <summary>Waits for the answer to a message, however long it takes, while the voter reports <see cref="Progress"/>.
+    /// <summary>Waits for the answer to a message, however long it takes, while the voter reports <see cref="TransferProgress"/>.
     /// </summary>
     /// <returns>False if the transfer has stalled, or the token is cancelled.</returns>
-    public async Task<bool> WatchAsync(string voter, Task answer, long bytes, CancellationToken token)
+    public async Task<bool> WatchAsync(string voter, Task response, long bytes, CancellationToken token)
     {
-        var timeout = TimeSpan.FromMilliseconds(Math.Max(StallTimeout.TotalMilliseconds, 2 * ElectionMsMax));
+        var timeout = TimeSpan.FromMilliseconds(Math.Max(StallTimeout.TotalMilliseconds, 2 * MaxElectionMs));
         long began = _time.GetTimestamp();
         long progressAt = began;
         string? last = null;
         while (true)
         {
-            await answer.WaitAsync(ProgressInterval, _time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            string? steps = answer.IsCompleted ? null : await AskProgressAsync(voter, answer, token);
-            if (steps is "" ? _time.GetElapsedTime(began).TotalSeconds < bytes / BytesPerSecondMin : (steps ?? last) != last)
+            await response.WaitAsync(ProgressInterval, _time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            string? steps = response.IsCompleted ? null : await AskProgressAsync(voter, response, token);
+            if (steps is "" ? _time.GetElapsedTime(began).TotalSeconds < bytes / MinBytesPerSecond : (steps ?? last) != last)
             {
                 (progressAt, last) = (_time.GetTimestamp(), steps);
             }
 
-            if (answer.IsCompleted || token.IsCancellationRequested || _time.GetElapsedTime(progressAt) > timeout)
+            if (response.IsCompleted || token.IsCancellationRequested || _time.GetElapsedTime(progressAt) > timeout)
             {
-                return answer.IsCompleted;
+                return response.IsCompleted;
             }
         }
     }
@@ -103,12 +103,12 @@ internal sealed class ClusterNetwork(
 
     /// <summary>Whether a stream to another node ends like this if that node or the connection fails. It depends on the
     /// moment.</summary>
-    public static bool EndsCall(Exception error) =>
+    public static bool IsTransportError(Exception error) =>
         error is RpcException or HttpRequestException or IOException or InvalidOperationException or SocketException
             or AuthenticationException;
 
     /// <summary>Limits a short call to one second. A deadline of gRPC would follow the calendar, which may be put back.</summary>
-    public TimeLimit LimitCall(CancellationToken token) => new(TimeSpan.FromSeconds(1), _time, token);
+    public TimeoutTokenSource CreateCallTimeout(CancellationToken token) => new(TimeSpan.FromSeconds(1), _time, token);
 
     public Uri UriOf(string address) => new($"{scheme}://{(address == self.Cluster ? self.Listening : address)}/");
 
@@ -116,7 +116,7 @@ internal sealed class ClusterNetwork(
         address,
         _ => GrpcChannel.ForAddress(UriOf(address), new GrpcChannelOptions
         {
-            HttpHandler = connect(),
+            HttpHandler = createHandler(),
             DisposeHttpClient = true,
 
             // Reconnect to a restarted node at once, not after gRPC's default of up to two minutes.
@@ -129,18 +129,18 @@ internal sealed class ClusterNetwork(
     /// <summary>Whether this is an API port, which people sometimes list in <c>--peers</c> by mistake.</summary>
     public async Task<bool> IsApiPortAsync(string address, CancellationToken token)
     {
-        using TimeLimit limit = LimitCall(token);
+        using TimeoutTokenSource timeout = CreateCallTimeout(token);
 
         // With TLS, every port speaks HTTP/2. Without it, the API port speaks only HTTP/1.1.
-        using var question = new HttpRequestMessage(HttpMethod.Get, new Uri(UriOf(address), "/livez"))
+        using var request = new HttpRequestMessage(HttpMethod.Get, new Uri(UriOf(address), "/livez"))
         {
             Version = scheme == Uri.UriSchemeHttps ? HttpVersion.Version20 : HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
         try
         {
-            using HttpResponseMessage answer = await Calls.SendAsync(question, limit.Token);
-            return answer.Headers.Contains(NodeHeader);
+            using HttpResponseMessage response = await Http.SendAsync(request, timeout.Token);
+            return response.Headers.Contains(NodeHeader);
         }
         catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
         {
@@ -161,52 +161,52 @@ internal sealed class ClusterNetwork(
         }
     }
 
-    HttpMessageHandler IHttpMessageHandlerFactory.CreateHandler(string name) => new RaftMessages(this, connect());
+    HttpMessageHandler IHttpMessageHandlerFactory.CreateHandler(string name) => new RaftMessages(this, createHandler());
 
     public void Dispose()
     {
         Reconnect();
-        Calls.Dispose();
+        Http.Dispose();
     }
 
     /// <summary>Addresses a raft message to a voter.</summary>
     private void Address(HttpRequestMessage request, string voter, string path)
     {
-        if (log.History.Length > 0)
+        if (log.ClusterId.Length > 0)
         {
-            request.Headers.Add(HistoryHeader, log.History);
+            request.Headers.Add(ClusterIdHeader, log.ClusterId);
         }
 
-        string address = book.Find(voter) ?? throw new HttpRequestException($"The address of voter {voter} is unknown.");
+        string address = addresses.Find(voter) ?? throw new HttpRequestException($"The address of voter {voter} is unknown.");
         request.Headers.Add(ToHeader, voter);
         request.RequestUri = new Uri(UriOf(address), path);
     }
 
     /// <returns>Null without a reply, and empty if the voter is of a version that does not count.</returns>
-    private async Task<string?> AskProgressAsync(string voter, Task answer, CancellationToken token)
+    private async Task<string?> AskProgressAsync(string voter, Task response, CancellationToken token)
     {
-        using var end = new TimeLimit(StallTimeout / 2, _time, token);
-        using var question = new HttpRequestMessage
+        using var end = new TimeoutTokenSource(StallTimeout / 2, _time, token);
+        using var request = new HttpRequestMessage
         {
             Version = HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-            Headers = { { TypeHeader, nameof(Progress) } },
+            Headers = { { TypeHeader, nameof(TransferProgress) } },
         };
         try
         {
-            Address(question, voter, Progress.Path);
-            Task<HttpResponseMessage> asking = Calls.SendAsync(question, end.Token);
-            if (await Task.WhenAny(asking, answer) == answer)
+            Address(request, voter, TransferProgress.Path);
+            Task<HttpResponseMessage> asking = Http.SendAsync(request, end.Token);
+            if (await Task.WhenAny(asking, response) == response)
             {
                 await end.CancelAsync();
             }
 
             using HttpResponseMessage reply = await asking;
-            return reply.Headers.TryGetValues(Progress.Header, out IEnumerable<string>? steps) ? steps.First()
+            return reply.Headers.TryGetValues(TransferProgress.Header, out IEnumerable<string>? steps) ? steps.First()
                 : reply.StatusCode is HttpStatusCode.ServiceUnavailable or HttpStatusCode.Forbidden ? null
                 : "";
         }
-        catch (Exception error) when (error is OperationCanceledException || EndsCall(error))
+        catch (Exception error) when (error is OperationCanceledException || IsTransportError(error))
         {
             return null;
         }
@@ -215,7 +215,7 @@ internal sealed class ClusterNetwork(
     /// <summary>Connects without keep-alive pings, which would time out behind the data on a slow link.</summary>
     private HttpMessageInvoker ConnectForTransfers()
     {
-        HttpMessageHandler handler = connect();
+        HttpMessageHandler handler = createHandler();
         HttpMessageHandler inner = handler;
         while (inner is DelegatingHandler outer)
         {
@@ -252,24 +252,24 @@ internal sealed class ClusterNetwork(
             network.Address(request, name, request.RequestUri.PathAndQuery);
             string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
             long bytes = request.Content?.Headers.ContentLength ?? 0;
-            HttpResponseMessage answer;
-            if (type == "InstallSnapshot" || bytes > Progress.ShortBytes)
+            HttpResponseMessage response;
+            if (type == "InstallSnapshot" || bytes > TransferProgress.SmallMessageBytes)
             {
-                answer = await TransferAsync(request, name, bytes, cancellationToken);
+                response = await TransferAsync(request, name, bytes, cancellationToken);
             }
             else
             {
-                long timeoutMs = type is "RequestVote" or "PreVote" ? ChooseVoteMs() : 2 * network.ElectionMsMax;
-                using var end = new TimeLimit(TimeSpan.FromMilliseconds(timeoutMs), network._time, cancellationToken);
-                answer = await base.SendAsync(request, end.Token);
+                long timeoutMs = type is "RequestVote" or "PreVote" ? ChooseVoteMs() : 2 * network.MaxElectionMs;
+                using var end = new TimeoutTokenSource(TimeSpan.FromMilliseconds(timeoutMs), network._time, cancellationToken);
+                response = await base.SendAsync(request, end.Token);
             }
 
-            if (answer.IsSuccessStatusCode)
+            if (response.IsSuccessStatusCode)
             {
                 network._answeredAt[name] = network._time.GetTimestamp();
             }
 
-            return answer;
+            return response;
         }
 
         protected override void Dispose(bool disposing)
@@ -293,9 +293,9 @@ internal sealed class ClusterNetwork(
                     await end.CancelAsync();
                 }
 
-                HttpResponseMessage answer = await answering;
+                HttpResponseMessage response = await answering;
                 connection = Interlocked.Exchange(ref _transfers, connection);
-                return answer;
+                return response;
             }
             finally
             {
@@ -307,9 +307,9 @@ internal sealed class ClusterNetwork(
             HttpMessageInvoker connection, HttpRequestMessage request, CancellationToken token)
         {
             // Nothing watches the connection afterwards.
-            HttpResponseMessage answer = await connection.SendAsync(request, token);
-            await answer.Content.LoadIntoBufferAsync(token);
-            return answer;
+            HttpResponseMessage response = await connection.SendAsync(request, token);
+            await response.Content.LoadIntoBufferAsync(token);
+            return response;
         }
 
         /// <summary>Increases with each failed election, because a voter may be slow but not dead, and then begins again: while
@@ -317,13 +317,13 @@ internal sealed class ClusterNetwork(
         private long ChooseVoteMs()
         {
             long now = (long)network._time.GetElapsedTime(_createdAt).TotalMilliseconds;
-            if (_lastVoteMs is null || now - _lastVoteMs > 3 * network.ElectionMsMax)
+            if (_lastVoteMs is null || now - _lastVoteMs > 3 * network.MaxElectionMs)
             {
                 _firstVoteMs = now;
             }
 
             _lastVoteMs = now;
-            return Math.Max((now - _firstVoteMs) / 2 % network.ElectionMsMax, (long)(VoteShareMin * network.ElectionMsMax));
+            return Math.Max((now - _firstVoteMs) / 2 % network.MaxElectionMs, (long)(VoteShareMin * network.MaxElectionMs));
         }
     }
 }

@@ -5,7 +5,7 @@ namespace JobNode.Transport;
 
 /// <summary>Lets a plain connection take the place of a stream of gRPC.</summary>
 internal sealed class PlainStream<TSent, TReceived>(
-    MessageLine line, MessageParser<TReceived> parser, int bytesMax = MessageLine.BytesMax)
+    FramedConnection line, MessageParser<TReceived> parser, int bytesMax = FramedConnection.MaxMessageBytes)
     : IAsyncStreamWriter<TSent>, IAsyncStreamReader<TReceived>
     where TSent : IMessage
     where TReceived : IMessage<TReceived>

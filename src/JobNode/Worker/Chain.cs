@@ -5,13 +5,13 @@ using JobNode.Protocol;
 namespace JobNode.Worker;
 
 /// <summary>
-/// A job assigned to this node. It belongs to the hash thread that has it in a lane, or else to <see cref="JobsInHand"/>, whose
+/// A job assigned to this node. It belongs to the hash thread that has it in a lane, or else to <see cref="LocalRunQueue"/>, whose
 /// lock also protects its reported progress.
 /// </summary>
 internal sealed class Chain(Job job, long order)
 {
-    private ChainPart _reported = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations);
-    private ulong _shown = job.Done;
+    private ChainPart _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations);
+    private ulong _sentDone = job.Done;
 
     public JobId Id { get; } = JobId.From(job.Id);
 
@@ -36,15 +36,15 @@ internal sealed class Chain(Job job, long order)
     public bool IsWaiting { get; set; }
 
     /// <summary>Publishes its progress. Call this only while no thread is computing it.</summary>
-    public void Report() => _reported = new ChainPart(Digest, Done, Iterations);
+    public void Publish() => _published = new ChainPart(Digest, Done, Iterations);
 
-    /// <summary>Whether it has made progress since the last <see cref="Show"/>.</summary>
-    public bool HasNews => _reported.Done > _shown;
+    /// <summary>Whether it has made progress since the last <see cref="TakeProgress"/>.</summary>
+    public bool HasProgress => _published.Done > _sentDone;
 
-    /// <summary>Returns its state as of the last <see cref="Report"/>.</summary>
-    public Job Show()
+    /// <summary>Returns its state as of the last <see cref="Publish"/>.</summary>
+    public Job TakeProgress()
     {
-        _shown = _reported.Done;
-        return _reported.ToJob(Id);
+        _sentDone = _published.Done;
+        return _published.ToJob(Id);
     }
 }

@@ -4,13 +4,13 @@ using JobNode.Hashing;
 namespace JobNode.Worker;
 
 /// <summary>The hash threads, one per core, and the jobs assigned to this node.</summary>
-internal sealed partial class HashPool : JobsInHand, IDisposable
+internal sealed partial class HashPool : LocalRunQueue, IDisposable
 {
     /// <summary>Target duration of a kernel call, and so the time that a thread takes to notice changes.</summary>
     private static readonly TimeSpan Quantum = TimeSpan.FromMilliseconds(3);
 
     /// <summary>A kernel call that takes longer is waiting for a core.</summary>
-    private static readonly TimeSpan StallMin = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan MinStall = TimeSpan.FromMilliseconds(100);
 
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
 
@@ -55,7 +55,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
     /// <summary>The time so far of kernel calls that are stalled. On a starved node, one call can take many seconds.</summary>
     public TimeSpan Stalled => _calledAt
         .Select(at => at == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(at))
-        .Aggregate(TimeSpan.Zero, (sum, time) => time > StallMin ? sum + time : sum);
+        .Aggregate(TimeSpan.Zero, (sum, time) => time > MinStall ? sum + time : sum);
 
     /// <summary>Stops all threads. Their jobs keep their progress.</summary>
     public void Stop()
@@ -83,7 +83,7 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
 
     private void Run(int thread, ChainLanes kernel, Lanes lanes)
     {
-        long turnAt = 0;
+        long exchangedAt = 0;
         using var idle = new IdleThread();
         if (idle.Error != 0)
         {
@@ -95,10 +95,10 @@ internal sealed partial class HashPool : JobsInHand, IDisposable
             if (lanes.Active == 0
                 || lanes.Ended.Count > 0
                 || (lanes.Free > 0 && HasWaiting)
-                || Stopwatch.GetElapsedTime(turnAt) >= Quantum)
+                || Stopwatch.GetElapsedTime(exchangedAt) >= Quantum)
             {
                 Exchange(thread, lanes);
-                turnAt = Stopwatch.GetTimestamp();
+                exchangedAt = Stopwatch.GetTimestamp();
                 if (_isStopping)
                 {
                     return;

@@ -6,7 +6,7 @@ namespace JobNode.Worker;
 internal sealed class Lanes(ChainLanes kernel)
 {
     /// <summary>The time of shorter kernel calls says more about switches between threads than about the speed.</summary>
-    private const double TypicalSecondsMin = 0.001;
+    private const double MinSampleSeconds = 0.001;
 
     private readonly Chain[] _chains = new Chain[kernel.Lanes];
 
@@ -20,7 +20,7 @@ internal sealed class Lanes(ChainLanes kernel)
     /// <summary>Chains that were finished or dropped since the caller last cleared this list.</summary>
     public List<Chain> Ended { get; } = [];
 
-    /// <summary>See <see cref="JobsInHand.Work"/>; since the caller last reset it.</summary>
+    /// <summary>See <see cref="LocalRunQueue.Work"/>; since the caller last reset it.</summary>
     public (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work { get; set; }
 
     public void Take(Chain chain)
@@ -32,25 +32,25 @@ internal sealed class Lanes(ChainLanes kernel)
 
     /// <summary>Returns the number of steps for the next kernel call: until the first chain ends, but not more than
     /// this.</summary>
-    public ulong NextSteps(ulong stepsMax)
+    public ulong NextSteps(ulong maxSteps)
     {
         foreach (Chain chain in Chains)
         {
-            stepsMax = Math.Min(stepsMax, chain.Left);
+            maxSteps = Math.Min(maxSteps, chain.Left);
         }
 
-        return stepsMax;
+        return maxSteps;
     }
 
     /// <summary>Records that all chains were advanced, and removes those that are finished or dropped.</summary>
     public void Advanced(ulong steps, TimeSpan elapsed)
     {
         double expected = kernel.ExpectedSeconds(Active, steps);
-        bool isTypical = expected >= TypicalSecondsMin;
+        bool isSample = expected >= MinSampleSeconds;
         Work = (
             Work.Iterations + (steps * (ulong)Active),
-            Work.Time + (isTypical ? elapsed : TimeSpan.Zero),
-            Work.ExpectedSeconds + (isTypical ? expected : 0));
+            Work.Time + (isSample ? elapsed : TimeSpan.Zero),
+            Work.ExpectedSeconds + (isSample ? expected : 0));
 
         // From the last lane to the first, so that the chain moved into a gap has already been handled.
         for (int lane = Active - 1; lane >= 0; lane--)

@@ -10,29 +10,29 @@ namespace JobNode.Worker;
 /// <param name="threads">Number of hash threads.</param>
 internal sealed class RateMeter(double fullAtStart, double chainAtStart, int threads)
 {
-    private const int SamplesMax = 9;
+    private const int MaxSamples = 9;
 
     /// <summary>
     /// Seconds of hashing per thread after which the weight of an old measurement drops to 1/e. If it were shorter, estimates
     /// would jump while other programs come and go.
     /// </summary>
-    private const double SpeedSeconds = 30;
+    private const double DecaySeconds = 30;
 
     /// <summary>Until a thread has hashed for this long, the speed at start counts for the rest.</summary>
-    private const double FirstSeconds = 1;
+    private const double WarmupSeconds = 1;
 
     private readonly Queue<(TimeSpan At, ulong Iterations)> _samples = new();
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _last;
 
     /// <summary>How long the latest kernel calls of all threads have taken, and how long they should have.</summary>
-    private (double Taken, double Expected) _lately;
+    private (double Taken, double Expected) _recent;
 
     /// <summary>The current speed as a share of that at start.</summary>
-    public double Share { get; private set; } = 1;
+    public double RelativeRate { get; private set; } = 1;
 
-    public double Full => fullAtStart * Share;
+    public double Full => fullAtStart * RelativeRate;
 
-    public double Chain => chainAtStart * Share;
+    public double Chain => chainAtStart * RelativeRate;
 
     public double Now { get; private set; }
 
@@ -44,17 +44,17 @@ internal sealed class RateMeter(double fullAtStart, double chainAtStart, int thr
         double expected = work.ExpectedSeconds - _last.ExpectedSeconds;
         if (taken > 0)
         {
-            double kept = Math.Exp(-taken / (SpeedSeconds * threads));
-            _lately = ((_lately.Taken * kept) + taken, (_lately.Expected * kept) + expected);
-            double missing = Math.Max(0, (FirstSeconds * threads) - _lately.Taken);
-            Share = (_lately.Expected + missing) / (_lately.Taken + missing);
+            double kept = Math.Exp(-taken / (DecaySeconds * threads));
+            _recent = ((_recent.Taken * kept) + taken, (_recent.Expected * kept) + expected);
+            double missing = Math.Max(0, (WarmupSeconds * threads) - _recent.Taken);
+            RelativeRate = (_recent.Expected + missing) / (_recent.Taken + missing);
         }
 
         _last = work;
         _samples.Enqueue((at, work.Iterations));
         (TimeSpan firstAt, ulong first) = _samples.Peek();
         Now = at > firstAt ? (work.Iterations - first) / (at - firstAt).TotalSeconds : 0;
-        if (_samples.Count >= SamplesMax)
+        if (_samples.Count >= MaxSamples)
         {
             _samples.Dequeue();
         }

@@ -19,16 +19,16 @@ namespace JobNode.Worker;
 /// threads continue with their jobs, and report them to the next one.
 /// </summary>
 internal sealed partial class WorkerService(
-    Roster roster,
-    AddressBook book,
-    LeaderFinder leaders,
+    ClusterMonitor monitor,
+    AddressBook addresses,
+    LeaderDiscovery discovery,
     ClusterNetwork network,
-    WorkDesk desk,
+    SchedulerService scheduler,
     HashPool pool,
     ChainKernel kernel,
-    NodeCondition condition,
-    Formation formation,
-    NodeLife life,
+    NodeHealth health,
+    ClusterJoiner joiner,
+    NodeLifetime lifetime,
     ClusterIdentity identity,
     TimeProvider time,
     ILogger<WorkerService> logger) : BackgroundService
@@ -36,35 +36,35 @@ internal sealed partial class WorkerService(
     private const int JobsPerMessage = 4_096;
 
     /// <summary>Below this share of its speed at start, a node is starved. Hyperthreads alone cost up to half.</summary>
-    private const double StarvedShare = 0.4;
+    private const double StarvedFraction = 0.4;
 
-    private static readonly TimeSpan PauseBetweenLeaders = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan RetryMax = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ReconnectDelay = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan FailureTtl = TimeSpan.FromSeconds(2);
 
     private readonly TaskCompletionSource _leaving = new();
-    private readonly RateMeter _rates = CreateMeter(kernel, condition.Threads);
-    private readonly float[] _laneShares = [.. kernel.CreateLanes().Shares];
+    private readonly RateMeter _rates = CreateMeter(kernel, health.Threads);
+    private readonly float[] _laneShares = [.. kernel.CreateLanes().RelativeSpeeds];
     private string? _lostLeader;
-    private long _heardAt = time.GetTimestamp();
-    private (string Why, long At)? _failure;
+    private long _lastReportAt = time.GetTimestamp();
+    private (string Reason, long At)? _failure;
 
     /// <summary>The nodes without a vote, as of the last <see cref="ReadReportAsync"/>.</summary>
     private volatile IReadOnlyList<Member> _others = [];
 
     /// <summary>Why this node has had no word from the leader for a while, and so computes no new jobs; null if it has.</summary>
-    public string? Obstacle =>
-        _failure is { } failure && time.GetElapsedTime(_heardAt) > SilenceMax && time.GetElapsedTime(failure.At) < RetryMax
-            ? $"This node gets no jobs, because its connection to the leader fails: {failure.Why}"
+    public string? NotReadyReason =>
+        _failure is { } failure && time.GetElapsedTime(_lastReportAt) > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
+            ? $"This node gets no jobs, because its connection to the leader fails: {failure.Reason}"
             : null;
 
     /// <summary>Asks the leader for a report with all nodes. If it does not answer, the workers are those of its last
     /// answer.</summary>
     public async Task<Report?> ReadReportAsync(CancellationToken token)
     {
-        if (leaders.Current is { } leader)
+        if (discovery.Current is { } leader)
         {
-            using TimeLimit limit = network.LimitCall(token);
+            using TimeoutTokenSource limit = network.CreateCallTimeout(token);
             try
             {
                 Report report = await network.ClientOf(leader).ReadReportAsync(
@@ -78,7 +78,7 @@ internal sealed partial class WorkerService(
             }
         }
 
-        return roster.Report is { } last
+        return monitor.Report is { } last
             ? new Report(last)
             {
                 Members = { _others.ExceptBy(last.Members.Select(member => member.Address), member => member.Address) },
@@ -87,34 +87,34 @@ internal sealed partial class WorkerService(
     }
 
     /// <summary>Reports the final progress of all jobs to the leader, and disconnects. Stop the hash threads first.</summary>
-    public async Task LeaveAsync(TimeSpan patience)
+    public async Task LeaveAsync(TimeSpan timeout)
     {
         _leaving.TrySetResult();
-        await ExecuteTask!.WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ExecuteTask!.WaitAsync(timeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         while (!stoppingToken.IsCancellationRequested)
         {
-            string leader = await leaders.FindAsync(stoppingToken);
+            string leader = await discovery.FindAsync(stoppingToken);
             try
             {
                 await WorkForAsync(leader, stoppingToken);
 
                 // A leader that shuts down must say so to the next one, too, which would otherwise take it for lost.
-                if (_leaving.Task.IsCompleted && leaders.Current == leader)
+                if (_leaving.Task.IsCompleted && discovery.Current == leader)
                 {
                     return;
                 }
             }
-            catch (Exception error) when (ClusterNetwork.EndsCall(error))
+            catch (Exception error) when (ClusterNetwork.IsTransportError(error))
             {
                 string why = error is RpcException rpc ? rpc.Status.Detail : error.Message;
                 _failure = (why, time.GetTimestamp());
 
                 // A node that has just been elected may not know it yet, and one that resigns gives no reason. Neither is logged.
-                if (roster.Report is not null
+                if (monitor.Report is not null
                     && _lostLeader != leader
                     && error is not RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } }
                     && !stoppingToken.IsCancellationRequested)
@@ -125,19 +125,19 @@ internal sealed partial class WorkerService(
             }
 
             // Raft knows whether this node itself leads.
-            if (!leaders.IsSelf)
+            if (!discovery.IsSelf)
             {
-                leaders.Forget(leader);
+                discovery.Suspect(leader);
             }
 
-            await Task.Delay(PauseBetweenLeaders, time, stoppingToken);
+            await Task.Delay(ReconnectDelay, time, stoppingToken);
         }
     }
 
     /// <summary>Splits a message with many jobs, because gRPC refuses messages of more than 4 MB.</summary>
     internal static IEnumerable<FromWorker> Split(FromWorker message)
     {
-        var piece = new FromWorker { Me = message.Me };
+        var chunk = new FromWorker { Node = message.Node };
         int jobs = 0;
         foreach (Func<FromWorker, RepeatedField<Job>> list in
             (Func<FromWorker, RepeatedField<Job>>[])[part => part.Held, part => part.Progress, part => part.Finished])
@@ -146,17 +146,17 @@ internal sealed partial class WorkerService(
             {
                 if (jobs++ == JobsPerMessage)
                 {
-                    piece.Continues = true;
-                    yield return piece;
-                    piece = new FromWorker { Me = message.Me };
+                    chunk.Continues = true;
+                    yield return chunk;
+                    chunk = new FromWorker { Node = message.Node };
                     jobs = 1;
                 }
 
-                list(piece).Add(job);
+                list(chunk).Add(job);
             }
         }
 
-        yield return piece;
+        yield return chunk;
     }
 
     private static RateMeter CreateMeter(ChainKernel kernel, int threads)
@@ -168,11 +168,11 @@ internal sealed partial class WorkerService(
     private async Task WorkForAsync(string leader, CancellationToken token)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(token);
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = leaders.IsSelf
-            ? desk.Connect(ended.Token)
+        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = discovery.IsSelf
+            ? scheduler.Connect(ended.Token)
             : network.ClientOf(leader).Work(cancellationToken: ended.Token);
-        FromWorker hello = pool.ShowAll();
-        hello.Me = Describe();
+        FromWorker hello = pool.Snapshot();
+        hello.Node = Describe();
 
         // A stream allows only one write at a time.
         using var writing = new SemaphoreSlim(1);
@@ -199,19 +199,19 @@ internal sealed partial class WorkerService(
                 return;
             }
 
-            await OldAdmission.ObeyAsync(message, formation, roster, token);
-            pool.Settle(message.Settled);
+            await LegacyAdmission.ApplyAsync(message, joiner, monitor, token);
+            pool.Acknowledge(message.Acked);
             pool.Drop(message.Dropped);
             pool.Add(message.Assigned);
             if (message.Report is { } report)
             {
-                roster.Report = report;
-                (_lostLeader, _failure, _heardAt) = (null, null, time.GetTimestamp());
-                leaders.Hear(leader);
+                monitor.Report = report;
+                (_lostLeader, _failure, _lastReportAt) = (null, null, time.GetTimestamp());
+                discovery.OnReport(leader);
                 LearnVoters([.. report.Members.Where(member => member.IsVoter)]);
                 if (report.Members.FirstOrDefault(member => member.IsLeader) is { } member)
                 {
-                    formation.AdaptTo(member);
+                    joiner.AdaptTo(member);
                 }
             }
         }
@@ -221,25 +221,25 @@ internal sealed partial class WorkerService(
     /// it does not know that it was removed.</summary>
     private async Task RejoinAsync(string leader, CancellationToken token)
     {
-        if (identity.MayFollow && await leaders.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
+        if (identity.MayFollow && await discovery.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
         {
-            life.StartOver("the cluster removed this voter while it was away, so it rejoins as a new one", setLogAside: true);
+            lifetime.Restart("the cluster removed this voter while it was away, so it rejoins as a new one", archiveLog: true);
         }
 
-        async Task<bool> IsOwnAsync(GreetingReply node) => identity.IsOwn(node)
-            || (!identity.IsForeign(node) && (await Task.WhenAll(leaders.GreetOthers(token)))
+        async Task<bool> IsOwnAsync(GreetReply node) => identity.IsOwn(node)
+            || (!identity.IsForeign(node) && (await Task.WhenAll(discovery.GreetOthers(token)))
                 .Any(other => other?.Leader == leader && identity.IsOwn(other)));
     }
 
     private void LearnVoters(Member[] voters)
     {
-        foreach (Member voter in voters.Where(voter => !voter.IsSilent))
+        foreach (Member voter in voters.Where(voter => !voter.IsUnreachable))
         {
-            book.Learn(VoterName.Of(voter), voter.Address);
+            addresses.Learn(VoterName.Of(voter), voter.Address);
         }
 
-        book.LearnVoters([.. voters.Select(VoterName.Of).Order()]);
-        book.LearnProtocols(voters);
+        addresses.LearnVoters([.. voters.Select(VoterName.Of).Order()]);
+        addresses.LearnProtocols(voters);
     }
 
     private async Task SendFinishedAsync(
@@ -261,9 +261,9 @@ internal sealed partial class WorkerService(
             bool isLast = _leaving.Task.IsCompleted;
             (ulong iterations, TimeSpan hashing, double expected) = pool.Work;
             _rates.Sample(time.GetElapsedTime(0), (iterations, hashing + pool.Stalled, expected));
-            condition.HashSpeedShare = _rates.Share;
-            pool.IsProbing = _rates.Share < StarvedShare;
-            var message = new FromWorker { Me = Describe(), Progress = { pool.Show() } };
+            health.RelativeHashRate = _rates.RelativeRate;
+            pool.IsProbing = _rates.RelativeRate < StarvedFraction;
+            var message = new FromWorker { Node = Describe(), Progress = { pool.TakeProgress() } };
 
             // While nothing changes, every other message is enough to show that this node is alive.
             isQuiet = !isQuiet && !isLast && message.Equals(last);
@@ -280,7 +280,7 @@ internal sealed partial class WorkerService(
                 await Task.Delay(Timeout.Infinite, token);
             }
 
-            await Task.WhenAny(_leaving.Task, Task.Delay(WorkRules.ReportEvery, time, token));
+            await Task.WhenAny(_leaving.Task, Task.Delay(SchedulingPolicy.HeartbeatInterval, time, token));
         }
     }
 
@@ -290,9 +290,9 @@ internal sealed partial class WorkerService(
         await writing.WaitAsync(token);
         try
         {
-            foreach (FromWorker piece in Split(message))
+            foreach (FromWorker chunk in Split(message))
             {
-                await toLeader.WriteAsync(piece, token);
+                await toLeader.WriteAsync(chunk, token);
             }
         }
         finally
@@ -303,10 +303,10 @@ internal sealed partial class WorkerService(
 
     private Member Describe()
     {
-        Member me = condition.Describe();
-        me.Protocol = LogProtocol.Own;
+        Member me = health.Describe();
+        me.Protocol = LogProtocol.Current;
         me.Isa = kernel.Best.Name;
-        me.Lanes = (uint)(kernel.Best.Lanes * condition.Threads);
+        me.Lanes = (uint)(kernel.Best.Lanes * health.Threads);
         me.LanesBusy = (uint)pool.LanesBusy;
         me.FullRate = _rates.Full;
         me.ChainRate = _rates.Chain;

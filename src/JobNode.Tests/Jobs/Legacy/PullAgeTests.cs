@@ -22,6 +22,6 @@ public sealed class PullAgeTests
     private Outcome Pull(uint openMs, long atMs)
     {
         var command = new Command { Pull = new Pull { Key = RandomCommands.Number(1), Top = 1, OpenMs = openMs } };
-        return _machine.Tables.AnswerIdle(command, atMs) ?? _machine.Apply(command, atMs);
+        return _machine.Tables.ShortCircuit(command, atMs) ?? _machine.Apply(command, atMs);
     }
 }

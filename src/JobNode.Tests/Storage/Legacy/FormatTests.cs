@@ -45,7 +45,7 @@ public sealed class FormatTests : IDisposable
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
-        await OfflineData.RecoverAsync(Folder, doIt: true, default);
+        await OfflineData.RecoverAsync(Folder, apply: true, default);
         Assert.Equal(await File.ReadAllLinesAsync(Sample($"{version}.jobs")), ListJobs(ReadState()));
     }
 
@@ -60,7 +60,7 @@ public sealed class FormatTests : IDisposable
         // The directory has the backup as its snapshot, and as much again in its journal.
         Directory.Delete(Folder, recursive: true);
         Unpack(version);
-        await OfflineData.RecoverAsync(Folder, doIt: true, default);
+        await OfflineData.RecoverAsync(Folder, apply: true, default);
         Assert.Equal((2, 2, 2 * pausedJobs, 2 * pausedBatches), Count(ReadState()));
 
         static (int Leases, int Proofs, int Jobs, int Batches) Count(JobTables tables) => (
@@ -76,7 +76,7 @@ public sealed class FormatTests : IDisposable
     public async Task A_node_goes_on_with_the_directory_of_one_that_was_killed(string version)
     {
         Unpack(version);
-        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataFolder = Folder });
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = Folder });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         await cluster.CrashAsync(0);
@@ -97,8 +97,8 @@ public sealed class FormatTests : IDisposable
     public void A_voter_keeps_its_name_when_it_moves(string version, string name)
     {
         Unpack(version);
-        using var data = new DataFolder(Folder);
-        data.NameVoter(new Uri("http://10.0.0.1:5001/"));
+        using var data = new DataDirectory(Folder);
+        data.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
         Assert.Equal(name, data.VoterName!.Authority);
     }
 
@@ -114,7 +114,7 @@ public sealed class FormatTests : IDisposable
             Assert.EndsWith($"jobnode restore jobs.backup --data-dir '{Folder}-new'\n", run.Errors, StringComparison.Ordinal);
         }
 
-        Assert.Throws<IOException>(() => new DataFolder(Folder));
+        Assert.Throws<IOException>(() => new DataDirectory(Folder));
         Assert.Equal(before, Describe());
     }
 
@@ -128,13 +128,13 @@ public sealed class FormatTests : IDisposable
         // What 'jobnode check' of version 0.2 did.
         await File.WriteAllTextAsync(Path.Combine(Folder, "node-id"), "0123456789abcdef");
         Directory.CreateDirectory(Path.Combine(Folder, "snapshots"));
-        Assert.Contains("check", Assert.Throws<IOException>(() => new DataFolder(Folder)).Message, StringComparison.Ordinal);
+        Assert.Contains("check", Assert.Throws<IOException>(() => new DataDirectory(Folder)).Message, StringComparison.Ordinal);
 
         // A node that has run there since then keeps working.
         await File.WriteAllTextAsync(Path.Combine(Folder, "known-voters"), "");
         Assert.Contains("has jobs of jobnode 0.1", await OfflineData.CheckAsync(Folder, default), StringComparison.Ordinal);
 
-        await OfflineData.CheckAsync(Folder, default, mend: true);
+        await OfflineData.CheckAsync(Folder, default, repair: true);
         Assert.Equal(id, await File.ReadAllTextAsync(Path.Combine(Folder, "node-id")));
         Assert.Empty(before.Except(Describe()));
     }
@@ -144,23 +144,23 @@ public sealed class FormatTests : IDisposable
     {
         await OfflineData.RestoreAsync(Sample("0.1.backup"), Folder);
         JobTables tables = ReadState();
-        Assert.True(tables.HasOldKeys);
+        Assert.True(tables.HasLegacyKeys);
         string known = new JobId(tables.Keys[tables.Keys.Find(Query.Hash("enqueue:put-0"))].Job).ToString();
         Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
 
-        var repeated = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { OldSpellings.OfKey("put-0", "enqueue") } } };
-        OldForms.ChooseKey(tables, repeated);
+        var repeated = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("put-0", "enqueue") } } };
+        LegacyKeys.ResolveKey(tables, repeated);
         Assert.Equal(Query.Hash("enqueue:put-0").ToBytes(), repeated.Enqueue.Key);
 
-        var other = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { OldSpellings.OfKey("new", "enqueue") } } };
-        OldForms.ChooseKey(tables, other);
+        var other = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("new", "enqueue") } } };
+        LegacyKeys.ResolveKey(tables, other);
         Assert.Equal((Key(1), true), (other.Enqueue.Key, other.Enqueue.OldKeys.Count == 0));
 
         var pull = new Command
         {
-            Pull = new Pull { Top = 1, Key = Key(1), OldKeys = { OldSpellings.OfKey("pull-0", "pull") } },
+            Pull = new Pull { Top = 1, Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("pull-0", "pull") } },
         };
-        OldForms.ChooseKey(tables, pull);
+        LegacyKeys.ResolveKey(tables, pull);
         var machine = new JobStateMachine { Tables = tables };
         Assert.Equal(2, machine.Apply(pull, tables.LastTimeMs).Jobs.Count);
     }
@@ -225,8 +225,8 @@ public sealed class FormatTests : IDisposable
                 job.Iterations,
                 job.Done,
                 job.Priority,
-                Query.Iso(job.EnqueuedMs),
-                job.FinishedMs == 0 ? "" : Query.Iso(job.FinishedMs),
+                Query.ToIso(job.EnqueuedMs),
+                job.FinishedMs == 0 ? "" : Query.ToIso(job.FinishedMs),
                 job.State is JobState.Completed or JobState.Pulled ? job.Digest.ToString() : "",
                 tables.FindLabel(job.Id).Name,
                 tables.FindLabel(job.Id).Batch).TrimEnd()));
@@ -243,7 +243,7 @@ public sealed class FormatTests : IDisposable
     /// <summary>Returns the name, time and content of each file.</summary>
     private string[] Describe() =>
     [
-        .. Directory.GetFiles(Folder).Where(file => Path.GetFileName(file) != "node-id" || OldFolder.HasOldId(Folder)).Select(
+        .. Directory.GetFiles(Folder).Where(file => Path.GetFileName(file) != "node-id" || LegacyDirectory.HasLegacyId(Folder)).Select(
             file => $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"),
     ];
 }

@@ -19,28 +19,28 @@ namespace JobNode.Api.Endpoints;
 /// </summary>
 internal static class BatchEndpoint
 {
-    private const int LineBytesMax = 16 << 20;
+    private const int MaxLineBytes = 16 << 20;
 
     /// <summary>Enough to fill a log entry. More would make others wait for this batch.</summary>
-    private const int JobsTogetherMax = 128;
+    private const int MaxChunkJobs = 128;
 
     /// <summary>The jobs of a form begin after this many files, because fields with settings may follow the files.</summary>
-    private const int FilesTogetherMax = 4096;
-    private const int WrongLinesMax = 10;
-    private const int ReadAheadLineBytesMax = 512 << 10;
+    private const int MaxBufferedFiles = 4096;
+    private const int MaxInvalidLines = 10;
+    private const int MaxReadAheadLineBytes = 512 << 10;
 
     /// <summary>The longest pause, in multiples of the time that the last jobs took. So a long call takes at most half of the
     /// cluster's time from clients that send single jobs, and is at most twice as slow beside them.</summary>
-    private const int BackOff = 1;
-    private static readonly TimeSpan QuickAnswer = TimeSpan.FromMilliseconds(8);
-    private static readonly TimeSpan ReadAheadTimeMax = TimeSpan.FromMilliseconds(5);
+    private const int BackoffFactor = 1;
+    private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
+    private static readonly TimeSpan ReadAheadTimeout = TimeSpan.FromMilliseconds(5);
 
     public static void MapBatch(this IEndpointRouteBuilder routes) =>
         routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
             .WithName("EnqueueMany")
             .WithSummary("Send many jobs")
             .WithDescription("NDJSON with one job per line, answered in the same order, or a form with one file per part.")
-            .Accepts<BatchLine>("application/x-ndjson", ApiDescription.AnyType)
+            .Accepts<BatchLine>("application/x-ndjson", ApiDescription.AnyMediaType)
             .Produces<EnqueuedJob>(contentType: "application/x-ndjson");
 
     private static async Task EnqueueManyAsync(
@@ -51,15 +51,15 @@ internal static class BatchEndpoint
         string? batch,
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         string? proof,
-        Enqueuer cluster,
-        Admission admission,
+        Enqueuer enqueuer,
+        Backpressure backpressure,
         MessageLanes lanes,
         NodeOptions options,
         TimeProvider time)
     {
-        admission.Check();
-        PipeReader unread = http.Request.BodyReader;
-        http.Request.Decode();
+        backpressure.Check();
+        PipeReader rawBody = http.Request.BodyReader;
+        http.Request.Decompress();
 
         // Programs that only know JSON get an array.
         bool isArray = http.Request.Headers.Accept == "application/json";
@@ -73,15 +73,15 @@ internal static class BatchEndpoint
             Key = key,
             Proof = proof,
         };
-        int jobs = 0;
-        var answers = new Pipe(new PipeOptions(
-            pauseWriterThreshold: options.AnswerBytesMax, resumeWriterThreshold: options.AnswerBytesMax / 2));
-        long sent = 0;
-        Task sending = SendAnswersAsync();
-        bool hasAnswers = false;
+        int jobCount = 0;
+        var output = new Pipe(new PipeOptions(
+            pauseWriterThreshold: options.MaxResponseBufferBytes, resumeWriterThreshold: options.MaxResponseBufferBytes / 2));
+        long bytesSent = 0;
+        Task sending = WriteResponseAsync();
+        bool hasOutput = false;
         try
         {
-            if (http.Request.IsForm())
+            if (http.Request.IsMultipart())
             {
                 await EnqueueFilesAsync();
             }
@@ -90,7 +90,7 @@ internal static class BatchEndpoint
                 await EnqueueLinesAsync();
             }
         }
-        catch (Exception error) when (hasAnswers && ProblemException.Explain(error, http) is { } problem)
+        catch (Exception error) when (hasOutput && ProblemException.ToProblem(error, http) is { } problem)
         {
             // It is too late for a status code, so the last line says what went wrong.
             Write(problem.ToJson(http.Response));
@@ -103,20 +103,20 @@ internal static class BatchEndpoint
 
         if (isArray)
         {
-            answers.Writer.Write(hasAnswers ? "]\n"u8 : "[]\n"u8);
+            output.Writer.Write(hasOutput ? "]\n"u8 : "[]\n"u8);
         }
 
         await FinishAsync();
-        await http.PassOverRestAsync(unread);
+        await http.DrainBodyAsync(rawBody);
 
         async Task FinishAsync()
         {
-            await answers.Writer.CompleteAsync();
-            for (long last = -1; !sending.IsCompleted && last != sent;)
+            await output.Writer.CompleteAsync();
+            for (long last = -1; !sending.IsCompleted && last != bytesSent;)
             {
                 // Now the client has no more to send, and must read.
-                last = sent;
-                await Task.WhenAny(sending, Task.Delay(options.SilenceMax, time, http.RequestAborted));
+                last = bytesSent;
+                await Task.WhenAny(sending, Task.Delay(options.IdleTimeout, time, http.RequestAborted));
             }
 
             if (!sending.IsCompleted)
@@ -127,9 +127,9 @@ internal static class BatchEndpoint
             await sending;
         }
 
-        async Task SendAnswersAsync()
+        async Task WriteResponseAsync()
         {
-            const int PieceBytes = 1 << 16;
+            const int ChunkBytes = 1 << 16;
 
             // Kestrel would end the call of a client that still sends.
             if (http.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
@@ -139,22 +139,22 @@ internal static class BatchEndpoint
 
             try
             {
-                while (await answers.Reader.ReadAsync() is { Buffer.IsEmpty: false } read)
+                while (await output.Reader.ReadAsync() is { Buffer.IsEmpty: false } read)
                 {
-                    ReadOnlySequence<byte> piece = read.Buffer.Slice(0, Math.Min(PieceBytes, read.Buffer.Length));
-                    foreach (ReadOnlyMemory<byte> part in piece)
+                    ReadOnlySequence<byte> chunk = read.Buffer.Slice(0, Math.Min(ChunkBytes, read.Buffer.Length));
+                    foreach (ReadOnlyMemory<byte> part in chunk)
                     {
                         http.Response.BodyWriter.Write(part.Span);
                     }
 
-                    sent += piece.Length;
-                    answers.Reader.AdvanceTo(piece.End);
+                    bytesSent += chunk.Length;
+                    output.Reader.AdvanceTo(chunk.End);
                     await http.Response.BodyWriter.FlushAsync(http.RequestAborted);
                 }
             }
             finally
             {
-                await answers.Reader.CompleteAsync();
+                await output.Reader.CompleteAsync();
             }
         }
 
@@ -162,15 +162,15 @@ internal static class BatchEndpoint
         {
             if (iterations is not null)
             {
-                fields.ToJob(options.IterationsMax);
+                fields.ToJob(options.MaxIterations);
             }
 
             var files = new List<(Task<Digest512> Digest, string Name)>();
-            var hashes = new FileHashes(lanes, options.BodyBytesMax);
+            var hashes = new FileHashes(lanes, options.MaxBodyBytes);
             MultipartPipeReader form = http.Request.OpenForm(options);
             while (await FormPart.ReadNextAsync(form) is { } part)
             {
-                if (await part.IsSettingAsync(jobs == 0 ? fields : null))
+                if (await part.TryReadSettingAsync(jobCount == 0 ? fields : null))
                 {
                     continue;
                 }
@@ -178,16 +178,16 @@ internal static class BatchEndpoint
                 (long length, Task<Digest512> digest) = await hashes.ReadAsync(part.Body);
                 if (length > 0 || !part.MayBePlaceholder)
                 {
-                    files.Add((digest, Query.FileName(part.File ?? "")));
+                    files.Add((digest, Query.SanitizeFileName(part.FileName ?? "")));
                 }
 
-                if (files.Count == FilesTogetherMax)
+                if (files.Count == MaxBufferedFiles)
                 {
                     await EnqueueAsync();
                 }
             }
 
-            if (jobs + files.Count == 0)
+            if (jobCount + files.Count == 0)
             {
                 throw new ProblemException(Problems.BodyFieldMissing(
                     "The form has no files, for example: curl \"http://HOST:5000/jobs?iterations=3\" -F a=@file1 -F b=@file2."));
@@ -197,17 +197,17 @@ internal static class BatchEndpoint
 
             async Task EnqueueAsync()
             {
-                foreach ((Task<Digest512> Digest, string Name)[] some in files.Chunk(JobsTogetherMax))
+                foreach ((Task<Digest512> Digest, string Name)[] chunk in files.Chunk(MaxChunkJobs))
                 {
-                    Digest512[] digests = await Task.WhenAll(some.Select(file => file.Digest));
-                    Job[] together = [.. some.Zip(digests, (file, digest) =>
+                    Digest512[] digests = await Task.WhenAll(chunk.Select(file => file.Digest));
+                    Job[] chunkJobs = [.. chunk.Zip(digests, (file, digest) =>
                     {
-                        Job job = fields.ToJob(options.IterationsMax, ++jobs);
+                        Job job = fields.ToJob(options.MaxIterations, ++jobCount);
                         job.Digest = digest.ToBytes();
                         job.Name = fields.Name is null ? file.Name : job.Name;
                         return job;
                     })];
-                    foreach ((string line, _) in await Task.WhenAll(together.Select(job => SendAsync(Task.FromResult(job)))))
+                    foreach ((string line, _) in await Task.WhenAll(chunkJobs.Select(job => SendAsync(Task.FromResult(job)))))
                     {
                         Write(line);
                     }
@@ -222,93 +222,93 @@ internal static class BatchEndpoint
         async Task EnqueueLinesAsync()
         {
             PipeReader body = await ReadAsUtf8Async(http.Request, options);
-            var json = new JsonJobs();
-            int wrongLines = 0;
-            bool isRefused = false;
-            var together = new List<Task<(string Line, int Status)>>();
-            while (!isRefused && await BeginJobsAsync())
+            var parser = new JsonJobs();
+            int invalidLines = 0;
+            bool isRejected = false;
+            var inFlight = new List<Task<(string Line, int Status)>>();
+            while (!isRejected && await StartChunkAsync())
             {
-                long began = time.GetTimestamp();
-                foreach (Task<(string Line, int Status)> answer in together)
+                long startedAt = time.GetTimestamp();
+                foreach (Task<(string Line, int Status)> response in inFlight)
                 {
-                    (string line, int status) = await answer;
+                    (string line, int status) = await response;
                     Write(line);
-                    wrongLines += status == StatusCodes.Status400BadRequest ? 1 : 0;
+                    invalidLines += status == StatusCodes.Status400BadRequest ? 1 : 0;
 
                     // The cluster accepts no more jobs now, so the remaining lines are not even read.
-                    isRefused |= status is StatusCodes.Status429TooManyRequests
+                    isRejected |= status is StatusCodes.Status429TooManyRequests
                         or >= StatusCodes.Status500InternalServerError;
                 }
 
-                together.Clear();
+                inFlight.Clear();
                 await FlushAsync();
-                if (wrongLines >= WrongLinesMax)
+                if (invalidLines >= MaxInvalidLines)
                 {
                     throw new ProblemException(Problems.LineInvalid(
-                        $"{wrongLines} lines were invalid, so the rest was not read. Correct them, and send all lines again "
+                        $"{invalidLines} lines were invalid, so the rest was not read. Correct them, and send all lines again "
                         + "that got no id."));
                 }
 
                 // Clients that send one job at a time must not wait for those that send thousands. They may be at other nodes;
                 // then slow answers show that the cluster is busy.
-                TimeSpan free = admission.HasSingleJobs ? TimeSpan.Zero : QuickAnswer;
-                TimeSpan took = time.GetElapsedTime(began);
-                if (took > free)
+                TimeSpan allowance = backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance;
+                TimeSpan elapsed = time.GetElapsedTime(startedAt);
+                if (elapsed > allowance)
                 {
-                    await Task.Delay(BackOff * (took - free), time, http.RequestAborted);
+                    await Task.Delay(BackoffFactor * (elapsed - allowance), time, http.RequestAborted);
                 }
             }
 
             // Waits for at least one complete job, and sends all that have arrived. Returns false at the end of the body.
-            async Task<bool> BeginJobsAsync()
+            async Task<bool> StartChunkAsync()
             {
                 var lines = new List<(byte[] Text, int Number)>();
                 long firstAt = 0;
                 bool isEnd = false;
-                while (!isEnd && (lines.Count == 0 || ReadsAhead(lines, firstAt)))
+                while (!isEnd && (lines.Count == 0 || ShouldReadAhead(lines, firstAt)))
                 {
                     ReadResult read = lines.Count == 0
-                        ? await body.ReadAsync().OrCutAsync(http, options.SilenceMax)
-                        : await ReadWithinAsync(body, ReadAheadTimeMax - time.GetElapsedTime(firstAt), time);
+                        ? await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout)
+                        : await ReadWithTimeoutAsync(body, ReadAheadTimeout - time.GetElapsedTime(firstAt), time);
                     ReadOnlySequence<byte> rest = read.Buffer;
                     isEnd = read.IsCompleted;
                     firstAt = lines.Count == 0 ? time.GetTimestamp() : firstAt;
-                    while (lines.Count < JobsTogetherMax && json.TryTake(ref rest, isEnd, out byte[] job, out int line))
+                    while (lines.Count < MaxChunkJobs && parser.TryTake(ref rest, isEnd, out byte[] job, out int line))
                     {
                         lines.Add((job, line));
                     }
 
-                    if (lines.Count == 0 && rest.Length > LineBytesMax)
+                    if (lines.Count == 0 && rest.Length > MaxLineBytes)
                     {
                         body.AdvanceTo(rest.End);
                         throw new ProblemException(Problems.LineInvalid(
-                            $"This job is longer than {LineBytesMax} bytes. Send large bodies one at a time with PUT /enqueue.")
-                            .InLine(json.Line));
+                            $"This job is longer than {MaxLineBytes} bytes. Send large bodies one at a time with PUT /enqueue.")
+                            .AtLine(parser.Line));
                     }
 
-                    body.AdvanceTo(rest.Start, lines.Count == JobsTogetherMax ? rest.Start : rest.End);
+                    body.AdvanceTo(rest.Start, lines.Count == MaxChunkJobs ? rest.Start : rest.End);
                 }
 
-                Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++jobs))];
+                Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++jobCount))];
 
                 // The lanes finish in any order, but the jobs must enter the log in that of their lines.
                 await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                together.AddRange(hashed.Select(SendAsync));
-                return together.Count > 0;
+                inFlight.AddRange(hashed.Select(SendAsync));
+                return inFlight.Count > 0;
             }
 
             // One read rarely has enough long lines to fill the lanes. A client that has announced its length does not wait for
             // an answer before it sends more. A read through a decoder cannot be interrupted without breaking it.
-            bool ReadsAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
+            bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
                 http.Request.ContentLength is not null
-                && body == unread
-                && lines[0].Text.Length is >= MessageLanes.BytesMin and <= ReadAheadLineBytesMax
+                && body == rawBody
+                && lines[0].Text.Length is >= MessageLanes.MinBytes and <= MaxReadAheadLineBytes
                 && lines.Count < 4 * lanes.Lanes
-                && time.GetElapsedTime(firstAt) < ReadAheadTimeMax;
+                && time.GetElapsedTime(firstAt) < ReadAheadTimeout;
 
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {
-                (Job job, ReadOnlyMemory<byte> data) = JsonJobs.Read(text, line, fields, part, options.IterationsMax);
+                (Job job, ReadOnlyMemory<byte> data) = JsonJobs.Parse(text, line, fields, part, options.MaxIterations);
                 job.Digest = (await lanes.AppendAsync(new BodyHasher(), new(data), mayBlock: false)).Finish().ToBytes();
                 return job;
             }
@@ -316,21 +316,21 @@ internal static class BatchEndpoint
 
         void Write(string line)
         {
-            string before = hasAnswers ? ",\n" : "[";
-            answers.Writer.Write(Encoding.UTF8.GetBytes(isArray ? before + line : line + "\n"));
-            hasAnswers = true;
+            string separator = hasOutput ? ",\n" : "[";
+            output.Writer.Write(Encoding.UTF8.GetBytes(isArray ? separator + line : line + "\n"));
+            hasOutput = true;
         }
 
-        async Task FlushAsync() => await answers.Writer.FlushAsync(http.RequestAborted).OrCutAsync(http, options.SilenceMax);
+        async Task FlushAsync() => await output.Writer.FlushAsync(http.RequestAborted).WithIdleTimeout(http, options.IdleTimeout);
 
         async Task<(string Line, int Status)> SendAsync(Task<Job> job)
         {
             try
             {
-                (string id, _) = await cluster.SendAsync(await job, http);
+                (string id, _) = await enqueuer.EnqueueAsync(await job, http);
                 return (JsonSerializer.Serialize(new EnqueuedJob(id), ApiJson.Default.EnqueuedJob), StatusCodes.Status200OK);
             }
-            catch (Exception error) when (ProblemException.Explain(error, http) is { } problem)
+            catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
             {
                 return (problem.ToJson(http.Response), problem.Status);
             }
@@ -338,7 +338,7 @@ internal static class BatchEndpoint
     }
 
     /// <summary>Returns what has arrived when the time is up, which may be nothing new.</summary>
-    private static async ValueTask<ReadResult> ReadWithinAsync(PipeReader body, TimeSpan timeout, TimeProvider time)
+    private static async ValueTask<ReadResult> ReadWithTimeoutAsync(PipeReader body, TimeSpan timeout, TimeProvider time)
     {
         // Timers drop fractions of a millisecond.
         timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
@@ -356,13 +356,13 @@ internal static class BatchEndpoint
     /// <summary>Windows programs save text in UTF-16, with a byte order mark or without.</summary>
     private static async Task<PipeReader> ReadAsUtf8Async(HttpRequest request, NodeOptions options)
     {
-        const int StartBytes = 4;
+        const int PrefixBytes = 4;
         PipeReader body = request.BodyReader;
-        ReadResult read = await body.ReadAtLeastAsync(StartBytes).OrCutAsync(request.HttpContext, options.SilenceMax);
-        byte[] start = read.Buffer.Slice(0, Math.Min(StartBytes, read.Buffer.Length)).ToArray();
+        ReadResult read = await body.ReadAtLeastAsync(PrefixBytes).WithIdleTimeout(request.HttpContext, options.IdleTimeout);
+        byte[] prefix = read.Buffer.Slice(0, Math.Min(PrefixBytes, read.Buffer.Length)).ToArray();
         body.AdvanceTo(read.Buffer.Start);
         _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
-        Encoding encoding = start switch
+        Encoding encoding = prefix switch
         {
             [0xff, 0xfe, 0, 0] or [not 0, 0, 0, 0] => Encoding.UTF32,
             [0xff, 0xfe, ..] or [not 0, 0, ..] => Encoding.Unicode,

@@ -17,29 +17,29 @@ namespace JobNode.Api.Endpoints;
 /// <item>The Idempotency-Key of a finished call is logged, as a pull that found nothing. Its copies change nothing.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeSequencer(IRaftCluster raft, Leadership leadership, Proposer proposer, ReplicatedJobs jobs)
+internal sealed class ChangeSequencer(IRaftCluster raft, RaftNode raftNode, Proposer proposer, ReplicatedJobs jobs)
     : IDisposable
 {
     /// <summary>The header with the fencing token. Nodes up to version 0.9 send none, and are not fenced.</summary>
     public const string FenceHeader = "Jobnode-Fence";
 
-    private readonly SemaphoreSlim _running = new(1);
-    private long _calls;
+    private readonly SemaphoreSlim _mutex = new(1);
+    private long _sequence;
 
-    /// <param name="http">The call, behind <see cref="LeaderCalls.AnswerAtLeaderAsync"/>.</param>
+    /// <param name="http">The call, behind <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
     /// <param name="change">Makes the change with the function that it gets.</param>
     /// <exception cref="LeaderLostException">The call must be repeated at the next leader.</exception>
     public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, Task<IResult>> change)
     {
-        CancellationToken leading = leadership.Token;
-        UInt128 key = Query.Key(http.Request.Headers[JobEndpoints.KeyHeader], $"change {Describe(http.Request)}");
+        CancellationToken leaderToken = raftNode.LeadershipToken;
+        UInt128 key = Query.ParseKey(http.Request.Headers[JobEndpoints.KeyHeader], $"change {KeyScope(http.Request)}");
         http.ThrowIfDisconnected();
         if (!TryAdmit(http))
         {
             return Results.StatusCode(StatusCodes.Status412PreconditionFailed);
         }
 
-        await _running.WaitAsync(http.RequestAborted);
+        await _mutex.WaitAsync(http.RequestAborted);
         try
         {
             // An abandoned call may have left a command in the queue.
@@ -53,43 +53,43 @@ internal sealed class ChangeSequencer(IRaftCluster raft, Leadership leadership, 
             IResult result = await change(async command => (await ProposeAsync([command]))[0]);
             if (key != 0)
             {
-                ByteString unique = key.ToBytes();
-                await ProposeAsync([new Command { Pull = new Pull { Key = unique, BatchKey = unique, Top = 1 } }]);
+                ByteString keyBytes = key.ToBytes();
+                await ProposeAsync([new Command { Pull = new Pull { Key = keyBytes, BatchKey = keyBytes, Top = 1 } }]);
             }
 
             return result;
         }
         finally
         {
-            _running.Release();
+            _mutex.Release();
         }
 
-        Task<IReadOnlyList<Outcome>> ProposeAsync(Command[] commands) => leading.IsCancellationRequested
+        Task<IReadOnlyList<Outcome>> ProposeAsync(Command[] commands) => leaderToken.IsCancellationRequested
             ? throw new LeaderLostException(mayBeLogged: false)
             : proposer.ProposeAsync(commands, http.RequestAborted);
     }
 
-    public void Dispose() => _running.Dispose();
+    public void Dispose() => _mutex.Dispose();
 
     /// <summary>The same key may be used for different calls.</summary>
-    private static string Describe(HttpRequest request) => $"{request.Path}{request.QueryString}";
+    private static string KeyScope(HttpRequest request) => $"{request.Path}{request.QueryString}";
 
     private bool TryAdmit(HttpContext http)
     {
-        string? fence = Caller.Of(http).IsPassedOn ? http.Request.Headers[FenceHeader] : default;
+        string? fence = Caller.Of(http).IsForwarded ? http.Request.Headers[FenceHeader] : default;
         if (fence is null)
         {
-            Interlocked.Increment(ref _calls);
+            Interlocked.Increment(ref _sequence);
             return true;
         }
 
-        long calls = Interlocked.Read(ref _calls);
-        if (fence == $"{raft.Term}.{calls}" && Interlocked.CompareExchange(ref _calls, calls + 1, calls) == calls)
+        long sequence = Interlocked.Read(ref _sequence);
+        if (fence == $"{raft.Term}.{sequence}" && Interlocked.CompareExchange(ref _sequence, sequence + 1, sequence) == sequence)
         {
             return true;
         }
 
-        http.Response.Headers[FenceHeader] = $"{raft.Term}.{Interlocked.Read(ref _calls)}";
+        http.Response.Headers[FenceHeader] = $"{raft.Term}.{Interlocked.Read(ref _sequence)}";
         return false;
     }
 }

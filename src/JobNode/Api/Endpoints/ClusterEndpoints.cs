@@ -27,7 +27,7 @@ internal static class ClusterEndpoints
     public static void MapCluster(this IEndpointRouteBuilder routes)
     {
         routes.MapGet("/status", async (HttpContext http, StatusView status) =>
-                new JsonAnswer(await status.DescribeAllAsync(http.RequestAborted)))
+                new JsonResponse(await status.DescribeAllAsync(http.RequestAborted)))
             .WithName("ReadStatus")
             .WithSummary("Read the state of this node, the cluster and the queue")
             .Produces<ClusterStatus>();
@@ -37,56 +37,56 @@ internal static class ClusterEndpoints
             .Produces<string>(contentType: "text/plain");
         routes.MapGet("/readyz", (StatusView status) => status.Describe().Node is { State: "ready" }
                 ? Results.Text("ready\n")
-                : Problems.NotReady(status.WhyNotReady))
+                : Problems.NotReady(status.NotReadyReason))
             .AllowAnonymous()
             .WithName("CheckReady")
             .WithSummary("Check that this node can accept jobs")
             .Produces<string>(contentType: "text/plain");
-        routes.MapOldCalls();
-        routes.MapPost("/drain", DrainAsync).RequireScope("admin")
+        routes.MapLegacy();
+        routes.MapPost("/drain", Drain).RequireScope("admin")
             .WithName("Drain")
             .WithSummary("Stop this node gracefully")
             .WithDescription("It hands over its work and stops. With leave=true, it also gives up its vote.")
             .Produces<Done>();
 
-        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
-        routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer changes, EventLog log) =>
-                changes.RunAsync(http, propose => ReleaseAsync(http, id, propose, log)))
+        LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
+        routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer sequencer, EventLog log) =>
+                sequencer.RunAsync(http, propose => ReleaseAsync(http, id, propose, log)))
             .RequireScope("admin")
-            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReleaseMember")
             .WithSummary("End a node's quarantine")
             .Produces<Done>();
         routes.MapDelete("/members/{id}", RemoveAsync).RequireScope("admin")
-            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("RemoveMember")
             .WithSummary("Remove a voter that will not come back")
             .Produces<Done>();
         routes.MapPost("/transfer", TransferAsync).RequireScope("admin")
-            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("TransferLeadership")
             .WithSummary("Transfer leadership to another voter")
             .Produces<Done>();
         routes.MapGet("/backup", BackUp).RequireScope("admin")
-            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("BackUp")
             .WithSummary("Download a backup of the current state");
     }
 
-    private static JsonAnswer Answer(string detail) => new(new Done(detail));
+    private static JsonResponse Ok(string detail) => new(new Done(detail));
 
-    private static JsonAnswer DrainAsync(
-        HttpContext http, string? leave, NodeCondition condition, NodeAddress self, NodeLife life)
+    private static JsonResponse Drain(
+        HttpContext http, string? leave, NodeHealth health, NodeAddress self, NodeLifetime lifetime)
     {
-        bool isForGood = false;
-        if (leave is not null && !Values.TryReadSwitch(leave, out isForGood))
+        bool isLeaving = false;
+        if (leave is not null && !InputParser.TryParseBool(leave, out isLeaving))
         {
             throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
         }
 
-        condition.IsLeaving = isForGood;
-        life.End($"{Caller.Of(http).Name} drained this node{(condition.IsLeaving ? " for good" : "")}");
-        return Answer($"{self.Api} is handing over its work and will then stop.");
+        health.IsLeaving = isLeaving;
+        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(health.IsLeaving ? " for good" : "")}");
+        return Ok($"{self.Api} is handing over its work and will then stop.");
     }
 
     private static async Task<IResult> ReleaseAsync(
@@ -95,23 +95,23 @@ internal static class ClusterEndpoints
         Outcome outcome = await propose(new Command { Release = id });
         if (outcome.Code != Code.Ok)
         {
-            return Answer($"{id} is not in quarantine.");
+            return Ok($"{id} is not in quarantine.");
         }
 
         log.Add(http, $"ended the quarantine of {id}", id);
-        return Answer($"{id} gets work again.");
+        return Ok($"{id} gets work again.");
     }
 
     private static async Task<IResult> RemoveAsync(
-        HttpContext http, string id, IRaftHttpCluster raft, Roster roster, WorkDesk desk, EventLog log)
+        HttpContext http, string id, IRaftHttpCluster raft, ClusterMonitor monitor, SchedulerService scheduler, EventLog log)
     {
-        KnownNode? node = roster.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
+        NodeInfo? node = monitor.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
         if (node is null)
         {
             return Problems.MemberUnknown(id);
         }
 
-        if (!node.IsSilent)
+        if (!node.IsUnreachable)
         {
             return Problems.MembershipRefused(
                 $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
@@ -122,36 +122,36 @@ internal static class ClusterEndpoints
             await raft.RemoveMemberAsync(voter, http.RequestAborted);
         }
 
-        desk.Forget(VoterName.Of(node.Member));
+        scheduler.Forget(VoterName.Of(node.Member));
 
         log.Add(http, $"removed {node.Member.Address}", node.Member.Id);
-        return Answer($"{node.Member.Address} is no longer a member.");
+        return Ok($"{node.Member.Address} is no longer a member.");
     }
 
     private static async Task<IResult> TransferAsync(
-        HttpContext http, string? to, StatusView view, Handover handover, EventLog log)
+        HttpContext http, string? to, StatusView view, LeadershipTransfer transfer, EventLog log)
     {
         IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
-        MemberStatus? wanted = to is null ? null
+        MemberStatus? target = to is null ? null
             : nodes.FirstOrDefault(node => node.Id == to || node.Address == to || node.ApiAddress == to);
-        if (to is not null && wanted is null)
+        if (to is not null && target is null)
         {
             return Problems.MemberUnknown(to);
         }
 
-        if (wanted is { Role: "leader" })
+        if (target is { Role: "leader" })
         {
-            return Answer($"{Verdict.NameOf(wanted)} is already the leader.");
+            return Ok($"{Verdict.NameOf(target)} is already the leader.");
         }
 
         MemberStatus[] voters = [.. nodes.Where(node => node.Role == "voter")];
-        if (WhyNobodyCanLead(wanted is null ? voters : [wanted]) is { } obstacle)
+        if (FindTransferBlocker(target is null ? voters : [target]) is { } reason)
         {
-            return Problems.MembershipRefused(obstacle);
+            return Problems.MembershipRefused(reason);
         }
 
-        string? address = await handover.TransferAsync(
-            wanted is null ? null : voters.Where(node => node != wanted).Select(node => node.Address));
+        string? address = await transfer.TransferAsync(
+            target is null ? null : voters.Where(node => node != target).Select(node => node.Address));
         if (nodes.FirstOrDefault(node => node.Address == address) is not { } next)
         {
             return Problems.MembershipRefused(
@@ -160,13 +160,13 @@ internal static class ClusterEndpoints
 
         string name = Verdict.NameOf(next);
         log.Add(http, $"transferred leadership to {name}", next.Id);
-        return wanted is null || next == wanted
-            ? Answer($"{name} is the leader now.")
-            : Problems.MembershipRefused($"{name} is the leader now, because {Verdict.NameOf(wanted)} was too slow. Try again.");
+        return target is null || next == target
+            ? Ok($"{name} is the leader now.")
+            : Problems.MembershipRefused($"{name} is the leader now, because {Verdict.NameOf(target)} was too slow. Try again.");
     }
 
     /// <summary>Returns null if one of these nodes can take over from the leader.</summary>
-    internal static string? WhyNobodyCanLead(IEnumerable<MemberStatus> candidates)
+    internal static string? FindTransferBlocker(IEnumerable<MemberStatus> candidates)
     {
         (string Name, string? Reason)[] nodes = [.. candidates.Select(node => (Verdict.NameOf(node), node switch
         {
@@ -196,6 +196,6 @@ internal static class ClusterEndpoints
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 
-        Task WriteAsync(Stream stream) => OwnThread.RunAsync(() => state.Write(stream));
+        Task WriteAsync(Stream stream) => DedicatedThread.RunAsync(() => state.Write(stream));
     }
 }

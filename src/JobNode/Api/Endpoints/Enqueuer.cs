@@ -11,42 +11,42 @@ using JobNode.Settings;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>Sends jobs whose bodies have been hashed to the leader.</summary>
-internal sealed class Enqueuer(CommandRouter cluster, Roster roster, NodeOptions options, TimeProvider time)
+internal sealed class Enqueuer(CommandRouter router, ClusterMonitor monitor, NodeOptions options, TimeProvider time)
 {
     /// <summary>Returns the job's id, or that of the earlier job with the same key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<(string Id, bool IsKnown)> SendAsync(Job job, HttpContext http)
+    public async ValueTask<(string Id, bool IsDuplicate)> EnqueueAsync(Job job, HttpContext http)
     {
         var id = JobId.Create(time.GetUtcNow());
         job.Id = id.ToBytes();
         job.BatchKey = Query.BatchKey(job.Batch).ToBytes();
-        job.Key = OldSpellings.KeyFor(roster, job.Key, job.OldKeys);
+        job.Key = LegacySpellings.CompatibleKey(monitor, job.Key, job.OldKeys);
         (string name, string batch) =
-            (Query.Shorten(job.Name, Limits.OldNameBytesMax), Query.Shorten(job.Batch, Limits.OldNameBytesMax));
+            (Query.Truncate(job.Name, Limits.MaxLegacyNameBytes), Query.Truncate(job.Batch, Limits.MaxLegacyNameBytes));
         if (name != job.Name || batch != job.Batch)
         {
-            await roster.AwaitReportAsync(http);
-            (job.Name, job.Batch) = roster.Allows(LogProtocol.LongNames) ? (job.Name, job.Batch) : (name, batch);
+            await monitor.WaitForReportAsync(http);
+            (job.Name, job.Batch) = monitor.Allows(LogProtocol.LongNames) ? (job.Name, job.Batch) : (name, batch);
         }
 
         if (job.HasProof)
         {
-            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
+            await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
         }
 
         Caller caller = Caller.Of(http);
         job.Client = (uint)caller.Client;
         job.ClientName = caller.Name;
-        job.Overtakes = caller.MayOvertake && job.Priority > 0;
-        job.ClientJobsMax = (uint)(options.ClientJobsMax ?? Math.Max(1, options.JobsMax / 2));
-        Outcome outcome = await cluster.SendAsync(
+        job.Overtakes = caller.HasGlobalPriority && job.Priority > 0;
+        job.ClientJobsMax = (uint)(options.MaxClientJobs ?? Math.Max(1, options.MaxJobs / 2));
+        Outcome outcome = await router.SendAsync(
             job.HasProof ? new Command { EnqueueWithProof = job } : new Command { Enqueue = job }, http.RequestAborted);
         return outcome.Code switch
         {
             Code.KeyReused => throw new ProblemException(Problems.IdempotencyKeyReused()),
             Code.TooManyBatches => throw new ProblemException(Problems.TooManyBatches()),
             Code.QueueFull => throw new ProblemException(Problems.QueueFull()),
-            Code.ClientFull => throw new ProblemException(Problems.TooManyJobs((int)job.ClientJobsMax, isOfClient: true)),
+            Code.ClientFull => throw new ProblemException(Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true)),
             Code.Duplicate when outcome.Id != job.Id => (JobId.From(outcome.Id).ToString(), true),
             _ => (id.ToString(), false),
         };

@@ -42,34 +42,34 @@ internal static class EventsEndpoint
     private static async Task<IResult> ReadAsync(
         HttpContext http,
         string? last,
-        Logbook logbook,
-        LogbookKeeper keeper,
+        EventHistory history,
+        EventHistorySync sync,
         StatusView view,
         TimeProvider time,
-        IHostApplicationLifetime node)
+        IHostApplicationLifetime lifetime)
     {
-        if (OldCalls.WantsStatusStream(http.Request))
+        if (LegacyEndpoints.WantsStatusStream(http.Request))
         {
-            await OldCalls.FollowStatusAsync(http, view, node);
+            await LegacyEndpoints.StreamStatusAsync(http, view, lifetime);
             return Results.Empty;
         }
 
         string? hint = null;
-        TimeSpan length = TimeSpan.Zero;
-        if (last is not null && !Values.TryReadTime(last, needsUnit: true, out length, out hint))
+        TimeSpan window = TimeSpan.Zero;
+        if (last is not null && !InputParser.TryParseDuration(last, needsUnit: true, out window, out hint))
         {
             throw new ProblemException(Problems.ParameterInvalid(
                 $"\"last\" is '{last}', but {(hint is null ? "" : hint + "; ")}it must be a time such as 30m, 12h or 7d."));
         }
 
-        await keeper.ShareAsync(isWhole: true, http.RequestAborted);
-        LogbookPages pages = logbook.Read(
-            last is null ? 0 : (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - length.TotalMilliseconds));
-        return new JsonAnswer(new PastDay(
-            [.. pages.Events.Select(happened => new EventView(
-                Query.Iso(happened.TimeMs), happened.Kind, happened.Node, happened.Text, happened.SeenBy))],
+        await sync.SyncAsync(isFull: true, http.RequestAborted);
+        EventHistoryData pages = history.Read(
+            last is null ? 0 : (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - window.TotalMilliseconds));
+        return new JsonResponse(new PastDay(
+            [.. pages.Events.Select(entry => new EventView(
+                Query.ToIso(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy))],
             [.. pages.Minutes.Select(minute => new MinuteView(
-                Query.Iso(minute.Minute * 60_000),
+                Query.ToIso(minute.Minute * 60_000),
                 (long)minute.Pending,
                 (long)minute.Running,
                 (long)minute.Completed,

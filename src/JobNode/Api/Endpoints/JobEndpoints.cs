@@ -27,43 +27,43 @@ internal static class JobEndpoints
             .WithSummary("Send a job")
             .WithDescription("Answers once a majority of the voters has the job on disk. The body is hashed as it streams in.")
             .Produces<EnqueuedJob>();
-        routes.MapDelete("/jobs/{id}", CancelAsync).RequireScope("enqueue", ofToken: true)
+        routes.MapDelete("/jobs/{id}", CancelAsync).RequireScope("enqueue", needsToken: true)
             .WithName("CancelJob")
             .WithSummary("Cancel a job")
             .Produces<CancelledJob>();
 
-        LeaderCalls leader = routes.ServiceProvider.GetRequiredService<LeaderCalls>();
-        routes.MapDelete("/batches/{name}", (HttpContext http, string name, ChangeSequencer changes, EventLog log) =>
-                changes.RunAsync(http, propose => CancelBatchAsync(http, propose, log)))
-            .RequireScope("enqueue", ofToken: true)
-            .AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
+        routes.MapDelete("/batches/{name}", (HttpContext http, string name, ChangeSequencer sequencer, EventLog log) =>
+                sequencer.RunAsync(http, propose => CancelBatchAsync(http, propose, log)))
+            .RequireScope("enqueue", needsToken: true)
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("CancelBatch")
             .WithSummary("Cancel the unfinished jobs of a batch")
             .Produces<Done>();
 
-        routes.MapGet("/jobs", ListAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/jobs", ListAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListJobs")
             .WithSummary("List jobs")
             .Produces<JobPage>();
-        routes.MapGet("/batches", ListBatchesAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/batches", ListBatchesAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
             .Produces<List<BatchView>>();
-        routes.MapGet("/clients", ListClients).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/clients", ListClients).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListClients")
             .WithSummary("List clients with jobs")
             .WithDescription("Those with unfinished jobs, or with results that nobody has pulled.")
             .Produces<List<ClientView>>();
-        routes.MapGet("/jobs/{id}", GetAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/jobs/{id}", GetAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadJob")
             .WithSummary("Read a job")
             .WithDescription("Instead of an id, \"key:\" followed by the Idempotency-Key of the enqueue also works.")
             .Produces<JobView>();
-        routes.MapGet("/jobs/{id}/history", JobHistory.ReadAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/jobs/{id}/history", JobHistory.ReadAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadHistory")
             .WithSummary("Read what has happened to a job")
             .Produces<List<PastStep>>();
-        routes.MapGet("/jobs/{id}/proof", ReadProofAsync).AddEndpointFilter(leader.AnswerAtLeaderAsync)
+        routes.MapGet("/jobs/{id}/proof", GetProof).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadProof")
             .WithSummary("Read the proof of a result")
             .WithDescription("For jobs that were sent with proof=true: a line for each checkpoint, with its position and digest.")
@@ -79,8 +79,8 @@ internal static class JobEndpoints
         string? batch,
         [FromHeader(Name = KeyHeader)] string? key,
         string? proof,
-        [FromServices] Enqueuer cluster,
-        [FromServices] Admission admission,
+        [FromServices] Enqueuer enqueuer,
+        [FromServices] Backpressure backpressure,
         [FromServices] MessageLanes lanes,
         [FromServices] NodeOptions options)
     {
@@ -93,92 +93,92 @@ internal static class JobEndpoints
             Key = key,
             Proof = proof,
         };
-        bool mayHaveFields = http.Request.IsForm() || http.Request.MayBeFields();
-        Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.IterationsMax);
-        admission.CheckSingleJob();
-        http.Request.Decode();
+        bool mayHaveFields = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
+        Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
+        backpressure.CheckSingleJob();
+        http.Request.Decompress();
         (Digest512 digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
-        job = mayHaveFields ? fields.ToJob(options.IterationsMax) : job;
+        job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
         job.Digest = digest.ToBytes();
-        job.Name = fields.Name is null ? Query.FileName(file) : job.Name;
-        (string id, bool isKnown) = await cluster.SendAsync(job, http);
-        if (isKnown)
+        job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
+        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, http);
+        if (isDuplicate)
         {
             http.Response.Headers[ReplayedHeader] = "true";
         }
 
         return Query.WantsText(http.Request)
             ? Results.Text(id + "\n")
-            : new JsonAnswer(new EnqueuedJob(id));
+            : new JsonResponse(new EnqueuedJob(id));
     }
 
-    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter cluster)
+    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router)
     {
-        JobId job = Query.Job(id);
-        Outcome outcome = await cluster.SendAsync(new Command { Cancel = job.ToBytes() }, http.RequestAborted);
+        JobId job = Query.ParseJobId(id);
+        Outcome outcome = await router.SendAsync(new Command { Cancel = job.ToBytes() }, http.RequestAborted);
         return outcome.Code switch
         {
             Code.UnknownJob => Problems.JobUnknown(id),
             Code.AlreadyFinished => Problems.AlreadyFinished(id),
-            _ => new JsonAnswer(new CancelledJob(job.ToString(), "cancelled", $"Job {id} was cancelled.")),
+            _ => new JsonResponse(new CancelledJob(job.ToString(), "cancelled", $"Job {id} was cancelled.")),
         };
     }
 
     private static async Task<IResult> CancelBatchAsync(HttpContext http, Func<Command, Task<Outcome>> propose, EventLog log)
     {
-        string name = Query.EndOfPath(http);
+        string name = Query.LastPathSegment(http);
         long cancelled = 0;
-        bool isKnown = false;
-        foreach (UInt128 key in OldSpellings.OfBatch(name))
+        bool exists = false;
+        foreach (UInt128 key in LegacySpellings.BatchKeys(name))
         {
-            var command = new Command { CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.PullTopMax } };
+            var command = new Command { CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.MaxJobsPerCommand } };
             Outcome outcome;
             do
             {
                 outcome = await propose(command);
                 cancelled += outcome.Changed;
-                isKnown |= outcome.Code != Code.UnknownBatch;
+                exists |= outcome.Code != Code.UnknownBatch;
             }
-            while (outcome.Changed == Limits.PullTopMax);
+            while (outcome.Changed == Limits.MaxJobsPerCommand);
         }
 
-        if (!isKnown)
+        if (!exists)
         {
             return Problems.BatchUnknown();
         }
 
-        string jobs = $"{Figures.Count(cancelled, "job")} of batch {name}";
+        string jobs = $"{HumanFormat.Count(cancelled, "job")} of batch {name}";
         log.Add(http, $"cancelled {jobs}");
-        return new JsonAnswer(new Done($"{jobs} cancelled."));
+        return new JsonResponse(new Done($"{jobs} cancelled."));
     }
 
-    private static async Task<JsonAnswer> ListBatchesAsync(
-        HttpContext http, ReplicatedJobs jobs, WorkDesk desk, Forecaster forecaster)
+    private static async Task<JsonResponse> ListBatchesAsync(
+        HttpContext http, ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta)
     {
-        IReadOnlyCollection<(JobId, double)> news =
-            await desk.AskAsync(dispatcher => dispatcher.SinceCheckpoints(), http.RequestAborted) ?? [];
-        (Dictionary<UInt128, double> sinceCheckpoints, int end) = jobs.Read(
-            tables => (tables.SumByBatch(news), tables.Labels.Batches.SlotsEnd));
+        IReadOnlyCollection<(JobId, double)> unsaved =
+            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), http.RequestAborted) ?? [];
+        (Dictionary<UInt128, double> unsavedByBatch, int end) = jobs.Read(
+            tables => (tables.SumByBatch(unsaved), tables.Labels.Batches.SlotCount));
         var parts = new List<(BatchView View, double Done, double Iterations)>();
-        for (int slot = 0; slot < end; slot += JobViews.BatchesPerRead)
+        for (int slot = 0; slot < end; slot += JobQueries.BatchesPerRead)
         {
-            await LetOthersReadAsync(isFirst: slot == 0, http);
-            parts.AddRange(jobs.Read(tables => tables.ReadBatches(slot, sinceCheckpoints).ConvertAll(found => (
+            await YieldLockAsync(isFirst: slot == 0, http);
+            parts.AddRange(jobs.Read(tables => tables.ReadBatches(slot, unsavedByBatch).ConvertAll(found => (
                 new BatchView(
-                    found.Record.Name.ToString(found.Record.NameRest),
+                    found.Record.Name.ToString(found.Record.NameOverflow),
                     found.Batch[JobState.Pending],
                     found.Batch[JobState.Completed],
                     found.Batch[JobState.Pulled],
                     found.Batch[JobState.Cancelled],
                     Progress: 1,
                     found.Batch.Paused,
-                    tables.NameClient(found.Batch),
-                    found.Batch[JobState.Pending] == 0 ? null : forecaster.OfBatch(found.Record.Key)),
+                    tables.ClientNameOf(found.Batch),
+                    found.Batch[JobState.Pending] == 0 ? null : eta.OfBatch(found.Record.Key)),
                 found.Done,
                 (double)found.Batch.Iterations))));
         }
 
-        return new JsonAnswer(parts.GroupBy(part => OldSpellings.ShownBatch(part.View.Name))
+        return new JsonResponse(parts.GroupBy(part => LegacySpellings.DisplayName(part.View.Name))
             .Select(batch => new BatchView(
                 batch.Key,
                 batch.Sum(part => part.View.Pending),
@@ -194,19 +194,19 @@ internal static class JobEndpoints
             .ToList());
     }
 
-    private static JsonAnswer ListClients(ReplicatedJobs jobs, Forecaster forecaster) => new(
+    private static JsonResponse ListClients(ReplicatedJobs jobs, EtaService eta) => new(
         jobs.Read(tables => tables.ReadClients()).ConvertAll(client => new ClientView(
             client.Name,
             client.Pending,
             client.Completed,
-            client.Pending == 0 ? null : forecaster.OfClient(client.Number))));
+            client.Pending == 0 ? null : eta.OfClient(client.Number))));
 
     /// <summary>Waits between the parts of a long answer, because a thread that takes a lock again at once mostly gets it before
     /// those that wait for it.</summary>
-    private static Task LetOthersReadAsync(bool isFirst, HttpContext http) =>
+    private static Task YieldLockAsync(bool isFirst, HttpContext http) =>
         isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);
 
-    private static async Task<JsonAnswer> ListAsync(
+    private static async Task<JsonResponse> ListAsync(
         HttpContext http,
         string? state,
         string? batch,
@@ -216,11 +216,11 @@ internal static class JobEndpoints
         string? client,
         string? order,
         ReplicatedJobs jobs,
-        WorkDesk desk,
-        Forecaster forecaster)
+        SchedulerService scheduler,
+        EtaService eta)
     {
-        const int LooksMax = 1_000_000;
-        int count = Query.PageLength(limit);
+        const int MaxScanned = 1_000_000;
+        int count = Query.ParseLimit(limit);
         var from = default(PageCursor);
         if (cursor is not null && !PageCursor.TryParse(cursor, out from))
         {
@@ -229,21 +229,21 @@ internal static class JobEndpoints
         }
 
         var selection = new Selection { State = state, Batch = batch, Search = search, Client = client };
-        JobReader reader = await selection.OpenAsync(jobs, desk, order, http.RequestAborted);
-        var found = new List<NamedJob>();
+        JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
+        var found = new List<LabeledJob>();
         PageCursor? next = cursor is null ? reader.Start : from;
-        for (int looks = 0; next is not null && found.Count < count && looks < LooksMax; looks += JobPages.LooksMax)
+        for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
         {
-            await LetOthersReadAsync(isFirst: looks == 0, http);
+            await YieldLockAsync(isFirst: scanned == 0, http);
             next = jobs.Read(tables =>
             {
-                (List<JobRecord> page, PageCursor? following) = reader.Read(tables, count - found.Count, next.Value);
-                found.AddRange(page.Select(job => NameJob(tables, job)));
-                return following;
+                (List<JobRecord> page, PageCursor? nextCursor) = reader.Read(tables, count - found.Count, next.Value);
+                found.AddRange(page.Select(job => WithLabels(tables, job)));
+                return nextCursor;
             });
         }
 
-        return new JsonAnswer(new JobPage(await ViewAsync(found, desk, forecaster, http.RequestAborted), next?.ToString()));
+        return new JsonResponse(new JobPage(await ToViewsAsync(found, scheduler, eta, http.RequestAborted), next?.ToString()));
     }
 
     private static async Task<IResult> GetAsync(
@@ -252,40 +252,40 @@ internal static class JobEndpoints
         string? wait,
         ReplicatedJobs jobs,
         JobWaiters waiters,
-        WorkDesk desk,
-        Forecaster forecaster)
+        SchedulerService scheduler,
+        EtaService eta)
     {
         const string KeyPrefix = "key:";
-        TimeSpan patience = Query.Wait(wait);
+        TimeSpan timeout = Query.ParseWait(wait);
         JobId job;
         if (id.StartsWith(KeyPrefix, StringComparison.OrdinalIgnoreCase))
         {
-            string text = Query.EndOfPath(http)[KeyPrefix.Length..];
+            string text = Query.LastPathSegment(http)[KeyPrefix.Length..];
 
             // Refuses a key that is too long.
-            _ = Query.Key(text, "enqueue");
-            job = new JobId(jobs.Read(tables => OldSpellings.OfKey(text, "enqueue")
+            _ = Query.ParseKey(text, "enqueue");
+            job = new JobId(jobs.Read(tables => LegacySpellings.KeyVariants(text, "enqueue")
                 .Select(key => tables.FindByKey(key.ToUInt128())).FirstOrDefault(known => known is not null))?.Id ?? 0);
         }
         else
         {
-            job = Query.Job(id);
+            job = Query.ParseJobId(id);
         }
 
-        if (patience > TimeSpan.Zero)
+        if (timeout > TimeSpan.Zero)
         {
-            await waiters.WaitAsync(job, patience, http.RequestAborted);
+            await waiters.WaitAsync(job, timeout, http.RequestAborted);
         }
 
-        NamedJob? found = jobs.Read(tables => tables.Find(job) is { } record ? NameJob(tables, record) : null);
+        LabeledJob? found = jobs.Read(tables => tables.Find(job) is { } record ? WithLabels(tables, record) : null);
         return found is not null
-            ? new JsonAnswer((await ViewAsync([found], desk, forecaster, http.RequestAborted))[0])
+            ? new JsonResponse((await ToViewsAsync([found], scheduler, eta, http.RequestAborted))[0])
             : Problems.JobUnknown(id);
     }
 
-    private static IResult ReadProofAsync(string id, ReplicatedJobs jobs)
+    private static IResult GetProof(string id, ReplicatedJobs jobs)
     {
-        JobId job = Query.Job(id);
+        JobId job = Query.ParseJobId(id);
         return jobs.Read<IResult>(tables => tables.Find(job) switch
         {
             null => Problems.JobUnknown(id),
@@ -296,24 +296,24 @@ internal static class JobEndpoints
         });
     }
 
-    private static NamedJob NameJob(JobTables tables, in JobRecord job) =>
-        new(job, tables.FindLabel(job.Id), tables.NameClient(job));
+    private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
+        new(job, tables.FindLabel(job.Id), tables.ClientNameOf(job));
 
-    private static async Task<List<JobView>> ViewAsync(
-        List<NamedJob> jobs, WorkDesk desk, Forecaster forecaster, CancellationToken token)
+    private static async Task<List<JobView>> ToViewsAsync(
+        List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)
     {
         JobId[] pending = [.. jobs.Where(job => job.Job.State == JobState.Pending).Select(job => new JobId(job.Job.Id))];
         Dictionary<JobId, JobProgress> progress = pending.Length == 0 ? []
-            : await desk.AskAsync(dispatcher => dispatcher.FindProgress(pending), token) ?? [];
+            : await scheduler.QueryAsync(dispatcher => dispatcher.FindProgress(pending), token) ?? [];
         return jobs.ConvertAll(job => View(
             job,
             progress.TryGetValue(new JobId(job.Job.Id), out JobProgress running) ? running : null,
-            job.Job is { State: JobState.Pending, IsPaused: false } ? forecaster.OfJob(job.Job) : Times.Unknown));
+            job.Job is { State: JobState.Pending, IsPaused: false } ? eta.OfJob(job.Job) : JobEta.Unknown));
     }
 
-    private static JobView View(NamedJob named, JobProgress? running, Times times)
+    private static JobView View(LabeledJob labeled, JobProgress? running, JobEta estimate)
     {
-        (JobRecord job, JobLabel label, string? client) = named;
+        (JobRecord job, JobLabel label, string? client) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? job.State.ToString().ToLowerInvariant() : "running";
 
@@ -323,19 +323,19 @@ internal static class JobEndpoints
             job.Iterations,
             done,
             (double)done / job.Iterations,
-            times.SecondsToEnd,
+            estimate.SecondsToEnd,
             job.Priority,
-            Query.Iso(job.EnqueuedMs),
-            job.FinishedMs == 0 ? null : Query.Iso(job.FinishedMs),
+            Query.ToIso(job.EnqueuedMs),
+            job.FinishedMs == 0 ? null : Query.ToIso(job.FinishedMs),
             job.State is JobState.Completed or JobState.Pulled ? job.Digest.ToString() : null,
             label.Name.Length == 0 ? null : label.Name,
-            label.Batch.Length == 0 ? null : OldSpellings.ShownBatch(label.Batch),
+            label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch),
             client,
             running?.Node,
             job.IsPaused,
-            running is null ? times.SecondsToStart : null);
+            running is null ? estimate.SecondsToStart : null);
     }
 
     /// <summary>A job, and the names of the client that sent it; empty if unknown.</summary>
-    private sealed record NamedJob(JobRecord Job, JobLabel Label, string? Client);
+    private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client);
 }

@@ -9,20 +9,20 @@ namespace JobNode.Api.Endpoints;
 /// <summary>Tells what has happened to a job, as far as the cluster still knows.</summary>
 internal static class JobHistory
 {
-    public static async Task<IResult> ReadAsync(HttpContext http, string id, ReplicatedJobs jobs, WorkDesk desk)
+    public static async Task<IResult> ReadAsync(HttpContext http, string id, ReplicatedJobs jobs, SchedulerService scheduler)
     {
-        JobId job = Query.Job(id);
-        IReadOnlyList<(long TimeMs, string Node)> stops =
-            await desk.AskAsync(dispatcher => dispatcher.Stops.Of(job), http.RequestAborted) ?? [];
-        return jobs.Read(tables => tables.Find(job) is { } record ? Tell(tables, record, stops) : null) is { } steps
-            ? new JsonAnswer(steps)
+        JobId job = Query.ParseJobId(id);
+        IReadOnlyList<(long TimeMs, string Node)> assignments =
+            await scheduler.QueryAsync(dispatcher => dispatcher.History.Of(job), http.RequestAborted) ?? [];
+        return jobs.Read(tables => tables.Find(job) is { } record ? BuildSteps(tables, record, assignments) : null) is { } steps
+            ? new JsonResponse(steps)
             : Problems.JobUnknown(id);
     }
 
-    private static List<PastStep> Tell(JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> stops)
+    private static List<PastStep> BuildSteps(JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
-        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Sent{By(tables.NameClient(job))}") };
-        steps.AddRange(stops.Select(stop => Step(stop.TimeMs, $"Given to {stop.Node}")));
+        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Sent{By(tables.ClientNameOf(job))}") };
+        steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Given to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
             steps.Add(Step(job.FinishedMs, job.State == JobState.Cancelled ? "Cancelled" : "Finished"));
@@ -30,7 +30,7 @@ internal static class JobHistory
 
         if (tables.FindPull(job) is { } pull)
         {
-            string? client = tables.NameClient(pull);
+            string? client = tables.ClientNameOf(pull);
             steps.Add(Step(pull.TimeMs, pull.Kind == PullKind.Leased
                 ? $"Returns to the queue, unless {client ?? "its consumer"} acknowledges it"
                 : $"Pulled{By(client)}"));
@@ -41,5 +41,5 @@ internal static class JobHistory
 
     private static string By(string? client) => client is null ? "" : $" by {client}";
 
-    private static PastStep Step(long timeMs, string text) => new(Query.Iso(timeMs), text);
+    private static PastStep Step(long timeMs, string text) => new(Query.ToIso(timeMs), text);
 }

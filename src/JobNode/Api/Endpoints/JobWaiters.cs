@@ -8,56 +8,56 @@ namespace JobNode.Api.Endpoints;
 /// <summary>Lets calls at the leader wait until a job is finished.</summary>
 internal sealed class JobWaiters
 {
-    private readonly Lock _gate = new();
-    private readonly Dictionary<JobId, List<TaskCompletionSource>> _waiting = [];
+    private readonly Lock _lock = new();
+    private readonly Dictionary<JobId, List<TaskCompletionSource>> _waiters = [];
     private readonly ReplicatedJobs _jobs;
-    private readonly IHostApplicationLifetime _node;
+    private readonly IHostApplicationLifetime _lifetime;
     private readonly TimeProvider _time;
 
-    public JobWaiters(ReplicatedJobs jobs, IHostApplicationLifetime node, TimeProvider time)
+    public JobWaiters(ReplicatedJobs jobs, IHostApplicationLifetime lifetime, TimeProvider time)
     {
-        (_jobs, _node, _time) = (jobs, node, time);
-        jobs.Changed += Note;
+        (_jobs, _lifetime, _time) = (jobs, lifetime, time);
+        jobs.Changed += OnJobsChanged;
     }
 
     /// <summary>Number of jobs that calls are waiting for.</summary>
-    public int Count => _waiting.Count;
+    public int Count => _waiters.Count;
 
     /// <summary>Waits until the job is finished, the time is up, the client has gone or this node stops.</summary>
-    public async Task WaitAsync(JobId id, TimeSpan patience, CancellationToken gone)
+    public async Task WaitAsync(JobId id, TimeSpan timeout, CancellationToken token)
     {
-        using var end = new TimeLimit(patience, _time, gone, _node.ApplicationStopping);
+        using var cts = new TimeoutTokenSource(timeout, _time, token, _lifetime.ApplicationStopping);
         var finished = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (_gate)
+        lock (_lock)
         {
-            if (!_waiting.TryGetValue(id, out List<TaskCompletionSource>? others))
+            if (!_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters))
             {
-                _waiting.Add(id, others = []);
+                _waiters.Add(id, waiters = []);
             }
 
-            others.Add(finished);
+            waiters.Add(finished);
         }
 
         // Check only after registering, so that the job cannot finish unnoticed in between.
         if (_jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending })
         {
-            await finished.Task.WaitAsync(end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await finished.Task.WaitAsync(cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        lock (_gate)
+        lock (_lock)
         {
-            if (_waiting.TryGetValue(id, out List<TaskCompletionSource>? others) && others.Remove(finished) && others.Count == 0)
+            if (_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters) && waiters.Remove(finished) && waiters.Count == 0)
             {
-                _waiting.Remove(id);
+                _waiters.Remove(id);
             }
         }
     }
 
-    private void Note(IReadOnlyList<JobEvent> changes)
+    private void OnJobsChanged(IReadOnlyList<JobEvent> changes)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (_waiting.Count == 0)
+            if (_waiters.Count == 0)
             {
                 return;
             }
@@ -68,12 +68,12 @@ internal sealed class JobWaiters
                 JobId[] finished = change.Kind switch
                 {
                     JobEventKind.Finished => [change.Id],
-                    JobEventKind.Reset => [.. _waiting.Keys],
+                    JobEventKind.Reset => [.. _waiters.Keys],
                     _ => [],
                 };
                 foreach (JobId id in finished)
                 {
-                    if (_waiting.Remove(id, out List<TaskCompletionSource>? waiters))
+                    if (_waiters.Remove(id, out List<TaskCompletionSource>? waiters))
                     {
                         waiters.ForEach(waiter => waiter.SetResult());
                     }

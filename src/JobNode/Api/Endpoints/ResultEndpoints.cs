@@ -24,13 +24,13 @@ internal static class ResultEndpoints
             .WithName("PullCompleted")
             .WithSummary("Take results")
             .WithDescription("With a lease, each result returns to the queue unless it is acknowledged in time. To retry safely, "
-                + $"send a new Idempotency-Key that begins with \"{PullCall.OncePrefix}\".")
+                + $"send a new Idempotency-Key that begins with \"{PullOperation.OncePrefix}\".")
             .Produces<List<PulledJob>>();
         routes.MapPost("/ack", AcknowledgeAsync).RequireScope("pull")
             .WithName("Acknowledge")
             .WithSummary("Acknowledge results that were pulled with a lease")
             .WithDescription("Answers with the ids that this call has acknowledged.")
-            .Accepts<List<string>>("application/json", ApiDescription.AnyType)
+            .Accepts<List<string>>("application/json", ApiDescription.AnyMediaType)
             .Produces<List<string>>();
     }
 
@@ -43,64 +43,64 @@ internal static class ResultEndpoints
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         string? lease,
         string? wait,
-        CommandRouter cluster,
-        Roster roster,
-        ResultWaiters results,
-        IHostApplicationLifetime node,
+        CommandRouter router,
+        ClusterMonitor monitor,
+        ResultWaiters waiters,
+        IHostApplicationLifetime lifetime,
         TimeProvider time)
     {
-        long began = time.GetTimestamp();
-        uint count = (uint)Query.Top(top);
+        long startedAt = time.GetTimestamp();
+        uint count = (uint)Query.ParseTop(top);
         bool isNewest = Query.IsNewestFirst(order);
-        uint leaseMs = (uint)Query.Lease(lease).TotalMilliseconds;
-        TimeSpan timeout = Query.Wait(wait);
-        UInt128[] batches = OldSpellings.OfBatch(batch);
+        uint leaseMs = (uint)Query.ParseLease(lease).TotalMilliseconds;
+        TimeSpan timeout = Query.ParseWait(wait);
+        UInt128[] batches = LegacySpellings.BatchKeys(batch);
         if (leaseMs > 0)
         {
-            await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
+            await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
         }
 
-        UInt128 givenKey = Query.Key(key, "pull");
-        if (givenKey != 0)
+        UInt128 clientKey = Query.ParseKey(key, "pull");
+        if (clientKey != 0)
         {
-            await roster.AwaitReportAsync(http);
-            _ = roster.Report ?? throw new UndecidedException(mayHaveHappened: false);
+            await monitor.WaitForReportAsync(http);
+            _ = monitor.Report ?? throw new NoQuorumException(mayHaveCommitted: false);
         }
 
         var pull = new Pull
         {
-            Key = givenKey.ToBytes(),
+            Key = clientKey.ToBytes(),
             Top = count,
             Newest = isNewest,
             BatchKey = batches[^1].ToBytes(),
             Client = Caller.Of(http).ToClientName(),
         };
-        OldSpellings.AddTo(pull, key, batch, roster);
-        var call = new PullCall(pull, leaseMs, givenKey == 0 ? PullKey.None
-            : Query.Unquote(key)!.StartsWith(PullCall.OncePrefix, StringComparison.Ordinal) ? PullKey.Once
-            : PullKey.Reusable);
+        LegacySpellings.AddTo(pull, key, batch, monitor);
+        var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
+            : Query.Unquote(key)!.StartsWith(PullOperation.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
+            : PullKeyKind.Reusable);
         while (true)
         {
             // Without a key, each attempt gets its own, so that a late copy of it finds what it found.
-            pull.Key = givenKey == 0 ? NewKey().ToBytes() : pull.Key;
-            TimeSpan left = timeout - time.GetElapsedTime(began);
-            Command command = call.Next(isLast: left <= TimeSpan.Zero);
-            if ((command.Pull ?? command.Lease.Pull).Again != 0 && !roster.Allows(LogProtocol.SecondLooks))
+            pull.Key = clientKey == 0 ? NewKey().ToBytes() : pull.Key;
+            TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
+            Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
+            if ((command.Pull ?? command.Lease.Pull).Again != 0 && !monitor.Allows(LogProtocol.RepeatedPulls))
             {
-                return Answer(new Outcome());
+                return ToResponse(new Outcome());
             }
 
             http.ThrowIfDisconnected();
-            Outcome found = await cluster.SendAsync(command, http.RequestAborted);
-            switch (call.Handle(found))
+            Outcome outcome = await router.SendAsync(command, http.RequestAborted);
+            switch (call.Handle(outcome))
             {
-                case PullStep.Answer:
-                    return Answer(found);
-                case PullStep.ContinueIfConnected when time.GetElapsedTime(began) > HalfOpenTimeout:
-                    throw new UndecidedException(mayHaveHappened: false);
+                case PullStep.Respond:
+                    return ToResponse(outcome);
+                case PullStep.ContinueIfConnected when time.GetElapsedTime(startedAt) > HalfOpenTimeout:
+                    throw new NoQuorumException(mayHaveCommitted: false);
                 case PullStep.Wait:
-                    await WaitAsync(left);
-                    if (node.ApplicationStopping.IsCancellationRequested)
+                    await WaitAsync(remaining);
+                    if (lifetime.ApplicationStopping.IsCancellationRequested)
                     {
                         return Problems.Stopping();
                     }
@@ -109,17 +109,17 @@ internal static class ResultEndpoints
             }
         }
 
-        async Task WaitAsync(TimeSpan left)
+        async Task WaitAsync(TimeSpan remaining)
         {
-            using var end = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, node.ApplicationStopping);
-            await results.WaitAsync(batches, left, end.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            using var cts = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, lifetime.ApplicationStopping);
+            await waiters.WaitAsync(batches, remaining, cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        JsonAnswer Answer(Outcome found) => new(found.Jobs.Select(job => new PulledJob(
+        JsonResponse ToResponse(Outcome outcome) => new(outcome.Jobs.Select(job => new PulledJob(
             JobId.From(job.Id).ToString(),
             Convert.ToHexStringLower(job.Digest.Span),
             job.Iterations,
-            Query.Iso(job.FinishedMs),
+            Query.ToIso(job.FinishedMs),
             job.Name.Length == 0 ? null : job.Name,
             leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries)).ToList());
     }
@@ -127,18 +127,18 @@ internal static class ResultEndpoints
     private static async Task<IResult> AcknowledgeAsync(
         HttpContext http,
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
-        CommandRouter cluster,
-        Roster roster,
+        CommandRouter router,
+        ClusterMonitor monitor,
         NodeOptions options)
     {
-        const int BytesMax = 256 * Limits.PullTopMax;
+        const int MaxBytes = 256 * Limits.MaxJobsPerCommand;
         const string Example = "for example: curl -d '[\"0198c0de-0000-7000-8000-000000000000\"]' http://HOST:5000/ack";
         List<string?> ids;
-        http.Request.Decode();
-        if (await http.Request.ReadAsync(BytesMax, options) is not { } body)
+        http.Request.Decompress();
+        if (await http.Request.ReadBodyAsync(MaxBytes, options) is not { } body)
         {
             return Problems.AckInvalid(
-                $"The body is longer than {BytesMax} bytes: send at most {Limits.PullTopMax} ids in one call.");
+                $"The body is longer than {MaxBytes} bytes: send at most {Limits.MaxJobsPerCommand} ids in one call.");
         }
 
         try
@@ -151,26 +151,26 @@ internal static class ResultEndpoints
             return Problems.AckInvalid($"The body must be a list of ids in JSON, {Example}.");
         }
 
-        if (ids.Count > Limits.PullTopMax)
+        if (ids.Count > Limits.MaxJobsPerCommand)
         {
-            return Problems.AckInvalid($"The body has {ids.Count} ids: send at most {Limits.PullTopMax} in one call.");
+            return Problems.AckInvalid($"The body has {ids.Count} ids: send at most {Limits.MaxJobsPerCommand} in one call.");
         }
 
         if (ids.Count == 0)
         {
-            return new JsonAnswer(new List<string>());
+            return new JsonResponse(new List<string>());
         }
 
         var command = new Acknowledgement
         {
-            Key = (Query.Key(key, "ack") is var own && own == 0 ? NewKey() : own).ToBytes(),
+            Key = (Query.ParseKey(key, "ack") is var clientKey && clientKey == 0 ? NewKey() : clientKey).ToBytes(),
             Client = Caller.Of(http).ToClientName(),
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
-            Problems.AckInvalid($"'{Query.Quote(id ?? "")}' is not the id of a job, {Example}."))));
-        await roster.RequireAsync(LogProtocol.LeasesAndProofs, http);
-        Outcome outcome = await cluster.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
-        return new JsonAnswer(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
+            Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not the id of a job, {Example}."))));
+        await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
+        Outcome outcome = await router.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
+        return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }
 
     private static UInt128 NewKey() => JobId.Create(DateTimeOffset.UnixEpoch).Value;

@@ -14,14 +14,14 @@ namespace JobNode.Api.Endpoints;
 internal sealed class ResultWaiters : IDisposable
 {
     /// <summary>How often to look whether there are results although pulls wait: a client that was told may be gone.</summary>
-    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
 
     /// <summary>The waiting pulls by the key of a batch, or zero for all jobs. A pull may wait for several batches.</summary>
     private readonly Dictionary<UInt128, LinkedList<Waiter>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
-    private readonly LeaderFinder _leaders;
+    private readonly LeaderDiscovery _discovery;
     private readonly ClusterNetwork _network;
     private readonly EntryClock _clock;
     private readonly TimeProvider _time;
@@ -29,26 +29,26 @@ internal sealed class ResultWaiters : IDisposable
     private long _waiters;
 
     public ResultWaiters(
-        ReplicatedJobs jobs, LeaderFinder leaders, ClusterNetwork network, EntryClock clock, TimeProvider time)
+        ReplicatedJobs jobs, LeaderDiscovery discovery, ClusterNetwork network, EntryClock clock, TimeProvider time)
     {
-        (_jobs, _leaders, _network, _clock, _time) = (jobs, leaders, network, clock, time);
-        _timer = time.CreateTimer(_ => WakeAll(onlyForResults: leaders.IsSelf), null, Timeout.InfiniteTimeSpan, Tick);
-        jobs.Changed += Note;
+        (_jobs, _discovery, _network, _clock, _time) = (jobs, discovery, network, clock, time);
+        _timer = time.CreateTimer(_ => WakeAll(onlyForResults: discovery.IsSelf), null, Timeout.InfiniteTimeSpan, PollInterval);
+        jobs.Changed += OnChanged;
     }
 
     /// <summary>Waits until a pull would probably find something, or the time is up.</summary>
     /// <param name="batches">The keys of some batches; zero for all jobs.</param>
-    /// <param name="patience">How long to wait.</param>
+    /// <param name="timeout">How long to wait.</param>
     /// <param name="token">Ends the wait with an exception.</param>
-    public async Task WaitAsync(UInt128[] batches, TimeSpan patience, CancellationToken token)
+    public async Task WaitAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
     {
-        var request = new ResultsRequest { WaitMs = (uint)patience.TotalMilliseconds };
+        var request = new ResultsRequest { WaitMs = (uint)timeout.TotalMilliseconds };
         request.BatchKeys.Add(batches.Select(batch => batch.ToBytes()));
         try
         {
-            string leader = await _leaders.FindAsync(token).AsTask().WaitAsync(patience, _time, token);
-            await (_leaders.IsSelf
-                ? WaitHereAsync(batches, patience, token)
+            string leader = await _discovery.FindAsync(token).AsTask().WaitAsync(timeout, _time, token);
+            await (_discovery.IsSelf
+                ? WaitLocallyAsync(batches, timeout, token)
                 : _network.ClientOf(leader).AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
         }
         catch (TimeoutException)
@@ -58,12 +58,12 @@ internal sealed class ResultWaiters : IDisposable
         catch (RpcException) when (!token.IsCancellationRequested)
         {
             // It has lost its place, or is of a version that does not know this call.
-            await Task.Delay(Tick, _time, token);
+            await Task.Delay(PollInterval, _time, token);
         }
     }
 
     /// <summary>Waits at the leader.</summary>
-    public async Task WaitHereAsync(UInt128[] batches, TimeSpan patience, CancellationToken token)
+    public async Task WaitLocallyAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
     {
         Waiter waiter = Add(batches);
         try
@@ -71,7 +71,7 @@ internal sealed class ResultWaiters : IDisposable
             // Look only after this, so that no result arrives unnoticed in between.
             if (!HasResults(batches))
             {
-                await waiter.News.Task.WaitAsync(patience, _time, token);
+                await waiter.Signal.Task.WaitAsync(timeout, _time, token);
             }
         }
         catch (TimeoutException)
@@ -88,22 +88,22 @@ internal sealed class ResultWaiters : IDisposable
 
     private Waiter Add(UInt128[] batches)
     {
-        lock (_gate)
+        lock (_lock)
         {
             var waiter = new Waiter(++_waiters);
             if (_waiting.Count == 0)
             {
-                _timer.Change(Tick, Tick);
+                _timer.Change(PollInterval, PollInterval);
             }
 
             foreach (UInt128 batch in batches)
             {
-                if (!_waiting.TryGetValue(batch, out LinkedList<Waiter>? line))
+                if (!_waiting.TryGetValue(batch, out LinkedList<Waiter>? queue))
                 {
-                    _waiting[batch] = line = [];
+                    _waiting[batch] = queue = [];
                 }
 
-                waiter.Places.Add((batch, line.AddLast(waiter)));
+                waiter.Nodes.Add((batch, queue.AddLast(waiter)));
             }
 
             return waiter;
@@ -112,29 +112,29 @@ internal sealed class ResultWaiters : IDisposable
 
     private void Remove(Waiter waiter)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            foreach ((UInt128 batch, LinkedListNode<Waiter> place) in waiter.Places)
+            foreach ((UInt128 batch, LinkedListNode<Waiter> node) in waiter.Nodes)
             {
-                LinkedList<Waiter> line = place.List!;
-                line.Remove(place);
-                if (line.Count == 0)
+                LinkedList<Waiter> queue = node.List!;
+                queue.Remove(node);
+                if (queue.Count == 0)
                 {
                     _waiting.Remove(batch);
                 }
             }
 
-            waiter.Places.Clear();
+            waiter.Nodes.Clear();
             if (_waiting.Count == 0)
             {
-                _timer.Change(Timeout.InfiniteTimeSpan, Tick);
+                _timer.Change(Timeout.InfiniteTimeSpan, PollInterval);
             }
         }
     }
 
-    private void Note(IReadOnlyList<JobEvent> changes)
+    private void OnChanged(IReadOnlyList<JobEvent> changes)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_waiting.Count == 0)
             {
@@ -142,18 +142,18 @@ internal sealed class ResultWaiters : IDisposable
             }
         }
 
-        if (changes.Any(change => change.Kind is JobEventKind.Returned or JobEventKind.Reset))
+        if (changes.Any(change => change.Kind is JobEventKind.Requeued or JobEventKind.Reset))
         {
             WakeAll(onlyForResults: true);
             return;
         }
 
         UInt128[] batches = _jobs.Read(tables => changes
-            .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedFinished)
+            .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedCompleted)
             .Where(change => tables.Find(change.Id) is { State: JobState.Completed })
             .Select(change => tables.Labels.BatchOf(change.Id.Value))
             .ToArray());
-        lock (_gate)
+        lock (_lock)
         {
             foreach (UInt128 batch in batches)
             {
@@ -170,14 +170,14 @@ internal sealed class ResultWaiters : IDisposable
     private void WakeAll(bool onlyForResults)
     {
         UInt128[] batches;
-        lock (_gate)
+        lock (_lock)
         {
             batches = [.. _waiting.Keys];
         }
 
         foreach (UInt128 batch in batches.Where(batch => !onlyForResults || HasResults([batch])))
         {
-            lock (_gate)
+            lock (_lock)
             {
                 while (_waiting.GetValueOrDefault(batch)?.First is { } next)
                 {
@@ -192,7 +192,7 @@ internal sealed class ResultWaiters : IDisposable
         if (waiter is not null)
         {
             Remove(waiter);
-            waiter.News.TrySetResult();
+            waiter.Signal.TrySetResult();
         }
     }
 
@@ -203,8 +203,8 @@ internal sealed class ResultWaiters : IDisposable
     {
         public long Number => number;
 
-        public List<(UInt128 Batch, LinkedListNode<Waiter> Place)> Places { get; } = [];
+        public List<(UInt128 Batch, LinkedListNode<Waiter> Node)> Nodes { get; } = [];
 
-        public TaskCompletionSource News { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource Signal { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 }

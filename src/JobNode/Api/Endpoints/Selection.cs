@@ -29,15 +29,15 @@ internal sealed record Selection
     public bool IsEmpty => string.IsNullOrEmpty(State + Batch + Search + Client);
 
     /// <summary>Names these jobs, after their number: " of client a in batch b".</summary>
-    public string Words => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
+    public string Description => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
         + (string.IsNullOrEmpty(Batch) ? "" : $" in batch {Batch}")
         + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name");
 
     /// <exception cref="ProblemException">There is no such state.</exception>
-    public async Task<JobReader> OpenAsync(ReplicatedJobs jobs, WorkDesk desk, string? order, CancellationToken token)
+    public async Task<JobReader> CreateReaderAsync(ReplicatedJobs jobs, SchedulerService scheduler, string? order, CancellationToken token)
     {
         string? state = State?.ToLowerInvariant();
-        JobState wanted = state switch
+        JobState jobState = state switch
         {
             null or Running => JobState.None,
             "pending" or Paused => JobState.Pending,
@@ -47,21 +47,21 @@ internal sealed record Selection
             _ => throw new ProblemException(
                 Problems.PageInvalid("\"state\" must be pending, running, paused, completed, pulled or cancelled.")),
         };
-        (bool isNewestFirst, bool isOneList) = Query.ListOrder(order);
-        UInt128[]? batches = string.IsNullOrEmpty(Batch) ? null : OldSpellings.OfBatch(Batch);
-        string text = Composition.Compose(Search ?? "");
-        string apart = Composition.Decompose(text);
+        (bool isNewestFirst, bool isOneList) = Query.ParseListOrder(order);
+        UInt128[]? batches = string.IsNullOrEmpty(Batch) ? null : LegacySpellings.BatchKeys(Batch);
+        string text = UnicodeNfc.Compose(Search ?? "");
+        string decomposed = UnicodeNfc.Decompose(text);
         var filter = new JobFilter(
-            wanted,
+            jobState,
             isNewestFirst ? batches?.Reverse().ToArray() : batches,
             text,
-            apart == text ? "" : apart,
+            decomposed == text ? "" : decomposed,
             string.IsNullOrEmpty(Client) ? null : jobs.Read(tables => tables.FindClients(Client)),
             isNewestFirst,
             state == Paused,
             isOneList);
         JobId[]? running = state == Running
-            ? await desk.AskAsync(dispatcher => dispatcher.ListRunning(), token) ?? [] : null;
+            ? await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [] : null;
         return new JobReader(filter, isNewestFirst ? running?.Reverse().ToArray() : running);
     }
 }

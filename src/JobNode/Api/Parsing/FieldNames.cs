@@ -9,25 +9,25 @@ namespace JobNode.Api.Parsing;
 internal sealed class FieldNames(params IReadOnlyList<string> names)
 {
     /// <summary>Libraries add a parameter with this name and the time, so that no cache answers.</summary>
-    private const string AgainstCaches = "_";
+    private const string CacheBuster = "_";
 
-    private readonly Dictionary<string, string> _plain = names.ToDictionary(Spelling.Plain);
+    private readonly Dictionary<string, string> _byNormalizedName = names.ToDictionary(Spelling.Canonical);
 
     /// <summary>Middleware that refuses parameters that the call does not have. Ignored, a misspelt filter would select
     /// everything.</summary>
-    public static Task CheckQueryAsync(HttpContext http, RequestDelegate next)
+    public static Task ValidateQueryAsync(HttpContext http, RequestDelegate next)
     {
         if (http.Request.QueryString.HasValue
             && http.GetEndpoint()?.Metadata.GetMetadata<FieldNames>() is { } known
-            && !known.AreAllOf(http.Request.Query))
+            && !known.MatchesExactly(http.Request.Query))
         {
             foreach ((string name, Microsoft.Extensions.Primitives.StringValues values) in http.Request.Query)
             {
-                if (name is not AgainstCaches)
+                if (name is not CacheBuster)
                 {
                     if (!known.Find(name, "parameter").Equals(name, StringComparison.OrdinalIgnoreCase))
                     {
-                        throw known.Unknown(name, "parameter");
+                        throw known.UnknownName(name, "parameter");
                     }
 
                     if (values.Count > 1)
@@ -58,17 +58,17 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
 
     /// <summary>Returns the name as it is written here. The error says which kind it is: a parameter or a field.</summary>
     /// <exception cref="ProblemException">There is no such name.</exception>
-    public string Find(string written, string kind) => TryFind(written) ?? throw Unknown(written, kind);
+    public string Find(string input, string kind) => TryFind(input) ?? throw UnknownName(input, kind);
 
     /// <summary>Like <see cref="Find"/>, but returns null for what else a web page has in its form, such as the name of a
     /// button.</summary>
-    public string? FindInPage(string written) => TryFind(written)
-        ?? (Spelling.FindNearest(written, names) is null ? null : throw Unknown(written, "field"));
+    public string? FindInForm(string input) => TryFind(input)
+        ?? (Spelling.FindNearest(input, names) is null ? null : throw UnknownName(input, "field"));
 
-    public string? TryFind(string written) => _plain.GetValueOrDefault(Spelling.Plain(written));
+    public string? TryFind(string input) => _byNormalizedName.GetValueOrDefault(Spelling.Canonical(input));
 
     /// <summary>Whether all are there once, as they are written here. It is quicker than to look for errors.</summary>
-    private bool AreAllOf(IQueryCollection query)
+    private bool MatchesExactly(IQueryCollection query)
     {
         int found = 0;
         for (int i = 0; i < names.Count; i++)
@@ -79,9 +79,9 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
         return found == query.Count;
     }
 
-    private ProblemException Unknown(string written, string kind) => new(Problems.ParameterInvalid(
-        $"There is no {kind} \"{Query.Quote(written)}\" here: "
-        + (Spelling.FindNearest(written, names) is { } nearest ? $"write \"{nearest}\"."
+    private ProblemException UnknownName(string input, string kind) => new(Problems.ParameterInvalid(
+        $"There is no {kind} \"{Query.Excerpt(input)}\" here: "
+        + (Spelling.FindNearest(input, names) is { } nearest ? $"write \"{nearest}\"."
             : names.Count == 0 ? "leave it out."
             : $"leave it out, or write one of {string.Join(", ", names)}.")));
 }

@@ -9,69 +9,69 @@ namespace JobNode.Api.Parsing;
 /// Hashes the files of one form together in lanes. They arrive one after the other, so each is copied, and hashed while the next
 /// ones are read. A copy is released as soon as it is hashed, however slow the client is.
 /// </summary>
-internal sealed class FileHashes(MessageLanes lanes, long fileBytesMax)
+internal sealed class FileHashes(MessageLanes lanes, long maxFileBytes)
 {
     /// <summary>How far a request reads ahead: two of the largest usual files.</summary>
     private const int BytesPerLane = 512 << 10;
 
     /// <summary>The copies of all requests. Above this, there are enough to fill the lanes without reading ahead.</summary>
-    private const long AllBytesMax = 32 << 20;
+    private const long MaxTotalBytes = 32 << 20;
 
-    private static long _allBytes;
+    private static long _totalBytes;
 
-    private readonly Queue<(Task Hashed, int Bytes)> _copies = new();
-    private int _bytes;
+    private readonly Queue<(Task Hashed, int Bytes)> _inFlight = new();
+    private int _inFlightBytes;
 
     /// <summary>Reads a file to its end.</summary>
     /// <returns>Its length, and its digest, which may not be computed yet.</returns>
     /// <exception cref="ProblemException">It is too large.</exception>
     public async ValueTask<(long Length, Task<Digest512> Digest)> ReadAsync(PipeReader file)
     {
-        Task<BodyHasher> message = Task.FromResult(new BodyHasher());
+        Task<BodyHasher> hasher = Task.FromResult(new BodyHasher());
         for (long length = 0; ;)
         {
             ReadResult read = await file.ReadAsync();
-            (ReadOnlySequence<byte> piece, bool isLast) = Uploads.TakePiece(read);
-            length += piece.Length;
-            if (length > fileBytesMax)
+            (ReadOnlySequence<byte> chunk, bool isLast) = Uploads.TakeChunk(read);
+            length += chunk.Length;
+            if (length > maxFileBytes)
             {
-                file.AdvanceTo(piece.End);
-                throw new ProblemException(Problems.BodyTooLarge(fileBytesMax));
+                file.AdvanceTo(chunk.End);
+                throw new ProblemException(Problems.BodyTooLarge(maxFileBytes));
             }
 
-            int bytes = (int)piece.Length;
+            int bytes = (int)chunk.Length;
             byte[] copy = ArrayPool<byte>.Shared.Rent(bytes);
-            piece.CopyTo(copy);
-            file.AdvanceTo(piece.End);
-            message = AppendAsync(message, copy, bytes);
-            _copies.Enqueue((message, bytes));
-            _bytes += bytes;
+            chunk.CopyTo(copy);
+            file.AdvanceTo(chunk.End);
+            hasher = AppendAsync(hasher, copy, bytes);
+            _inFlight.Enqueue((hasher, bytes));
+            _inFlightBytes += bytes;
             await ApplyBackpressureAsync();
             if (isLast)
             {
-                return (length, FinishAsync(message));
+                return (length, FinishAsync(hasher));
             }
         }
     }
 
-    private static async Task<Digest512> FinishAsync(Task<BodyHasher> message) => (await message).Finish();
+    private static async Task<Digest512> FinishAsync(Task<BodyHasher> hasher) => (await hasher).Finish();
 
-    private async Task<BodyHasher> AppendAsync(Task<BodyHasher> message, byte[] copy, int bytes)
+    private async Task<BodyHasher> AppendAsync(Task<BodyHasher> hasher, byte[] copy, int bytes)
     {
-        Interlocked.Add(ref _allBytes, bytes);
-        BodyHasher longer = await lanes.AppendAsync(await message, new(copy, 0, bytes), mayBlock: false);
-        Interlocked.Add(ref _allBytes, -bytes);
+        Interlocked.Add(ref _totalBytes, bytes);
+        BodyHasher updated = await lanes.AppendAsync(await hasher, new(copy, 0, bytes), mayBlock: false);
+        Interlocked.Add(ref _totalBytes, -bytes);
         ArrayPool<byte>.Shared.Return(copy);
-        return longer;
+        return updated;
     }
 
     private async ValueTask ApplyBackpressureAsync()
     {
-        while (_copies.TryPeek(out (Task Hashed, int Bytes) oldest)
-            && (oldest.Hashed.IsCompleted || _bytes > lanes.Lanes * BytesPerLane || Volatile.Read(ref _allBytes) > AllBytesMax))
+        while (_inFlight.TryPeek(out (Task Hashed, int Bytes) oldest)
+            && (oldest.Hashed.IsCompleted || _inFlightBytes > lanes.Lanes * BytesPerLane || Volatile.Read(ref _totalBytes) > MaxTotalBytes))
         {
             await oldest.Hashed;
-            _bytes -= _copies.Dequeue().Bytes;
+            _inFlightBytes -= _inFlight.Dequeue().Bytes;
         }
     }
 }

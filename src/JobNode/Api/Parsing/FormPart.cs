@@ -6,12 +6,12 @@ using Microsoft.Net.Http.Headers;
 namespace JobNode.Api.Parsing;
 
 /// <summary>A field of a form. If it has text, it has no name of a file.</summary>
-internal sealed record FormPart(string Name, string? File, PipeReader Body)
+internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
 {
-    private const int TextBytesMax = 4096;
+    private const int MaxTextBytes = 4096;
 
     /// <summary>Whether this is what a browser sends if no file was chosen, provided that it is empty.</summary>
-    public bool MayBePlaceholder => File is "";
+    public bool MayBePlaceholder => FileName is "";
 
     /// <summary>Skips the rest of the current part.</summary>
     /// <returns>Null at the end of the form.</returns>
@@ -22,14 +22,14 @@ internal sealed record FormPart(string Name, string? File, PipeReader Body)
             return null;
         }
 
-        if (Find("Content-Transfer-Encoding") is { } encoding && encoding.ToLowerInvariant() is "base64" or "quoted-printable")
+        if (GetHeader("Content-Transfer-Encoding") is { } encoding && encoding.ToLowerInvariant() is "base64" or "quoted-printable")
         {
             throw new ProblemException(Problems.MultipartMalformed(
                 $"A file in the form is encoded as {encoding}: let your HTTP client send its bytes as they are."));
         }
 
         _ = ContentDispositionHeaderValue.TryParse(
-            Find(HeaderNames.ContentDisposition), out ContentDispositionHeaderValue? header);
+            GetHeader(HeaderNames.ContentDisposition), out ContentDispositionHeaderValue? header);
         string? file = header?.FileNameStar.HasValue == true ? header.FileNameStar.Value
             : header?.FileName.HasValue == true ? header.FileName.Value
             : null;
@@ -40,14 +40,14 @@ internal sealed record FormPart(string Name, string? File, PipeReader Body)
             file?.Replace("\\\"", "\"", StringComparison.Ordinal).Replace("%22", "\"", StringComparison.Ordinal),
             form);
 
-        string? Find(string name) => headers.Find(line => line.Name.Equals(name, StringComparison.OrdinalIgnoreCase)).Value;
+        string? GetHeader(string name) => headers.Find(line => line.Name.Equals(name, StringComparison.OrdinalIgnoreCase)).Value;
     }
 
     /// <summary>Reads the part if it has no data: a setting, or what else a web page has in its form.</summary>
     /// <param name="fields">Gets the setting; null if it is too late for one.</param>
-    public async Task<bool> IsSettingAsync(JobFields? fields)
+    public async Task<bool> TryReadSettingAsync(JobFields? fields)
     {
-        if (File is not null || (JobFields.InForms.FindInPage(Name) is var name && name is not null && JobFields.IsData(name)))
+        if (FileName is not null || (JobFields.FormFields.FindInForm(Name) is var name && name is not null && JobFields.IsData(name)))
         {
             return false;
         }
@@ -68,11 +68,11 @@ internal sealed record FormPart(string Name, string? File, PipeReader Body)
         for (bool isEnd = false; !isEnd;)
         {
             ReadResult read = await Body.ReadAsync();
-            bool isTooLong = text.WrittenCount + read.Buffer.Length >= TextBytesMax;
+            bool isTooLong = text.WrittenCount + read.Buffer.Length >= MaxTextBytes;
             text.Write(isTooLong ? [] : read.Buffer.ToArray());
             Body.AdvanceTo(read.Buffer.End);
             isEnd = !isTooLong ? read.IsCompleted : throw new ProblemException(Problems.MultipartMalformed(
-                $"The field \"{Query.Quote(Name)}\" is too long. If it is a file, send it with a file name, "
+                $"The field \"{Query.Excerpt(Name)}\" is too long. If it is a file, send it with a file name, "
                 + $"{Problems.EnqueueExample}."));
         }
 

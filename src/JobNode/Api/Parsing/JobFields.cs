@@ -7,11 +7,11 @@ namespace JobNode.Api.Parsing;
 /// <summary>What a client asks for a job: in the query, in fields of a form, or in a line of JSON.</summary>
 internal sealed class JobFields
 {
-    private static readonly string[] _settings = ["iterations", "priority", "name", "batch", "idempotencyKey", "proof"];
+    private static readonly string[] _settingNames = ["iterations", "priority", "name", "batch", "idempotencyKey", "proof"];
 
-    public static FieldNames InForms { get; } = new(["data", "file", "text", .. _settings]);
+    public static FieldNames FormFields { get; } = new(["data", "file", "text", .. _settingNames]);
 
-    public static FieldNames InLines { get; } = new(["data", "text", .. _settings]);
+    public static FieldNames JsonFields { get; } = new(["data", "text", .. _settingNames]);
 
     public string? Iterations { get; set; }
 
@@ -32,30 +32,30 @@ internal sealed class JobFields
     {
         _ = field switch
         {
-            "iterations" => Iterations = Replace(Iterations),
-            "priority" => Priority = Replace(Priority),
-            "name" => Name = Replace(Name),
-            "batch" => Batch = Replace(Batch),
-            "proof" => Proof = Replace(Proof),
-            _ => Key = Replace(Key),
+            "iterations" => Iterations = SetOnce(Iterations),
+            "priority" => Priority = SetOnce(Priority),
+            "name" => Name = SetOnce(Name),
+            "batch" => Batch = SetOnce(Batch),
+            "proof" => Proof = SetOnce(Proof),
+            _ => Key = SetOnce(Key),
         };
 
-        string Replace(string? before) => before is null || before == value ? value
+        string SetOnce(string? current) => current is null || current == value ? value
             : throw new ProblemException(Problems.ParameterInvalid(
-                $"\"{field}\" is there twice, as '{Query.Quote(before)}' and as '{Query.Quote(value)}': send it once."));
+                $"\"{field}\" is there twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
     }
 
     /// <summary>The job, without its data.</summary>
-    /// <param name="iterationsMax">The most that this node allows.</param>
+    /// <param name="maxIterations">The most that this node allows.</param>
     /// <param name="part">Its number, if it shares the key with other jobs of the same call.</param>
-    public Job ToJob(ulong iterationsMax, int part = 0) => new()
+    public Job ToJob(ulong maxIterations, int part = 0) => new()
     {
-        Iterations = Query.Iterations(Iterations, iterationsMax),
-        Priority = (uint)Query.Priority(Priority),
-        Key = Query.Key(Key, "enqueue", part).ToBytes(),
-        OldKeys = { OldSpellings.OfKey(Key, "enqueue", part) },
-        Name = Query.JobName(Name),
-        Batch = Query.Batch(Batch),
-        HasProof = Query.Proof(Proof),
+        Iterations = Query.ParseIterations(Iterations, maxIterations),
+        Priority = (uint)Query.ParsePriority(Priority),
+        Key = Query.ParseKey(Key, "enqueue", part).ToBytes(),
+        OldKeys = { LegacySpellings.KeyVariants(Key, "enqueue", part) },
+        Name = Query.ParseJobName(Name),
+        Batch = Query.ParseBatch(Batch),
+        HasProof = Query.ParseProof(Proof),
     };
 }

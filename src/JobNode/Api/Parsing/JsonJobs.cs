@@ -17,10 +17,10 @@ internal sealed class JsonJobs
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 
     /// <summary>How much of the next object has been searched for its end.</summary>
-    private long _searched;
+    private long _scanned;
     private int _depth;
-    private bool _isInText;
-    private bool _isNewLine;
+    private bool _isInString;
+    private bool _isAtLineStart;
 
     /// <summary>The line at which the rest of the body begins.</summary>
     public int Line { get; private set; } = 1;
@@ -29,9 +29,9 @@ internal sealed class JsonJobs
     /// <returns>False if it is not complete yet.</returns>
     public bool TryTake(ref ReadOnlySequence<byte> body, bool isEnd, out byte[] json, out int line)
     {
-        if (_searched == 0)
+        if (_scanned == 0)
         {
-            PassOverSeparators(ref body);
+            SkipSeparators(ref body);
         }
 
         (json, line) = ([], Line);
@@ -48,34 +48,34 @@ internal sealed class JsonJobs
         json = body.Slice(0, length).ToArray();
         body = body.Slice(length);
         Line += json.AsSpan().Count((byte)'\n');
-        (_searched, _depth, _isInText, _isNewLine) = (0, 0, false, false);
+        (_scanned, _depth, _isInString, _isAtLineStart) = (0, 0, false, false);
         return true;
     }
 
-    /// <summary>Reads a job from an object that <see cref="TryTake"/> has found. <paramref name="others"/> has the settings that
+    /// <summary>Reads a job from an object that <see cref="TryTake"/> has found. <paramref name="defaults"/> has the settings that
     /// are for all jobs of the call. Errors name the line.</summary>
     /// <returns>The job without its digest, and the data to hash.</returns>
-    public static (Job Job, ReadOnlyMemory<byte> Data) Read(
-        byte[] json, int line, JobFields others, int part, ulong iterationsMax)
+    public static (Job Job, ReadOnlyMemory<byte> Data) Parse(
+        byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
     {
         try
         {
-            return Read(json, others, part, iterationsMax);
+            return Parse(json, defaults, part, maxIterations);
         }
-        catch (ProblemException refusal)
+        catch (ProblemException rejection)
         {
-            throw new ProblemException(refusal.Problem.InLine(line));
+            throw new ProblemException(rejection.Problem.AtLine(line));
         }
         catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
             line += (int)((error as JsonException)?.LineNumber ?? 0);
             string reason = error.Message.Split(" LineNumber")[0].TrimEnd('.');
             throw new ProblemException(Problems.LineInvalid(
-                $"This is not valid JSON ({Query.Quote(reason)}). Write each job as JSON, {Example}.").InLine(line));
+                $"This is not valid JSON ({Query.Excerpt(reason)}). Write each job as JSON, {Example}.").AtLine(line));
         }
     }
 
-    private static (Job, ReadOnlyMemory<byte>) Read(byte[] json, JobFields others, int part, ulong iterationsMax)
+    private static (Job, ReadOnlyMemory<byte>) Parse(byte[] json, JobFields defaults, int part, ulong maxIterations)
     {
         if (!Utf8.IsValid(json))
         {
@@ -94,8 +94,8 @@ internal sealed class JsonJobs
 
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            string written = reader.GetString()!;
-            string name = JobFields.InLines.Find(written, "field");
+            string property = reader.GetString()!;
+            string name = JobFields.JsonFields.Find(property, "field");
             reader.Read();
             if (reader.TokenType == JsonTokenType.Null)
             {
@@ -103,20 +103,20 @@ internal sealed class JsonJobs
             }
 
             bool isNumber = reader.TokenType == JsonTokenType.Number;
-            bool isSwitch = reader.TokenType is JsonTokenType.True or JsonTokenType.False;
+            bool isBool = reader.TokenType is JsonTokenType.True or JsonTokenType.False;
             if (reader.TokenType != JsonTokenType.String
                 && !(isNumber && name is "iterations" or "priority")
-                && !(isSwitch && name == "proof"))
+                && !(isBool && name == "proof"))
             {
-                string forms = name is "iterations" or "priority" ? "a number"
+                string expected = name is "iterations" or "priority" ? "a number"
                     : name == "proof" ? "true or false"
                     : "a text in quotation marks";
-                throw new ProblemException(Problems.LineInvalid($"\"{Query.Quote(written)}\" must be {forms}, {Example}."));
+                throw new ProblemException(Problems.LineInvalid($"\"{Query.Excerpt(property)}\" must be {expected}, {Example}."));
             }
 
             if (!JobFields.IsData(name))
             {
-                fields.Set(name, isNumber || isSwitch ? Encoding.UTF8.GetString(reader.ValueSpan) : reader.GetString()!);
+                fields.Set(name, isNumber || isBool ? Encoding.UTF8.GetString(reader.ValueSpan) : reader.GetString()!);
                 continue;
             }
 
@@ -130,14 +130,14 @@ internal sealed class JsonJobs
         // Nothing but the end may follow.
         reader.Read();
 
-        fields.Iterations ??= others.Iterations;
-        fields.Priority ??= others.Priority;
-        fields.Name ??= others.Name;
-        fields.Batch ??= others.Batch;
-        fields.Proof ??= others.Proof;
+        fields.Iterations ??= defaults.Iterations;
+        fields.Priority ??= defaults.Priority;
+        fields.Name ??= defaults.Name;
+        fields.Batch ??= defaults.Batch;
+        fields.Proof ??= defaults.Proof;
         part = fields.Key is null ? part : 0;
-        fields.Key ??= others.Key;
-        return (fields.ToJob(iterationsMax, part), data ?? throw new ProblemException(Problems.LineInvalid(
+        fields.Key ??= defaults.Key;
+        return (fields.ToJob(maxIterations, part), data ?? throw new ProblemException(Problems.LineInvalid(
             $"The job has no data: put it into \"text\", or into \"data\" as base64, {Example}.")));
     }
 
@@ -150,15 +150,15 @@ internal sealed class JsonJobs
             return data.AsMemory(0, length);
         }
 
-        string plain = Encoding.UTF8.GetString(text).Replace('-', '+').Replace('_', '/').TrimEnd('=');
-        return Convert.TryFromBase64String(plain.PadRight((plain.Length + 3) / 4 * 4, '='), data, out length)
+        string standard = Encoding.UTF8.GetString(text).Replace('-', '+').Replace('_', '/').TrimEnd('=');
+        return Convert.TryFromBase64String(standard.PadRight((standard.Length + 3) / 4 * 4, '='), data, out length)
             ? data.AsMemory(0, length)
             : throw new ProblemException(Problems.LineInvalid(
                 "\"data\" is not base64: correct it, or put plain text into \"text\"."));
     }
 
     /// <summary>Between jobs, there may be line ends, commas, the brackets of an array, and a byte order mark.</summary>
-    private void PassOverSeparators(ref ReadOnlySequence<byte> body)
+    private void SkipSeparators(ref ReadOnlySequence<byte> body)
     {
         var reader = new SequenceReader<byte>(body);
         while (reader.TryPeek(out byte next)
@@ -180,38 +180,38 @@ internal sealed class JsonJobs
         }
 
         var reader = new SequenceReader<byte>(body);
-        reader.Advance(_searched);
+        reader.Advance(_scanned);
         if (body.FirstSpan[0] != '{')
         {
             bool isLine = reader.TryAdvanceTo((byte)'\n', advancePastDelimiter: false);
-            _searched = isLine ? 0 : body.Length;
+            _scanned = isLine ? 0 : body.Length;
             return isLine ? reader.Consumed : null;
         }
 
-        while (_isInText ? reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false) : !reader.End)
+        while (_isInString ? reader.TryAdvanceToAny("\"\\\n"u8, advancePastDelimiter: false) : !reader.End)
         {
             reader.TryRead(out byte next);
             switch ((char)next)
             {
                 // A text never contains a line end, so its quotation mark is missing.
-                case '\n' when _isInText:
+                case '\n' when _isInString:
                     return reader.Consumed;
                 case '\n':
-                    _isNewLine = true;
+                    _isAtLineStart = true;
                     continue;
-                case '\\' when _isInText && reader.End:
+                case '\\' when _isInString && reader.End:
                     // What it escapes has not arrived.
-                    _searched = reader.Consumed - 1;
+                    _scanned = reader.Consumed - 1;
                     return null;
-                case '\\' when _isInText:
+                case '\\' when _isInString:
                     reader.Advance(1);
                     break;
                 case '"':
-                    _isInText = !_isInText;
+                    _isInString = !_isInString;
                     break;
 
                 // A line that begins with a brace begins the next job, so the last one has no end.
-                case '{' when _isNewLine:
+                case '{' when _isAtLineStart:
                     return reader.Consumed - 1;
                 case '{':
                     _depth++;
@@ -220,10 +220,10 @@ internal sealed class JsonJobs
                     return reader.Consumed;
             }
 
-            _isNewLine &= next <= ' ';
+            _isAtLineStart &= next <= ' ';
         }
 
-        _searched = body.Length;
+        _scanned = body.Length;
         return null;
     }
 }

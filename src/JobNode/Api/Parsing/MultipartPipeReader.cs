@@ -11,10 +11,10 @@ namespace JobNode.Api.Parsing;
 /// </summary>
 /// <remarks>As that one does, it throws <see cref="IOException"/> if the body ends early, and <see cref="InvalidDataException"/>
 /// if it is malformed. It aborts the request if the client stalls.</remarks>
-internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan silenceMax) : PipeReader
+internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan idleTimeout) : PipeReader
 {
-    private const int HeaderBytesMax = 16 << 10;
-    private const int BoundaryLineBytesMax = 100;
+    private const int MaxHeaderBytes = 16 << 10;
+    private const int MaxBoundaryLineBytes = 100;
 
     private readonly PipeReader _body = http.Request.BodyReader;
     private readonly byte[] _delimiter = Encoding.UTF8.GetBytes($"\r\n--{boundary}");
@@ -40,14 +40,14 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             ReadResult read = await ReadAsync(http.RequestAborted);
             skipped += read.Buffer.Length;
             AdvanceTo(read.Buffer.End);
-            if (_isInPreamble && skipped > HeaderBytesMax)
+            if (_isInPreamble && skipped > MaxHeaderBytes)
             {
-                throw new InvalidDataException($"Its boundary is not within the first {HeaderBytesMax} bytes");
+                throw new InvalidDataException($"Its boundary is not within the first {MaxHeaderBytes} bytes");
             }
         }
 
         (_isInPreamble, _isPartConsumed) = (false, false);
-        switch ((await ReadLineAsync(BoundaryLineBytesMax)).Trim())
+        switch ((await ReadLineAsync(MaxBoundaryLineBytes)).Trim())
         {
             case "--":
                 await SkipEpilogueAsync();
@@ -57,12 +57,12 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
 
         var headers = new List<(string Name, string Value)>();
-        for (int left = HeaderBytesMax; await ReadLineAsync(left) is { Length: > 0 } line; left -= line.Length)
+        for (int remaining = MaxHeaderBytes; await ReadLineAsync(remaining) is { Length: > 0 } line; remaining -= line.Length)
         {
             int colon = line.IndexOf(':', StringComparison.Ordinal);
             headers.Add(colon > 0
                 ? (line[..colon], line[(colon + 1)..].Trim())
-                : throw new InvalidDataException($"Invalid header line: {Query.Quote(line)}"));
+                : throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}"));
         }
 
         return headers;
@@ -80,10 +80,10 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         {
             ReadResult read = await ReadBodyAsync();
             _buffer = read.Buffer;
-            long length = FindDelimiter(_buffer, Delimiter, out bool isWhole);
-            if (isWhole || (length > 0 && !read.IsCompleted))
+            long length = FindDelimiter(_buffer, Delimiter, out bool isFullMatch);
+            if (isFullMatch || (length > 0 && !read.IsCompleted))
             {
-                return _content = new ReadResult(_buffer.Slice(0, length), isCanceled: false, isCompleted: isWhole);
+                return _content = new ReadResult(_buffer.Slice(0, length), isCanceled: false, isCompleted: isFullMatch);
             }
 
             _body.AdvanceTo(_buffer.Start, _buffer.End);
@@ -116,7 +116,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     }
 
     /// <summary>Returns the offset of the first delimiter, or of a prefix of one at the end, or else the length.</summary>
-    private static long FindDelimiter(in ReadOnlySequence<byte> buffer, ReadOnlySpan<byte> delimiter, out bool isWhole)
+    private static long FindDelimiter(in ReadOnlySequence<byte> buffer, ReadOnlySpan<byte> delimiter, out bool isFullMatch)
     {
         Span<byte> candidate = stackalloc byte[delimiter.Length];
         long offset = 0;
@@ -125,7 +125,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             ReadOnlySpan<byte> bytes = segment.Span;
             if (bytes.IndexOf(delimiter) is >= 0 and int found)
             {
-                isWhole = true;
+                isFullMatch = true;
                 return offset + found;
             }
 
@@ -138,7 +138,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
                     buffer.Slice(offset + at, length).CopyTo(candidate);
                     if (delimiter.StartsWith(candidate[..length]))
                     {
-                        isWhole = length == delimiter.Length;
+                        isFullMatch = length == delimiter.Length;
                         return offset + at;
                     }
                 }
@@ -147,29 +147,29 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             offset += bytes.Length;
         }
 
-        isWhole = false;
+        isFullMatch = false;
         return offset;
     }
 
-    private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).OrCutAsync(http, silenceMax);
+    private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).WithIdleTimeout(http, idleTimeout);
 
     /// <summary>Reads up to the next CRLF, or to the end of the body.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<string> ReadLineAsync(int bytesMax)
+    private async ValueTask<string> ReadLineAsync(int maxBytes)
     {
         while (true)
         {
             ReadResult read = await ReadBodyAsync();
-            long length = FindDelimiter(read.Buffer, "\r\n"u8, out bool isWhole);
-            if (length <= bytesMax && (isWhole || read.IsCompleted))
+            long length = FindDelimiter(read.Buffer, "\r\n"u8, out bool isFullMatch);
+            if (length <= maxBytes && (isFullMatch || read.IsCompleted))
             {
                 string line = Encoding.UTF8.GetString(read.Buffer.Slice(0, length));
-                _body.AdvanceTo(isWhole ? read.Buffer.GetPosition(length + 2) : read.Buffer.End);
+                _body.AdvanceTo(isFullMatch ? read.Buffer.GetPosition(length + 2) : read.Buffer.End);
                 return line;
             }
 
             _body.AdvanceTo(read.Buffer.Start, read.Buffer.End);
-            if (length > bytesMax)
+            if (length > maxBytes)
             {
                 throw new InvalidDataException("The headers of a part are too long");
             }
@@ -179,17 +179,17 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     /// <summary>Reads to the end, because only that shows whether a compressed or chunked body is intact.</summary>
     private async ValueTask SkipEpilogueAsync()
     {
-        for (long skipped = 0; skipped <= HeaderBytesMax;)
+        for (long skipped = 0; skipped <= MaxHeaderBytes;)
         {
             ReadResult read = await ReadBodyAsync();
             skipped += read.Buffer.Length;
             _body.AdvanceTo(read.Buffer.End);
-            if (read.IsCompleted && skipped <= HeaderBytesMax)
+            if (read.IsCompleted && skipped <= MaxHeaderBytes)
             {
                 return;
             }
         }
 
-        throw new InvalidDataException($"More than {HeaderBytesMax} bytes follow its closing boundary");
+        throw new InvalidDataException($"More than {MaxHeaderBytes} bytes follow its closing boundary");
     }
 }

@@ -17,33 +17,33 @@ namespace JobNode.Api.Parsing;
 /// </summary>
 internal static class Uploads
 {
-    private const int BoundaryCharactersMax = 200;
-    private const int PieceBytes = 256 << 10;
+    private const int MaxBoundaryLength = 200;
+    private const int ChunkBytes = 256 << 10;
 
     /// <summary>Each needs memory of its own.</summary>
-    private const int EncodingsMax = 4;
+    private const int MaxEncodings = 4;
 
-    private static readonly StreamPipeReaderOptions InPieces = new(bufferSize: 64 << 10, leaveOpen: true);
+    private static readonly StreamPipeReaderOptions ReaderOptions = new(bufferSize: 64 << 10, leaveOpen: true);
     private static readonly Digest512 EmptyDigest = BodyHasher.Hash([]);
 
-    public static bool IsForm(this HttpRequest request) =>
+    public static bool IsMultipart(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
 
     /// <summary>True for what <c>curl -d</c> sends, but also <c>curl --data-binary @file</c>: only the body tells them
     /// apart.</summary>
-    public static bool MayBeFields(this HttpRequest request) =>
+    public static bool IsUrlEncoded(this HttpRequest request) =>
         request.ContentType?.StartsWith("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) == true;
 
     /// <summary>Decodes a compressed body while it is read.</summary>
     /// <exception cref="ProblemException">The encoding is unknown, or the body is only a part of a file.</exception>
-    public static void Decode(this HttpRequest request)
+    public static void Decompress(this HttpRequest request)
     {
         string range = request.Headers.ContentRange.ToString();
         if (range.Length > 0 && !(ContentRangeHeaderValue.TryParse(range, out ContentRangeHeaderValue? part)
             && part.From == 0 && part.To + 1 == part.Length))
         {
             throw new ProblemException(Problems.RequestMalformed(
-                $"The body is only a part of a file (Content-Range: {Query.Quote(range)}): send the whole file. curl does so "
+                $"The body is only a part of a file (Content-Range: {Query.Excerpt(range)}): send the whole file. curl does so "
                 + "without -C."));
         }
 
@@ -52,11 +52,11 @@ internal static class Uploads
             return;
         }
 
-        string all = request.Headers.ContentEncoding.ToString();
-        string[] encodings = all.Split(',', EncodingsMax + 1, StringSplitOptions.TrimEntries);
-        if (encodings.Length > EncodingsMax)
+        string header = request.Headers.ContentEncoding.ToString();
+        string[] encodings = header.Split(',', MaxEncodings + 1, StringSplitOptions.TrimEntries);
+        if (encodings.Length > MaxEncodings)
         {
-            throw new ProblemException(Problems.EncodingUnknown(Query.Quote(all)));
+            throw new ProblemException(Problems.EncodingUnknown(Query.Excerpt(header)));
         }
 
         foreach (string encoding in encodings.Reverse())
@@ -67,12 +67,12 @@ internal static class Uploads
                 "deflate" => new ZLibStream(request.Body, CompressionMode.Decompress),
                 "br" => new BrotliStream(request.Body, CompressionMode.Decompress),
                 "identity" or "" => request.Body,
-                _ => throw new ProblemException(Problems.EncodingUnknown(Query.Quote(encoding))),
+                _ => throw new ProblemException(Problems.EncodingUnknown(Query.Excerpt(encoding))),
             };
         }
 
         // The request's own reader would decode it in small pieces.
-        var decoded = PipeReader.Create(request.Body, InPieces);
+        var decoded = PipeReader.Create(request.Body, ReaderOptions);
         request.HttpContext.Features.Set<IRequestBodyPipeFeature>(new DecodedBody(decoded));
         request.HttpContext.Response.OnCompleted(() => decoded.CompleteAsync().AsTask());
     }
@@ -85,15 +85,15 @@ internal static class Uploads
         this HttpRequest request, JobFields fields, MessageLanes lanes, NodeOptions options)
     {
         HttpContext http = request.HttpContext;
-        if (!request.IsForm())
+        if (!request.IsMultipart())
         {
             // If the length is known, an oversized body is refused without reading it.
-            if (request.ContentLength > options.BodyBytesMax)
+            if (request.ContentLength > options.MaxBodyBytes)
             {
-                throw new ProblemException(Problems.BodyTooLarge(options.BodyBytesMax));
+                throw new ProblemException(Problems.BodyTooLarge(options.MaxBodyBytes));
             }
 
-            if (request.MayBeFields())
+            if (request.IsUrlEncoded())
             {
                 if (await UrlEncodedFields.TryHashAsync(http, fields, options) is { } data)
                 {
@@ -104,7 +104,7 @@ internal static class Uploads
             }
 
             PipeReader body = request.BodyReader;
-            return (await HashAsync(body, lanes, options.BodyBytesMax, http, options.SilenceMax, http.RequestAborted), "");
+            return (await HashAsync(body, lanes, options.MaxBodyBytes, http, options.IdleTimeout, http.RequestAborted), "");
         }
 
         (Digest512, string)? found = null;
@@ -112,11 +112,11 @@ internal static class Uploads
         while (await FormPart.ReadNextAsync(form) is { } part)
         {
             // Later parts are read, too, because only the closing boundary proves that the upload is complete.
-            if (!await part.IsSettingAsync(fields)
-                && await HashAsync(part.Body, lanes, options.BodyBytesMax) is var digest
+            if (!await part.TryReadSettingAsync(fields)
+                && await HashAsync(part.Body, lanes, options.MaxBodyBytes) is var digest
                 && !(part.MayBePlaceholder && digest == EmptyDigest))
             {
-                found = found is null ? (digest, part.File ?? "") : throw new ProblemException(Problems.MultipartMalformed(
+                found = found is null ? (digest, part.FileName ?? "") : throw new ProblemException(Problems.MultipartMalformed(
                     "The form has several files, but this call takes one: send it to POST /jobs, which creates a job for each."));
             }
         }
@@ -131,28 +131,28 @@ internal static class Uploads
         string? boundary = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type)
             ? HeaderUtilities.RemoveQuotes(type.Boundary).Value
             : null;
-        if (boundary is not { Length: > 0 and <= BoundaryCharactersMax })
+        if (boundary is not { Length: > 0 and <= MaxBoundaryLength })
         {
             throw new ProblemException(Problems.MultipartMalformed(
                 "The Content-Type is multipart/form-data without a valid boundary: let your HTTP client build the form, "
                 + $"{Problems.EnqueueExample}."));
         }
 
-        return new MultipartPipeReader(request.HttpContext, boundary, options.SilenceMax);
+        return new MultipartPipeReader(request.HttpContext, boundary, options.IdleTimeout);
     }
 
     /// <summary>Reads a body that is small, unless it is wrong.</summary>
     /// <returns>Null if it is longer.</returns>
-    public static async Task<byte[]?> ReadAsync(this HttpRequest request, int bytesMax, NodeOptions options)
+    public static async Task<byte[]?> ReadBodyAsync(this HttpRequest request, int maxBytes, NodeOptions options)
     {
-        if (request.ContentLength > bytesMax)
+        if (request.ContentLength > maxBytes)
         {
             return null;
         }
 
-        ReadResult read = await request.BodyReader.ReadAtLeastAsync(bytesMax + 1)
-            .OrCutAsync(request.HttpContext, options.SilenceMax);
-        byte[]? body = read.Buffer.Length > bytesMax ? null : read.Buffer.ToArray();
+        ReadResult read = await request.BodyReader.ReadAtLeastAsync(maxBytes + 1)
+            .WithIdleTimeout(request.HttpContext, options.IdleTimeout);
+        byte[]? body = read.Buffer.Length > maxBytes ? null : read.Buffer.ToArray();
         request.BodyReader.AdvanceTo(read.Buffer.End);
         return body;
     }
@@ -160,7 +160,7 @@ internal static class Uploads
     /// <summary>Hashes a file on this machine, in lanes if others are hashed at the same time.</summary>
     public static async ValueTask<Digest512> HashAsync(Stream file, MessageLanes lanes, CancellationToken token)
     {
-        var reader = PipeReader.Create(file, InPieces);
+        var reader = PipeReader.Create(file, ReaderOptions);
         try
         {
             return await HashAsync(reader, lanes, long.MaxValue, token: token);
@@ -173,33 +173,33 @@ internal static class Uploads
 
     /// <summary>Limits what is hashed at a time: Kestrel receives more meanwhile, but not if its whole buffer is in
     /// use.</summary>
-    public static (ReadOnlySequence<byte> Piece, bool IsLast) TakePiece(in ReadResult read) =>
-        read.Buffer.Length > PieceBytes ? (read.Buffer.Slice(0, PieceBytes), false) : (read.Buffer, read.IsCompleted);
+    public static (ReadOnlySequence<byte> Chunk, bool IsLast) TakeChunk(in ReadResult read) =>
+        read.Buffer.Length > ChunkBytes ? (read.Buffer.Slice(0, ChunkBytes), false) : (read.Buffer, read.IsCompleted);
 
     /// <summary>Reads a file to its end. If a request is given, it is aborted if the client stalls.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<Digest512> HashAsync(
         PipeReader body,
         MessageLanes lanes,
-        long bytesMax,
+        long maxBytes,
         HttpContext? http = null,
-        TimeSpan silenceMax = default,
+        TimeSpan idleTimeout = default,
         CancellationToken token = default)
     {
-        var message = new BodyHasher();
-        for (long left = bytesMax; ;)
+        var hasher = new BodyHasher();
+        for (long remaining = maxBytes; ;)
         {
             ValueTask<ReadResult> reading = body.ReadAsync(token);
-            (ReadOnlySequence<byte> piece, bool isLast) =
-                TakePiece(await (http is null ? reading : reading.OrCutAsync(http, silenceMax)));
-            left -= piece.Length;
+            (ReadOnlySequence<byte> chunk, bool isLast) =
+                TakeChunk(await (http is null ? reading : reading.WithIdleTimeout(http, idleTimeout)));
+            remaining -= chunk.Length;
 
             // This cannot be cancelled, because the buffer must outlive the kernel call.
-            message = await lanes.AppendAsync(message, piece, mayBlock: true);
-            body.AdvanceTo(piece.End);
-            if (left < 0 || isLast)
+            hasher = await lanes.AppendAsync(hasher, chunk, mayBlock: true);
+            body.AdvanceTo(chunk.End);
+            if (remaining < 0 || isLast)
             {
-                return left < 0 ? throw new ProblemException(Problems.BodyTooLarge(bytesMax)) : message.Finish();
+                return remaining < 0 ? throw new ProblemException(Problems.BodyTooLarge(maxBytes)) : hasher.Finish();
             }
         }
     }
@@ -207,19 +207,19 @@ internal static class Uploads
     /// <summary>Discards what the client still sends after the answer: slowly, to keep the cost low, and for a minute at most.
     /// Kestrel would reset the connection after five seconds, and programs that send everything first would not see the
     /// answer.</summary>
-    public static async Task PassOverRestAsync(this HttpContext http, PipeReader body)
+    public static async Task DrainBodyAsync(this HttpContext http, PipeReader body)
     {
         CancellationToken stopping = http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
-        using var end = new TimeLimit(TimeSpan.FromMinutes(1), http.Time, http.RequestAborted, stopping);
+        using var cts = new TimeoutTokenSource(TimeSpan.FromMinutes(1), http.Time, http.RequestAborted, stopping);
         try
         {
             await http.Response.CompleteAsync();
             for (bool isEnd = false; !isEnd;)
             {
-                ReadResult rest = await body.ReadAsync(end.Token);
+                ReadResult rest = await body.ReadAsync(cts.Token);
                 body.AdvanceTo(rest.Buffer.End);
                 isEnd = rest.IsCompleted;
-                await (isEnd ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, end.Token));
+                await (isEnd ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(10), http.Time, cts.Token));
             }
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or InvalidOperationException)
@@ -230,13 +230,13 @@ internal static class Uploads
 
     /// <summary>Waits for the client to send or to read more, and aborts the call if it stalls. Kestrel's own limit is on the
     /// average rate since the call began.</summary>
-    public static ValueTask<T> OrCutAsync<T>(this ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax) =>
-        transfer.IsCompleted ? transfer : CutIfSilentAsync(transfer, http, silenceMax);
+    public static ValueTask<T> WithIdleTimeout<T>(this ValueTask<T> transfer, HttpContext http, TimeSpan idleTimeout) =>
+        transfer.IsCompleted ? transfer : AbortIfIdleAsync(transfer, http, idleTimeout);
 
-    private static async ValueTask<T> CutIfSilentAsync<T>(ValueTask<T> transfer, HttpContext http, TimeSpan silenceMax)
+    private static async ValueTask<T> AbortIfIdleAsync<T>(ValueTask<T> transfer, HttpContext http, TimeSpan idleTimeout)
     {
-        await using ITimer silence = http.Time.CreateTimer(
-            static http => ((HttpContext)http!).Abort(), http, silenceMax, Timeout.InfiniteTimeSpan);
+        await using ITimer timer = http.Time.CreateTimer(
+            static http => ((HttpContext)http!).Abort(), http, idleTimeout, Timeout.InfiniteTimeSpan);
         return await transfer;
     }
 

@@ -14,14 +14,14 @@ namespace JobNode.Api.Parsing;
 /// </summary>
 internal static class UrlEncodedFields
 {
-    private const int NameBytesMax = 32;
-    private const int BytesMax = 1 << 20;
+    private const int MaxNameBytes = 32;
+    private const int MaxBufferedBytes = 1 << 20;
 
     /// <summary>The usual name of the button that sends a web page's form. Other unknown fields may be a part of the data, after
     /// an ampersand that was not encoded.</summary>
-    private const string Button = "submit";
+    private const string SubmitButton = "submit";
 
-    private static readonly SearchValues<byte> InNames =
+    private static readonly SearchValues<byte> NameChars =
         SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"u8);
 
     /// <summary>Adds the other fields to those of the query.</summary>
@@ -30,38 +30,38 @@ internal static class UrlEncodedFields
     public static async Task<Digest512?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
-        ReadResult start = await body.ReadAtLeastAsync(NameBytesMax + 1).OrCutAsync(http, options.SilenceMax);
-        bool mayBeFields = BeginsWithName(start.Buffer.Slice(0, Math.Min(start.Buffer.Length, NameBytesMax + 1)).ToArray());
+        ReadResult start = await body.ReadAtLeastAsync(MaxNameBytes + 1).WithIdleTimeout(http, options.IdleTimeout);
+        bool mayBeFields = StartsWithName(start.Buffer.Slice(0, Math.Min(start.Buffer.Length, MaxNameBytes + 1)).ToArray());
         body.AdvanceTo(start.Buffer.Start);
         if (!mayBeFields)
         {
             return null;
         }
 
-        ReadResult whole = await body.ReadAtLeastAsync(BytesMax).OrCutAsync(http, options.SilenceMax);
-        byte[] text = whole.Buffer.ToArray();
-        bool isWhole = whole.IsCompleted && text.Length < BytesMax;
+        ReadResult buffered = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);
+        byte[] text = buffered.Buffer.ToArray();
+        bool isComplete = buffered.IsCompleted && text.Length < MaxBufferedBytes;
 
         // First of all, because Kestrel resets the connection if a refusal leaves the body in the middle of a read.
-        body.AdvanceTo(whole.Buffer.Start);
-        if (!isWhole && FindData(text) is > 0 and var at)
+        body.AdvanceTo(buffered.Buffer.Start);
+        if (!isComplete && FindDataOffset(text) is > 0 and var dataOffset)
         {
-            Read(text[..at], isWhole: true, fields);
-            body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(at));
-            return await HashLongAsync(http, fields, options);
+            Parse(text[..dataOffset], isComplete: true, fields);
+            body.AdvanceTo((await body.ReadAsync()).Buffer.GetPosition(dataOffset));
+            return await HashStreamingAsync(http, fields, options);
         }
 
-        return Read(text, isWhole, fields) is { } data ? BodyHasher.Hash(data) : null;
+        return Parse(text, isComplete, fields) is { } data ? BodyHasher.Hash(data) : null;
     }
 
     /// <returns>Where the data begins, or 0 if something else comes before it than settings.</returns>
-    private static int FindData(ReadOnlySpan<byte> body)
+    private static int FindDataOffset(ReadOnlySpan<byte> body)
     {
         for (int start = 0, end; ; start += end + 1)
         {
             int equals = body[start..].IndexOf((byte)'=');
-            string? name = equals is > 0 and <= NameBytesMax
-                ? JobFields.InForms.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
+            string? name = equals is > 0 and <= MaxNameBytes
+                ? JobFields.FormFields.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
                 : null;
             end = body[start..].IndexOf((byte)'&');
             if (name is not null && JobFields.IsData(name))
@@ -78,53 +78,53 @@ internal static class UrlEncodedFields
 
     /// <summary>Hashes data as it arrives, and reads the settings after it. Only programs send so much, and they encode spaces
     /// and line ends; a file would have some.</summary>
-    private static async Task<Digest512> HashLongAsync(HttpContext http, JobFields fields, NodeOptions options)
+    private static async Task<Digest512> HashStreamingAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
         var hasher = new BodyHasher();
-        long left = options.BodyBytesMax;
+        long remaining = options.MaxBodyBytes;
         for (bool isEnd = false; !isEnd;)
         {
-            ReadResult read = await body.ReadAsync().OrCutAsync(http, options.SilenceMax);
-            byte[] piece = read.Buffer.ToArray();
-            int end = piece.AsSpan().IndexOf((byte)'&');
+            ReadResult read = await body.ReadAsync().WithIdleTimeout(http, options.IdleTimeout);
+            byte[] chunk = read.Buffer.ToArray();
+            int end = chunk.AsSpan().IndexOf((byte)'&');
             isEnd = end >= 0 || read.IsCompleted;
             if (end < 0)
             {
                 // The rest of a code may not have arrived.
-                int code = piece.AsSpan(Math.Max(0, piece.Length - 2)).IndexOf((byte)'%');
-                end = isEnd || code < 0 ? piece.Length : Math.Max(0, piece.Length - 2) + code;
+                int escape = chunk.AsSpan(Math.Max(0, chunk.Length - 2)).IndexOf((byte)'%');
+                end = isEnd || escape < 0 ? chunk.Length : Math.Max(0, chunk.Length - 2) + escape;
             }
 
             body.AdvanceTo(read.Buffer.GetPosition(end), isEnd ? read.Buffer.GetPosition(end) : read.Buffer.End);
-            if (piece.AsSpan(0, end).ContainsAnyInRange((byte)0, (byte)' '))
+            if (chunk.AsSpan(0, end).ContainsAnyInRange((byte)0, (byte)' '))
             {
-                throw Unclear("data");
+                throw AmbiguousBody("data");
             }
 
-            left -= end;
-            if (left < 0)
+            remaining -= end;
+            if (remaining < 0)
             {
-                throw new ProblemException(Problems.BodyTooLarge(options.BodyBytesMax));
+                throw new ProblemException(Problems.BodyTooLarge(options.MaxBodyBytes));
             }
 
-            hasher.Append(WebUtility.UrlDecodeToBytes(piece, 0, end));
+            hasher.Append(WebUtility.UrlDecodeToBytes(chunk, 0, end));
         }
 
-        ReadResult rest = await body.ReadAtLeastAsync(BytesMax).OrCutAsync(http, options.SilenceMax);
+        ReadResult rest = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);
         byte[] settings = [.. "data="u8, .. rest.Buffer.ToArray()];
         body.AdvanceTo(rest.Buffer.End);
-        Read(settings, rest.IsCompleted && settings.Length < BytesMax, fields);
+        Parse(settings, rest.IsCompleted && settings.Length < MaxBufferedBytes, fields);
         return hasher.Finish();
     }
 
     /// <summary>Reads a body, or its beginning, which only shows whether there are fields.</summary>
     /// <returns>The data, or null if the body has no fields.</returns>
-    internal static byte[]? Read(byte[] body, bool isWhole, JobFields fields)
+    internal static byte[]? Parse(byte[] body, bool isComplete, JobFields fields)
     {
         var pairs = new List<(string Name, Range Value)>();
         bool hasData = false;
-        bool isForm = isWhole;
+        bool isForm = isComplete;
         string first = "";
         for (int start = 0, end; start < body.Length; start = end + 1)
         {
@@ -134,9 +134,9 @@ internal static class UrlEncodedFields
             int equals = pair.IndexOf((byte)'=');
             string name = Encoding.UTF8.GetString(equals < 0 ? pair : pair[..equals]);
             first = start == 0 ? name : first;
-            bool isData = JobFields.InForms.TryFind(name) is { } known && JobFields.IsData(known);
+            bool isData = JobFields.FormFields.TryFind(name) is { } known && JobFields.IsData(known);
             hasData |= isData;
-            isForm &= equals > 0 && !pair[..equals].ContainsAnyExcept(InNames) && IsTyped(pair[(equals + 1)..], isData);
+            isForm &= equals > 0 && !pair[..equals].ContainsAnyExcept(NameChars) && LooksLikeFormValue(pair[(equals + 1)..], isData);
             if (isForm)
             {
                 pairs.Add((name, (start + equals + 1)..end));
@@ -146,24 +146,24 @@ internal static class UrlEncodedFields
         if (!isForm)
         {
             // Many files begin with a name and an equals sign, but hardly with this one.
-            return hasData ? throw Unclear(first) : null;
+            return hasData ? throw AmbiguousBody(first) : null;
         }
 
-        if (!hasData && JobFields.InForms.TryFind(first) is null)
+        if (!hasData && JobFields.FormFields.TryFind(first) is null)
         {
             // Base64 may end with equals signs.
-            return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw Unclear(first);
+            return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw AmbiguousBody(first);
         }
 
         byte[]? data = null;
-        foreach ((string written, Range range) in pairs)
+        foreach ((string field, Range range) in pairs)
         {
-            if (written.Equals(Button, StringComparison.OrdinalIgnoreCase))
+            if (field.Equals(SubmitButton, StringComparison.OrdinalIgnoreCase))
             {
                 continue;
             }
 
-            string name = JobFields.InForms.Find(written, "field");
+            string name = JobFields.FormFields.Find(field, "field");
             (int offset, int length) = range.GetOffsetAndLength(body.Length);
 
             // Into bytes, because data need not be text. A percent sign without a code stands for itself.
@@ -185,7 +185,7 @@ internal static class UrlEncodedFields
 
     /// <summary>Whether a value looks like one of a form. Text files end with a line end, and those with settings have a name on
     /// each line.</summary>
-    private static bool IsTyped(ReadOnlySpan<byte> value, bool isData)
+    private static bool LooksLikeFormValue(ReadOnlySpan<byte> value, bool isData)
     {
         if (value.ContainsAnyInRange((byte)0, (byte)8) || value.ContainsAnyInRange((byte)14, (byte)31) || value.EndsWith("\n"u8))
         {
@@ -195,7 +195,7 @@ internal static class UrlEncodedFields
         for (int end; (end = value.IndexOf((byte)'\n')) >= 0;)
         {
             value = value[(end + 1)..];
-            if (!isData || BeginsWithName(value))
+            if (!isData || StartsWithName(value))
             {
                 return false;
             }
@@ -204,10 +204,10 @@ internal static class UrlEncodedFields
         return true;
     }
 
-    private static bool BeginsWithName(ReadOnlySpan<byte> text) =>
-        text.IndexOfAnyExcept(InNames) is > 0 and var end && text[end] == '=' && char.IsAsciiLetter((char)text[0]);
+    private static bool StartsWithName(ReadOnlySpan<byte> text) =>
+        text.IndexOfAnyExcept(NameChars) is > 0 and var end && text[end] == '=' && char.IsAsciiLetter((char)text[0]);
 
-    private static ProblemException Unclear(string name) => new(Problems.RequestMalformed(
+    private static ProblemException AmbiguousBody(string name) => new(Problems.RequestMalformed(
         $"The body begins with \"{name}=\", so it could be a form or the data itself. To send a form, use the field \"data\", "
         + "such as curl --data-urlencode \"data=Hello\". To send the data itself, use curl -T, or the header 'Content-Type: "
         + "application/octet-stream'."));

@@ -8,9 +8,9 @@ namespace JobNode.Api.Status;
 /// <param name="Kind">For programs.</param>
 /// <param name="Time">When this node noticed it.</param>
 /// <param name="Node">Id of the node that it is about; empty if it is about all of them.</param>
-/// <param name="Sentence">The same in words.</param>
-/// <param name="Topic">What other nodes may have noticed, too (<see cref="Logbook"/>); empty if only this one can.</param>
-internal sealed record ClusterEvent(EventKind Kind, DateTimeOffset Time, string Node, string Sentence, string Topic = "");
+/// <param name="Text">The same in words.</param>
+/// <param name="Topic">What other nodes may have noticed, too (<see cref="EventHistory"/>); empty if only this one can.</param>
+internal sealed record ClusterEvent(EventKind Kind, DateTimeOffset Time, string Node, string Text, string Topic = "");
 
 /// <summary>The names are in the JSON log, so they never change.</summary>
 internal enum EventKind
@@ -32,59 +32,59 @@ internal enum EventKind
 /// <summary>Logs each event once, at every node, and notes it in the logbook.</summary>
 internal sealed partial class EventLog(
     StatusView view,
-    Formation formation,
-    Logbook logbook,
+    ClusterJoiner joiner,
+    EventHistory history,
     NodeAddress self,
     TimeProvider time,
     ILogger<EventLog> logger) : BackgroundService
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>Logs what the caller did, such as "removed 10.0.0.4:5000", and the id of the node that it was about.</summary>
-    public void Add(HttpContext http, string deed, string node = "") =>
-        Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {deed}"));
+    public void Add(HttpContext http, string action, string node = "") =>
+        Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {action}"));
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        NodeStatus me = view.Describe().Node;
+        NodeStatus local = view.Describe().Node;
         Add(new ClusterEvent(
-            EventKind.Started, time.GetUtcNow(), me.Id, $"{me.ApiAddress} has started with jobnode {me.Version}"));
+            EventKind.Started, time.GetUtcNow(), local.Id, $"{local.ApiAddress} has started with jobnode {local.Version}"));
         StatusChanges changes = new();
-        for (bool knewAll = false; ; await Task.Delay(Pause, time, stoppingToken))
+        for (bool wasVoter = false; ; await Task.Delay(PollInterval, time, stoppingToken))
         {
             // Workers only watch the voters. Otherwise, what a node costs would grow with their number.
-            bool knowsAll = formation.IsVoter;
-            if (knowsAll != knewAll)
+            bool isVoter = joiner.IsVoter;
+            if (isVoter != wasVoter)
             {
-                (knewAll, changes) = (knowsAll, new StatusChanges());
+                (wasVoter, changes) = (isVoter, new StatusChanges());
             }
 
-            ClusterStatus status = knowsAll ? await view.DescribeAllAsync(stoppingToken) : view.Describe();
-            foreach (ClusterEvent change in changes.Find(status, time.GetUtcNow()))
+            ClusterStatus status = isVoter ? await view.DescribeAllAsync(stoppingToken) : view.Describe();
+            foreach (ClusterEvent change in changes.Detect(status, time.GetUtcNow()))
             {
                 Add(change);
             }
         }
     }
 
-    private void Add(ClusterEvent happened)
+    private void Add(ClusterEvent clusterEvent)
     {
         LogEvent(
             logger,
-            happened.Kind is EventKind.Lost or EventKind.Refusing ? LogLevel.Warning : LogLevel.Information,
-            happened.Sentence,
-            happened.Kind,
-            happened.Node);
-        var noted = new PastEvent
+            clusterEvent.Kind is EventKind.Lost or EventKind.Refusing ? LogLevel.Warning : LogLevel.Information,
+            clusterEvent.Text,
+            clusterEvent.Kind,
+            clusterEvent.Node);
+        var entry = new HistoryEvent
         {
-            TimeMs = happened.Time.ToUnixTimeMilliseconds(),
-            Kind = happened.Kind.ToString().ToLowerInvariant(),
-            Node = happened.Node,
-            Text = happened.Sentence,
+            TimeMs = clusterEvent.Time.ToUnixTimeMilliseconds(),
+            Kind = clusterEvent.Kind.ToString().ToLowerInvariant(),
+            Node = clusterEvent.Node,
+            Text = clusterEvent.Text,
             SeenBy = self.Api,
-            Topic = happened.Topic,
+            Topic = clusterEvent.Topic,
         };
-        logbook.Add(new LogbookPages { Events = { noted } });
+        history.Add(new EventHistoryData { Events = { entry } });
     }
 
 #pragma warning disable SYSLIB1015 // Kind and node are only in the JSON log, for programs.

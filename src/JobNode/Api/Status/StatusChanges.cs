@@ -4,19 +4,19 @@ namespace JobNode.Api.Status;
 internal sealed class StatusChanges
 {
     /// <summary>A change counts if it lasts for this many answers. A new leader needs a moment to hear from every node.</summary>
-    private const int AnswersMin = 3;
+    private const int DebounceSamples = 3;
 
     /// <summary>By cluster address.</summary>
-    private readonly Dictionary<string, Known> _nodes = [];
+    private readonly Dictionary<string, TrackedNode> _nodes = [];
 
     private string? _leader;
 
     /// <summary>Whether the last event said that jobs are refused; null before the first one.</summary>
-    private bool? _toldRefusing;
-    private bool _wasRefusing;
-    private int _answersAlike;
+    private bool? _reportedRejecting;
+    private bool _wasRejecting;
+    private int _stableSamples;
 
-    public IReadOnlyList<ClusterEvent> Find(ClusterStatus status, DateTimeOffset now)
+    public IReadOnlyList<ClusterEvent> Detect(ClusterStatus status, DateTimeOffset now)
     {
         // A node that is starting or stopping does not know how the others are.
         if (status.Node.State is "starting" or "draining")
@@ -24,17 +24,17 @@ internal sealed class StatusChanges
             return [];
         }
 
-        var found = new List<ClusterEvent>();
+        var events = new List<ClusterEvent>();
 
         // Nor does anybody during an election.
         if (status.Leader is not null || status.Verdict.Health == "down")
         {
             // After a restart, nobody knows the id of a node that is silent.
-            found.AddRange(CompareNodes(status.Nodes).Select(change => new ClusterEvent(
+            events.AddRange(CompareNodes(status.Nodes).Select(change => new ClusterEvent(
                 change.Kind,
                 now,
                 change.Node.Id,
-                change.Sentence,
+                change.Text,
                 change.Kind == EventKind.Voter ? $"vote of {change.Node.Address}" : change.Node.Address)));
         }
 
@@ -42,63 +42,63 @@ internal sealed class StatusChanges
             && leader.Address != _leader)
         {
             _leader = leader.Address;
-            found.Add(new(EventKind.Leader, now, leader.Id, $"{Verdict.NameOf(leader)} is the leader now", "leader"));
+            events.Add(new(EventKind.Leader, now, leader.Id, $"{Verdict.NameOf(leader)} is the leader now", "leader"));
         }
 
-        string? refusal = status.Leader is null ? "There is no leader." : status.Node.Refusal;
-        bool isRefusing = refusal is not null;
-        _answersAlike = isRefusing == _wasRefusing ? _answersAlike + 1 : 1;
-        _wasRefusing = isRefusing;
-        if (_answersAlike >= AnswersMin && _toldRefusing != isRefusing)
+        string? rejection = status.Leader is null ? "There is no leader." : status.Node.Refusal;
+        bool isRejecting = rejection is not null;
+        _stableSamples = isRejecting == _wasRejecting ? _stableSamples + 1 : 1;
+        _wasRejecting = isRejecting;
+        if (_stableSamples >= DebounceSamples && _reportedRejecting != isRejecting)
         {
-            _toldRefusing = isRefusing;
-            found.Add(refusal is null
+            _reportedRejecting = isRejecting;
+            events.Add(rejection is null
                 ? new(EventKind.Accepting, now, status.Node.Id, "New jobs are accepted", "jobs")
-                : new(EventKind.Refusing, now, status.Node.Id, $"New jobs are refused. {refusal}", "jobs"));
+                : new(EventKind.Refusing, now, status.Node.Id, $"New jobs are refused. {rejection}", "jobs"));
         }
 
-        return found;
+        return events;
     }
 
-    private IEnumerable<(EventKind Kind, MemberStatus Node, string Sentence)> CompareNodes(IReadOnlyList<MemberStatus> nodes)
+    private IEnumerable<(EventKind Kind, MemberStatus Node, string Text)> CompareNodes(IReadOnlyList<MemberStatus> nodes)
     {
         bool isFirst = _nodes.Count == 0;
-        foreach (Known known in _nodes.Values)
+        foreach (TrackedNode tracked in _nodes.Values)
         {
-            known.Now = null;
+            tracked.Current = null;
         }
 
         foreach (MemberStatus node in nodes)
         {
-            if (!_nodes.TryGetValue(node.Address, out Known? known))
+            if (!_nodes.TryGetValue(node.Address, out TrackedNode? tracked))
             {
-                known = TakeMoved(node, nodes) ?? new Known { Told = isFirst ? node with { Alive = true } : null };
-                _nodes[node.Address] = known;
+                tracked = TakeMoved(node, nodes) ?? new TrackedNode { Reported = isFirst ? node with { Alive = true } : null };
+                _nodes[node.Address] = tracked;
             }
 
             // A node that lost its data may return before the leader has removed the voter that it was.
-            if (known.Now is not { Alive: true })
+            if (tracked.Current is not { Alive: true })
             {
-                known.Now = node;
+                tracked.Current = node;
             }
         }
 
-        foreach ((string address, Known known) in _nodes.ToArray())
+        foreach ((string address, TrackedNode tracked) in _nodes.ToArray())
         {
-            (EventKind Kind, string Sentence)[] changes = [.. known.Compare()];
-            known.AnswersDiffering = changes.Length == 0 ? 0 : known.AnswersDiffering + 1;
-            if (known.AnswersDiffering == AnswersMin)
+            (EventKind Kind, string Text)[] changes = [.. tracked.Compare()];
+            tracked.ChangedSamples = changes.Length == 0 ? 0 : tracked.ChangedSamples + 1;
+            if (tracked.ChangedSamples == DebounceSamples)
             {
-                foreach ((EventKind kind, string sentence) in changes)
+                foreach ((EventKind kind, string text) in changes)
                 {
-                    yield return (kind, (known.Now ?? known.Told)!, sentence);
+                    yield return (kind, (tracked.Current ?? tracked.Reported)!, text);
                 }
 
-                known.Told = known.Now;
-                known.AnswersDiffering = 0;
+                tracked.Reported = tracked.Current;
+                tracked.ChangedSamples = 0;
             }
 
-            if (known is { Told: null, Now: null })
+            if (tracked is { Reported: null, Current: null })
             {
                 _nodes.Remove(address);
             }
@@ -106,10 +106,10 @@ internal sealed class StatusChanges
     }
 
     /// <summary>Finds a node that used to have another address.</summary>
-    private Known? TakeMoved(MemberStatus node, IReadOnlyList<MemberStatus> nodes)
+    private TrackedNode? TakeMoved(MemberStatus node, IReadOnlyList<MemberStatus> nodes)
     {
-        (string? address, Known? moved) = _nodes.FirstOrDefault(
-            known => node.Id.Length > 0 && known.Value.Told?.Id == node.Id && nodes.All(other => other.Address != known.Key));
+        (string? address, TrackedNode? moved) = _nodes.FirstOrDefault(
+            tracked => node.Id.Length > 0 && tracked.Value.Reported?.Id == node.Id && nodes.All(other => other.Address != tracked.Key));
         if (moved is not null)
         {
             _nodes.Remove(address);
@@ -119,48 +119,48 @@ internal sealed class StatusChanges
     }
 
     /// <summary>A node, as the last events left it and as it is now. Null: it is not a member.</summary>
-    private sealed class Known
+    private sealed class TrackedNode
     {
-        public MemberStatus? Told { get; set; }
+        public MemberStatus? Reported { get; set; }
 
-        public MemberStatus? Now { get; set; }
+        public MemberStatus? Current { get; set; }
 
-        public int AnswersDiffering { get; set; }
+        public int ChangedSamples { get; set; }
 
-        public IEnumerable<(EventKind Kind, string Sentence)> Compare()
+        public IEnumerable<(EventKind Kind, string Text)> Compare()
         {
-            if (Now is null || Told is null)
+            if (Current is null || Reported is null)
             {
-                return Told is not null ? [(EventKind.Left, $"{Verdict.NameOf(Told)} is no longer a member")]
-                    : Now is { Alive: true } ? [(EventKind.Joined, $"{Verdict.NameOf(Now)} has joined")]
+                return Reported is not null ? [(EventKind.Left, $"{Verdict.NameOf(Reported)} is no longer a member")]
+                    : Current is { Alive: true } ? [(EventKind.Joined, $"{Verdict.NameOf(Current)} has joined")]
                     : [];
             }
 
             // The leader does not know the id of a voter that it has never heard from.
-            string name = Verdict.NameOf(Now);
-            return Now.Id != Told.Id && Now.Id.Length > 0 && Told.Id.Length > 0
-                ? [(EventKind.Replaced, $"{name} is a new node, {Now.Id}. It replaces {Told.Id}")]
-                : CompareStates(Told, Now, name);
+            string name = Verdict.NameOf(Current);
+            return Current.Id != Reported.Id && Current.Id.Length > 0 && Reported.Id.Length > 0
+                ? [(EventKind.Replaced, $"{name} is a new node, {Current.Id}. It replaces {Reported.Id}")]
+                : CompareStates(Reported, Current, name);
         }
 
-        private static IEnumerable<(EventKind Kind, string Sentence)> CompareStates(
-            MemberStatus was, MemberStatus now, string name)
+        private static IEnumerable<(EventKind Kind, string Text)> CompareStates(
+            MemberStatus previous, MemberStatus current, string name)
         {
-            if (now.Address != was.Address)
+            if (current.Address != previous.Address)
             {
-                yield return (EventKind.Moved, $"{name} has moved from {was.Address} to {now.Address}");
+                yield return (EventKind.Moved, $"{name} has moved from {previous.Address} to {current.Address}");
             }
 
-            if (now.Alive != was.Alive)
+            if (current.Alive != previous.Alive)
             {
-                yield return now.Alive ? (EventKind.Returned, $"{name} is back")
-                    : now.Draining ? (EventKind.Left, $"{name} has stopped")
+                yield return current.Alive ? (EventKind.Returned, $"{name} is back")
+                    : current.Draining ? (EventKind.Left, $"{name} has stopped")
                     : (EventKind.Lost, $"{name} does not answer");
             }
 
-            if (now.Role == "worker" != (was.Role == "worker"))
+            if (current.Role == "worker" != (previous.Role == "worker"))
             {
-                yield return (EventKind.Voter, $"{name} is {(now.Role == "worker" ? "no longer" : "now")} a voter");
+                yield return (EventKind.Voter, $"{name} is {(current.Role == "worker" ? "no longer" : "now")} a voter");
             }
         }
     }

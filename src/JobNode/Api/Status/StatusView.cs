@@ -14,51 +14,51 @@ namespace JobNode.Api.Status;
 /// <summary>Combines the current state of this node with the leader's last report about the cluster.</summary>
 internal sealed class StatusView(
     IRaftCluster raft,
-    LeaderFinder leaders,
-    VoterLog log,
+    LeaderDiscovery discovery,
+    RaftLog log,
     ReplicatedJobs jobs,
-    NodeCondition condition,
-    NodeProgress progress,
-    Formation formation,
-    Roster roster,
-    Admission admission,
+    NodeHealth health,
+    StallTracker stalls,
+    ClusterJoiner joiner,
+    ClusterMonitor monitor,
+    Backpressure backpressure,
     WorkerService worker,
     ChainKernel kernel,
     NodeOptions options)
 {
-    public string WhyNotReady => formation.Obstacle ?? worker.Obstacle ?? (leaders.Current, condition.Warnings) switch
+    public string NotReadyReason => joiner.NotReadyReason ?? worker.NotReadyReason ?? (discovery.Current, health.Warnings) switch
     {
-        ({ } leader, _) when IsStalled(leader) && !progress.IsDiskHung => NodeCondition.CannotCommit,
+        ({ } leader, _) when IsStalled(leader) && !stalls.IsDiskHung => NodeHealth.CannotCommit,
         (not null, [var first, ..]) => first,
         _ => "There is no leader: a majority of the voters must be running. GET /status lists them.",
     };
 
     /// <summary>Sums over all nodes, as the leader last reported them, or null if it never has.</summary>
-    public Totals? Totals => roster.Report is { } report ? TotalsOf(report) : null;
+    public Totals? Totals => monitor.Report is { } report ? TotalsOf(report) : null;
 
     /// <summary>Includes all nodes, for which it asks the leader.</summary>
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
         Describe(await worker.ReadReportAsync(token));
 
     /// <summary>Includes the voters, and perhaps other nodes.</summary>
-    public ClusterStatus Describe() => Describe(roster.Report);
+    public ClusterStatus Describe() => Describe(monitor.Report);
 
     private ClusterStatus Describe(Report? report)
     {
-        Member me = condition.Describe();
+        Member me = health.Describe();
         Report cluster = report ?? new Report { SecondsLeft = -1 };
         Totals totals = TotalsOf(cluster);
-        string? leader = leaders.Current;
-        bool isCurrent = report is not null && leader is not null && !leaders.IsSilent(leader) && worker.Obstacle is null;
+        string? leader = discovery.Current;
+        bool isCurrent = report is not null && leader is not null && !discovery.IsUnreachable(leader) && worker.NotReadyReason is null;
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
         List<MemberStatus> nodes = [.. cluster.Members.OrderBy(member => member.Address).Select(View)];
         if (leader is null
-            || leaders.IsSilent(leader)
+            || discovery.IsUnreachable(leader)
             || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
         {
             // Without a report of the current leader, a node counts as alive if it answers this one.
-            IEnumerable<Member> unheard = formation.Voters.Except(nodes.Select(node => node.Address))
+            IEnumerable<Member> unreported = joiner.Voters.Except(nodes.Select(node => node.Address))
                 .Select(address => new Member
                 {
                     Address = address,
@@ -67,24 +67,24 @@ internal sealed class StatusView(
                 });
             nodes =
             [
-                .. nodes.Concat(unheard.Select(View)).Select(node => node with
+                .. nodes.Concat(unreported.Select(View)).Select(node => node with
                 {
                     Role = node.Address == leader ? "leader" : node.Role == "worker" ? "worker" : "voter",
-                    Alive = !leaders.IsSilent(node.Address) && !formation.IsReplaced(node.Address),
+                    Alive = !discovery.IsUnreachable(node.Address) && !joiner.IsReplaced(node.Address),
                 }),
             ];
         }
 
-        ILookup<string, string> refusals = cluster.Members.Where(member => !member.IsSilent).Prepend(me)
-            .SelectMany(member => member.Refusals)
-            .ToLookup(refusal => refusal.Key, refusal => refusal.Value);
+        ILookup<string, string> authFailures = cluster.Members.Where(member => !member.IsUnreachable).Prepend(me)
+            .SelectMany(member => member.AuthFailures)
+            .ToLookup(failure => failure.Key, failure => failure.Value);
         nodes =
         [
             .. nodes.Select(node => node.Alive ? node : node with
             {
-                Refusal = formation.IsReplaced(node.Address) && !refusals[node.Address].Contains(ClusterIdentity.Foreign)
+                Refusal = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason)
                     ? "a node without its data runs there now, and gets a copy once there is a leader."
-                    : WhyRefused(node.Address, refusals),
+                    : FindRejection(node.Address, authFailures),
             }),
         ];
         return new ClusterStatus(
@@ -92,13 +92,13 @@ internal sealed class StatusView(
                 me.Id,
                 me.Address,
                 me.ApiAddress,
-                leaders.IsSelf ? "leader" : me.IsVoter ? "voter" : "worker",
+                discovery.IsSelf ? "leader" : me.IsVoter ? "voter" : "worker",
                 StateOf(me, leader),
                 me.Version,
                 kernel.Best.Name,
-                [.. me.Warnings, .. worker.Obstacle is { } obstacle ? [obstacle] : Array.Empty<string>(),
-                    .. DescribeStrangers(refusals, nodes)],
-                admission.FindRefusal()?.Detail,
+                [.. me.Warnings, .. worker.NotReadyReason is { } reason ? [reason] : Array.Empty<string>(),
+                    .. DescribeRejectedNodes(authFailures, nodes)],
+                backpressure.FindRejection()?.Detail,
                 IsStalled(leader)),
             leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
             raft.AuditTrail.Term,
@@ -121,7 +121,7 @@ internal sealed class StatusView(
     /// <summary>Counts the jobs and the iterations left. Without word from the leader, a voter knows the jobs on its disk, and
     /// other nodes what they heard last.</summary>
     private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent) =>
-        !isCurrent && formation.IsVoter && log.IsOpen ? jobs.Read(tables => (
+        !isCurrent && joiner.IsVoter && log.IsOpen ? jobs.Read(tables => (
             new QueueStatus(
                 tables.Pending.Count, 0, tables.Completed.Count, tables.Pulled.Count, tables.Cancelled.Count, LastKnown: true),
             (double)tables.Pending.IterationsLeft))
@@ -137,14 +137,14 @@ internal sealed class StatusView(
                 report.PausedWork.Length > 0 ? report.PausedWork : null),
             report.IterationsLeft);
 
-    private static string? WhyRefused(string address, ILookup<string, string> refusals) =>
-        refusals[address].Concat(refusals[HostOf(address)]).FirstOrDefault();
+    private static string? FindRejection(string address, ILookup<string, string> authFailures) =>
+        authFailures[address].Concat(authFailures[HostOf(address)]).FirstOrDefault();
 
     /// <summary>Describes nodes that cannot join. Only their IP addresses are known.</summary>
-    private static IEnumerable<string> DescribeStrangers(ILookup<string, string> refusals, List<MemberStatus> nodes) => refusals
-        .Where(refusal => IPAddress.TryParse(refusal.Key, out IPAddress? address) && $"{address}" == refusal.Key
-            && !nodes.Exists(node => node.Refusal is not null && HostOf(node.Address) == refusal.Key))
-        .Select(refusal => $"A node at {refusal.Key} cannot join: {refusal.First()}");
+    private static IEnumerable<string> DescribeRejectedNodes(ILookup<string, string> authFailures, List<MemberStatus> nodes) => authFailures
+        .Where(failure => IPAddress.TryParse(failure.Key, out IPAddress? address) && $"{address}" == failure.Key
+            && !nodes.Exists(node => node.Refusal is not null && HostOf(node.Address) == failure.Key))
+        .Select(failure => $"A node at {failure.Key} cannot join: {failure.First()}");
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
 
@@ -160,15 +160,15 @@ internal sealed class StatusView(
 
     /// <summary>Whether this node cannot commit. If its leader cannot, it need not wait for commands of its own to find out.
     /// </summary>
-    private bool IsStalled(string? leader) => progress.CannotCommit || (leaders.IsSelf
-        ? progress.IsDiskHung
-        : roster.Report?.Members.FirstOrDefault(member => member.IsLeader) is { IsStalled: true } it && it.Address == leader);
+    private bool IsStalled(string? leader) => stalls.CannotCommit || (discovery.IsSelf
+        ? stalls.IsDiskHung
+        : monitor.Report?.Members.FirstOrDefault(member => member.IsLeader) is { IsStalled: true } it && it.Address == leader);
 
     private string StateOf(Member me, string? leader) =>
         me.Draining ? "draining"
-        : formation.Obstacle is not null ? "starting"
-        : worker.Obstacle is not null ? "disconnected"
-        : leader is null ? (formation.Voters.Count == 0 && roster.Report is null ? "starting" : "noQuorum")
+        : joiner.NotReadyReason is not null ? "starting"
+        : worker.NotReadyReason is not null ? "disconnected"
+        : leader is null ? (joiner.Voters.Count == 0 && monitor.Report is null ? "starting" : "noQuorum")
         : IsStalled(leader) ? "stalled"
         : me is { DiskLow: true, IsVoter: true } ? "diskLow"
         : me.MemoryLow ? "memoryLow"
@@ -179,7 +179,7 @@ internal sealed class StatusView(
         member.Address,
         member.ApiAddress.Length == 0 ? null : member.ApiAddress,
         member.IsLeader ? "leader" : member.IsVoter ? "voter" : "worker",
-        !member.IsSilent,
+        !member.IsUnreachable,
         member.Draining,
         member.ComputeOnly,
         member.Zone,
@@ -191,10 +191,10 @@ internal sealed class StatusView(
         (int)member.JobsHeld,
         member.FullRate,
         member.Rate,
-        member.IsVoter ? member.Behind : null,
+        member.IsVoter ? member.Lag : null,
         member.Quarantine.Length == 0 ? null : member.Quarantine,
         member.Failure.Length == 0 ? null : member.Failure,
         [.. member.Warnings],
-        Differs: member.Difference.Length == 0 ? null : member.Difference,
+        Differs: member.Divergence.Length == 0 ? null : member.Divergence,
         Stalled: member.IsStalled);
 }

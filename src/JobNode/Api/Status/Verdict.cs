@@ -16,10 +16,10 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     public static Verdict Of(ClusterStatus status)
     {
         MemberStatus[] voters = [.. status.Nodes.Where(node => node.Role is "leader" or "voter")];
-        int majority = (voters.Length / 2) + 1;
+        int quorum = (voters.Length / 2) + 1;
 
         // Without a leader, all nodes stall, and what they last reported about that is out of date.
-        int spare = voters.Count(node => IsWell(status.Leader is null ? node with { Stalled = false } : node)) - majority;
+        int spare = voters.Count(node => IsHealthy(status.Leader is null ? node with { Stalled = false } : node)) - quorum;
         if (status.Node.State == "starting" || (status.Leader is not null && status.Nodes.Count == 0))
         {
             string[] warnings = [.. status.Node.Warnings.Where(warning => warning != status.Node.Refusal)];
@@ -35,8 +35,8 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("concern", "Cut off from the leader", "The other nodes may be well.", status.Node.Warnings);
         }
 
-        string[] findings = [.. FindingsOf(status)];
-        if (status.Node.Stalled && (status.Leader is not null || voters.Count(node => node.Alive) >= majority))
+        string[] findings = [.. GetFindings(status)];
+        if (status.Node.Stalled && (status.Leader is not null || voters.Count(node => node.Alive) >= quorum))
         {
             return new(
                 "down",
@@ -53,15 +53,15 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
                 : new(
                     "down",
                     "Stopped",
-                    $"Only {spare + majority} of {voters.Length} voters can be reached, and {majority} are needed. Accepted "
+                    $"Only {spare + quorum} of {voters.Length} voters can be reached, and {quorum} are needed. Accepted "
                     + "jobs are safe, but no job can be accepted or finished now.",
                     findings);
         }
 
-        string work = WorkOf(status);
-        if (status.Node.Refusal is { } refusal)
+        string work = DescribeWork(status);
+        if (status.Node.Refusal is { } rejection)
         {
-            return new("concern", $"New jobs are refused. {work}", refusal, findings);
+            return new("concern", $"New jobs are refused. {work}", rejection, findings);
         }
 
         if (findings.Length == 0 && status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
@@ -71,7 +71,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 
         if (findings.Length == 0)
         {
-            string nodes = Figures.Count(status.Nodes.Count, "node");
+            string nodes = HumanFormat.Count(status.Nodes.Count, "node");
             string margin = spare switch
             {
                 < 1 => "",
@@ -81,23 +81,23 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("well", $"All is well. {work}", $"{nodes}{margin}.", []);
         }
 
-        string left = voters.Length > 1 && spare <= 0 ? "One more loss stops the cluster"
-            : voters.All(IsWell) ? "The cluster works" : "The cluster works and can lose another voter";
-        return new("concern", $"Needs attention. {work}", $"{left}.", findings);
+        string tolerance = voters.Length > 1 && spare <= 0 ? "One more loss stops the cluster"
+            : voters.All(IsHealthy) ? "The cluster works" : "The cluster works and can lose another voter";
+        return new("concern", $"Needs attention. {work}", $"{tolerance}.", findings);
     }
 
     /// <summary>Whether it could keep the cluster going if others were lost.</summary>
-    private static bool IsWell(MemberStatus node) =>
+    private static bool IsHealthy(MemberStatus node) =>
         node is { Alive: true, EntriesBehind: null or 0, Failure: null, Stalled: false };
 
-    private static IEnumerable<string> FindingsOf(ClusterStatus status)
+    private static IEnumerable<string> GetFindings(ClusterStatus status)
     {
         foreach (IGrouping<string?, string> nodes in status.Nodes
             .Where(node => node is { Alive: false, Draining: false } or { Alive: false, Refusal: not null })
             .GroupBy(node => node.Refusal, NameOf))
         {
             yield return $"No word from {string.Join(" and ", nodes)}"
-                + (nodes.Key is { } refusal ? $": {refusal}" : ". Restart jobnode there.");
+                + (nodes.Key is { } rejection ? $": {rejection}" : ". Restart jobnode there.");
         }
 
         foreach (MemberStatus node in status.Nodes)
@@ -114,7 +114,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             }
             else if (node is { Alive: true, EntriesBehind: > 0 })
             {
-                yield return $"{name} is {Figures.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and not "
+                yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and not "
                     + "catching up. Check its disk and network.";
             }
 
@@ -125,13 +125,13 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             }
         }
 
-        if (DescribeDifference([.. status.Nodes.Where(node => node.Role != "worker")]) is { } difference)
+        if (DescribeDivergence([.. status.Nodes.Where(node => node.Role != "worker")]) is { } divergence)
         {
-            yield return difference;
+            yield return divergence;
         }
 
         foreach (IGrouping<string, string> nodes in status.Nodes
-            .SelectMany(node => WarningsOf(node, status).Select(warning => (Warning: warning, Name: NameOf(node))))
+            .SelectMany(node => GetWarnings(node, status).Select(warning => (Warning: warning, Name: NameOf(node))))
             .GroupBy(found => found.Warning, found => found.Name))
         {
             yield return $"{string.Join(" and ", nodes)}: {nodes.Key}";
@@ -146,16 +146,16 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     }
 
     /// <summary>Says which voters have other data than they should, and which to correct first; null if there are none.</summary>
-    private static string? DescribeDifference(MemberStatus[] voters)
+    private static string? DescribeDivergence(MemberStatus[] voters)
     {
-        MemberStatus[] differing = [.. voters.Where(voter => voter is { Alive: true, Differs: not null })];
-        if (differing.Length == 0)
+        MemberStatus[] diverged = [.. voters.Where(voter => voter is { Alive: true, Differs: not null })];
+        if (diverged.Length == 0)
         {
             return null;
         }
 
-        bool hasMajority = differing[0].Differs == "fromMost";
-        string problem = $"The data of {string.Join(" and ", differing.Select(NameOf))} differs"
+        bool hasMajority = diverged[0].Differs == "fromMost";
+        string problem = $"The data of {string.Join(" and ", diverged.Select(NameOf))} differs"
             + (hasMajority ? " from that of most voters." : ", and it is not clear which is right.");
         if (voters.Any(voter => !voter.Alive))
         {
@@ -163,27 +163,27 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         }
 
         // Only one at a time, because a majority must remain.
-        MemberStatus next = differing.First(voter => hasMajority || voter.Role != "leader");
+        MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
         return problem
             + (hasMajority ? "" : " Clients have got the answers of the leader, so keep its data.")
             + $" On {NameOf(next)}, stop jobnode, move its data directory away, and start it again: it then copies the data of "
             + "the others.";
     }
 
-    private static IReadOnlyList<string> WarningsOf(MemberStatus node, ClusterStatus status) =>
+    private static IReadOnlyList<string> GetWarnings(MemberStatus node, ClusterStatus status) =>
         node.Id == status.Node.Id ? status.Node.Warnings : node.Alive ? node.Warnings : [];
 
-    private static string WorkOf(ClusterStatus status)
+    private static string DescribeWork(ClusterStatus status)
     {
-        string paused = status.Queue.Paused > 0 ? $", {Figures.Count(status.Queue.Paused, "job")} paused" : "";
+        string paused = status.Queue.Paused > 0 ? $", {HumanFormat.Count(status.Queue.Paused, "job")} paused" : "";
         return (status.Queue.Pending + status.Queue.Running - status.Queue.Paused) switch
         {
             0 => $"No jobs to do{paused}",
 
             // In steps of ten seconds: an estimate that changes every second is distracting.
             _ when status.EtaSeconds is { } seconds =>
-                $"Jobs done in {Figures.Duration(Math.Ceiling(seconds / 10) * 10)}{paused}",
-            long jobs => $"{Figures.Count(jobs, "job")} to do{paused}",
+                $"Jobs done in {HumanFormat.Duration(Math.Ceiling(seconds / 10) * 10)}{paused}",
+            long jobs => $"{HumanFormat.Count(jobs, "job")} to do{paused}",
         };
     }
 

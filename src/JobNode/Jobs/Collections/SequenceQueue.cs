@@ -6,7 +6,7 @@ namespace JobNode.Jobs.Collections;
 /// A queue with permanent numbers for its places: each new item gets the next number, and removed items leave gaps. So a
 /// snapshot can store the order as a number in each record, and a reader's position stays valid when items are removed.
 /// Items can carry the state of their job; a search for one state skips the chunks without it. Completed jobs that a client holds
-/// under a lease are in the state <see cref="Held"/>.
+/// under a lease are in the state <see cref="Hidden"/>.
 /// </summary>
 /// <remarks>
 /// Needs 4 bytes per item, in chunks of 256, of which empty ones are dropped. The directory of chunks spans the oldest to the
@@ -14,23 +14,23 @@ namespace JobNode.Jobs.Collections;
 /// </remarks>
 internal sealed class SequenceQueue
 {
-    public const JobState Held = JobState.Cancelled + 1;
+    public const JobState Hidden = JobState.Cancelled + 1;
 
     private const int ChunkShift = 8;
     private const int ChunkSlots = 1 << ChunkShift;
-    private const int DirectoryMin = 4;
+    private const int MinDirectorySize = 4;
     private const int StateShift = 28;
     private const int CountBits = 10;
 
     /// <summary>If a restored queue spans more, the snapshot must be damaged: that would be 25 billion jobs.</summary>
-    private const ulong RestoredChunksMax = 100_000_000;
+    private const ulong MaxRestoredChunks = 100_000_000;
 
     /// <summary>Indexed by chunk number minus <see cref="_directoryBase"/>. Chunks contain slots plus 1, with the state in the
     /// highest bits, or 0 for gaps.</summary>
-    private int[]?[] _chunks = new int[DirectoryMin][];
+    private int[]?[] _chunks = new int[MinDirectorySize][];
 
     /// <summary>How many items a chunk has in each state, <see cref="CountBits"/> each.</summary>
-    private ulong[] _counts = new ulong[DirectoryMin];
+    private ulong[] _counts = new ulong[MinDirectorySize];
     private ulong _directoryBase;
     private int[]? _spare;
 
@@ -43,7 +43,7 @@ internal sealed class SequenceQueue
     public int Count { get; private set; }
 
     /// <summary>How many places and chunks all searches have looked at, for tests.</summary>
-    public long Looks { get; private set; }
+    public long ScanSteps { get; private set; }
 
     /// <summary>The place for the next item. Part of the replicated state.</summary>
     public ulong Next { get; private set; }
@@ -71,7 +71,7 @@ internal sealed class SequenceQueue
         ulong chunk = sequence >> ChunkShift;
         if (sequence >= Next
             || chunk < _directoryBase
-            || chunk - _directoryBase >= RestoredChunksMax
+            || chunk - _directoryBase >= MaxRestoredChunks
             || SlotAt(sequence) >= 0)
         {
             return false;
@@ -98,7 +98,7 @@ internal sealed class SequenceQueue
         Invariant.That(SlotAt(sequence) == slot, "a removed item is where its record says");
         int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
         ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
-        _counts[chunk] -= OneIn(StateOf(item));
+        _counts[chunk] -= CountUnit(StateOf(item));
         item = 0;
         Count--;
         if (_counts[chunk] == 0)
@@ -109,9 +109,9 @@ internal sealed class SequenceQueue
         if (Count == 0)
         {
             _firstHint = _endHint = Next;
-            if (_chunks.Length > DirectoryMin)
+            if (_chunks.Length > MinDirectorySize)
             {
-                (_chunks, _counts) = (new int[DirectoryMin][], new ulong[DirectoryMin]);
+                (_chunks, _counts) = (new int[MinDirectorySize][], new ulong[MinDirectorySize]);
             }
         }
     }
@@ -121,7 +121,7 @@ internal sealed class SequenceQueue
         Invariant.That(SlotAt(sequence) >= 0, "only an item has a state");
         int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
         ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
-        _counts[chunk] += OneIn(state) - OneIn(StateOf(item));
+        _counts[chunk] += CountUnit(state) - CountUnit(StateOf(item));
         item = SlotOf(item) + 1 + ((int)state << StateShift);
     }
 
@@ -138,21 +138,21 @@ internal sealed class SequenceQueue
         return slots is null ? -1 : SlotOf(slots[(int)sequence & (ChunkSlots - 1)]);
     }
 
-    /// <summary>Finds the first item at or after a place: any, or one in the given state. Passes over <see cref="Held"/> ones if
+    /// <summary>Finds the first item at or after a place: any, or one in the given state. Passes over <see cref="Hidden"/> ones if
     /// it should be free. Otherwise, they count as completed.</summary>
-    public bool TryNext(ulong from, out ulong sequence, out int slot, JobState state = JobState.None, bool isFree = false) =>
-        TryFind(isBackward: false, from, out sequence, out slot, state, isFree);
+    public bool TryNext(ulong from, out ulong sequence, out int slot, JobState state = JobState.None, bool skipHidden = false) =>
+        TryFind(isBackward: false, from, out sequence, out slot, state, skipHidden);
 
     /// <summary>Finds the last item before a place.</summary>
     public bool TryPrevious(ulong before, out ulong sequence, out int slot) =>
-        TryFind(isBackward: true, before, out sequence, out slot, JobState.None, isFree: false);
+        TryFind(isBackward: true, before, out sequence, out slot, JobState.None, skipHidden: false);
 
     /// <summary>Finds the next item in either direction, like <see cref="TryNext"/> or <see cref="TryPrevious"/>, and moves the
     /// place to where the search continues.</summary>
-    public bool TryStep(bool isBackward, ref ulong at, out int slot, JobState state, bool isFree = false)
+    public bool TryStep(bool isBackward, ref ulong cursor, out int slot, JobState state, bool skipHidden = false)
     {
-        bool isFound = TryFind(isBackward, at, out ulong place, out slot, state, isFree);
-        at = isBackward ? place : place + 1;
+        bool isFound = TryFind(isBackward, cursor, out ulong sequence, out slot, state, skipHidden);
+        cursor = isBackward ? sequence : sequence + 1;
         return isFound;
     }
 
@@ -165,55 +165,55 @@ internal sealed class SequenceQueue
     private static JobState StateOf(int item) => (JobState)(item >> StateShift);
 
     /// <summary>The bits of the counts of all states that a search is for.</summary>
-    private static ulong WantedCounts(JobState state, bool isFree)
+    private static ulong StateMask(JobState state, bool skipHidden)
     {
-        ulong wanted = state switch
+        ulong mask = state switch
         {
             JobState.None => ulong.MaxValue,
-            JobState.Completed => AllIn(state) | AllIn(Held),
-            _ => AllIn(state),
+            JobState.Completed => CountMask(state) | CountMask(Hidden),
+            _ => CountMask(state),
         };
-        return isFree ? wanted & ~AllIn(Held) : wanted;
+        return skipHidden ? mask & ~CountMask(Hidden) : mask;
     }
 
-    private static bool IsIn(ulong wanted, int item) => item != 0 && (wanted & OneIn(StateOf(item))) != 0;
+    private static bool Matches(ulong mask, int item) => item != 0 && (mask & CountUnit(StateOf(item))) != 0;
 
     private static int SlotOf(int item) => (item & ((1 << StateShift) - 1)) - 1;
 
-    private static ulong OneIn(JobState state) => 1UL << (CountBits * (int)state);
+    private static ulong CountUnit(JobState state) => 1UL << (CountBits * (int)state);
 
-    private static ulong AllIn(JobState state) => OneIn(state) * ((1 << CountBits) - 1);
+    private static ulong CountMask(JobState state) => CountUnit(state) * ((1 << CountBits) - 1);
 
-    private bool TryFind(bool isBackward, ulong from, out ulong sequence, out int slot, JobState state, bool isFree)
+    private bool TryFind(bool isBackward, ulong from, out ulong sequence, out int slot, JobState state, bool skipHidden)
     {
-        ulong wanted = WantedCounts(state, isFree);
+        ulong mask = StateMask(state, skipHidden);
         ulong first = isBackward ? _firstHint : Math.Max(from, _firstHint);
         ulong end = isBackward ? Math.Min(from, _endHint) : _endHint;
         (sequence, slot) = (Next, -1);
         while (slot < 0 && first < end)
         {
-            Looks++;
-            ulong at = isBackward ? end - 1 : first;
-            int[]? slots = ChunkOf(at, wanted);
-            if (slots?[(int)at & (ChunkSlots - 1)] is { } found && IsIn(wanted, found))
+            ScanSteps++;
+            ulong current = isBackward ? end - 1 : first;
+            int[]? slots = ChunkOf(current, mask);
+            if (slots?[(int)current & (ChunkSlots - 1)] is { } found && Matches(mask, found))
             {
-                (sequence, slot) = (at, SlotOf(found));
+                (sequence, slot) = (current, SlotOf(found));
             }
             else if (isBackward)
             {
-                end = slots is null ? Math.Min(at >> ChunkShift << ChunkShift, DirectoryEnd) : at;
+                end = slots is null ? Math.Min(current >> ChunkShift << ChunkShift, DirectoryEnd) : current;
             }
             else
             {
-                first = slots is not null ? at + 1 : at >= DirectoryEnd ? end : ((at >> ChunkShift) + 1) << ChunkShift;
+                first = slots is not null ? current + 1 : current >= DirectoryEnd ? end : ((current >> ChunkShift) + 1) << ChunkShift;
             }
         }
 
-        if (wanted == ulong.MaxValue && !isBackward && from <= _firstHint)
+        if (mask == ulong.MaxValue && !isBackward && from <= _firstHint)
         {
             _firstHint = sequence;
         }
-        else if (wanted == ulong.MaxValue && isBackward && from >= _endHint)
+        else if (mask == ulong.MaxValue && isBackward && from >= _endHint)
         {
             _endHint = slot >= 0 ? sequence + 1 : Next;
         }
@@ -222,15 +222,15 @@ internal sealed class SequenceQueue
     }
 
     /// <summary>Returns null if the chunk has no such items.</summary>
-    private int[]? ChunkOf(ulong sequence, ulong wanted)
+    private int[]? ChunkOf(ulong sequence, ulong mask)
     {
         ulong chunk = (sequence >> ChunkShift) - _directoryBase;
-        return chunk < (ulong)_chunks.Length && (_counts[(int)chunk] & wanted) != 0 ? _chunks[(int)chunk] : null;
+        return chunk < (ulong)_chunks.Length && (_counts[(int)chunk] & mask) != 0 ? _chunks[(int)chunk] : null;
     }
 
     private void Put(ulong sequence, int slot, bool mayDropFront)
     {
-        int chunk = MakeRoom(sequence >> ChunkShift, mayDropFront);
+        int chunk = EnsureCapacity(sequence >> ChunkShift, mayDropFront);
         if (_chunks[chunk] is null)
         {
             _chunks[chunk] = _spare ?? new int[ChunkSlots];
@@ -238,36 +238,36 @@ internal sealed class SequenceQueue
         }
 
         _chunks[chunk]![(int)sequence & (ChunkSlots - 1)] = slot + 1;
-        _counts[chunk] += OneIn(JobState.None);
+        _counts[chunk] += CountUnit(JobState.None);
         Count++;
     }
 
     /// <summary>Returns the chunk's index in the directory. Before the directory grows, empty chunks are dropped from its
     /// front.</summary>
-    private int MakeRoom(ulong chunk, bool mayDropFront)
+    private int EnsureCapacity(ulong chunk, bool mayDropFront)
     {
         if (mayDropFront && chunk - _directoryBase >= (ulong)_chunks.Length)
         {
-            int dead = Count == 0 ? _chunks.Length : Array.FindIndex(_chunks, slots => slots is not null);
-            if (dead >= (_chunks.Length + 1) / 2)
+            int leadingEmpty = Count == 0 ? _chunks.Length : Array.FindIndex(_chunks, slots => slots is not null);
+            if (leadingEmpty >= (_chunks.Length + 1) / 2)
             {
-                ulong newBase = Count == 0 ? chunk : _directoryBase + (ulong)dead;
-                _chunks.AsSpan(dead).CopyTo(_chunks);
-                _counts.AsSpan(dead).CopyTo(_counts);
-                _chunks.AsSpan(_chunks.Length - dead).Clear();
-                _counts.AsSpan(_chunks.Length - dead).Clear();
+                ulong newBase = Count == 0 ? chunk : _directoryBase + (ulong)leadingEmpty;
+                _chunks.AsSpan(leadingEmpty).CopyTo(_chunks);
+                _counts.AsSpan(leadingEmpty).CopyTo(_counts);
+                _chunks.AsSpan(_chunks.Length - leadingEmpty).Clear();
+                _counts.AsSpan(_chunks.Length - leadingEmpty).Clear();
                 _directoryBase = newBase;
             }
         }
 
-        int place = checked((int)(chunk - _directoryBase));
-        if (place >= _chunks.Length)
+        int index = checked((int)(chunk - _directoryBase));
+        if (index >= _chunks.Length)
         {
-            int length = Math.Max(2 * _chunks.Length, place + 1);
+            int length = Math.Max(2 * _chunks.Length, index + 1);
             Array.Resize(ref _chunks, length);
             Array.Resize(ref _counts, length);
         }
 
-        return place;
+        return index;
     }
 }

@@ -16,7 +16,7 @@ namespace JobNode.Jobs.Collections;
 internal sealed class SlotIndex(Func<int, UInt128> keyAt)
 {
     private const int PartitionBits = 12;
-    private const int PartitionCapacityMin = 4;
+    private const int MinPartitionCapacity = 4;
     private const int SlotBits = 25;
     private const uint SlotMask = (1U << SlotBits) - 1;
 
@@ -29,7 +29,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     /// <summary>Returns the key's slot, or -1.</summary>
     public int Find(UInt128 key)
     {
-        ulong hash = StateHash.OfKey(key);
+        ulong hash = StateHash.HashKey(key);
         uint[]? table = _partitions[PartitionOf(hash)];
         return table is null ? -1 : SlotOf(table[Probe(table, hash, key)]);
     }
@@ -38,24 +38,24 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     public void Build(int slots)
     {
         // In the order of the hashes, one partition after the other is in the cache. That is many times faster.
-        const int SlotsAtOnce = 1 << 20;
+        const int ChunkSize = 1 << 20;
         uint capacity = BitOperations.RoundUpToPowerOf2((uint)(slots / _partitions.Length / 3 * 4));
-        for (int partition = 0; capacity > PartitionCapacityMin && partition < _partitions.Length; partition++)
+        for (int partition = 0; capacity > MinPartitionCapacity && partition < _partitions.Length; partition++)
         {
             _partitions[partition] = new uint[capacity];
         }
 
-        ulong[] hashes = new ulong[Math.Min(slots, SlotsAtOnce)];
+        ulong[] hashes = new ulong[Math.Min(slots, ChunkSize)];
         for (int first = 0; first < slots; first += hashes.Length)
         {
-            Span<ulong> some = hashes.AsSpan(0, Math.Min(hashes.Length, slots - first));
-            for (int i = 0; i < some.Length; i++)
+            Span<ulong> chunk = hashes.AsSpan(0, Math.Min(hashes.Length, slots - first));
+            for (int i = 0; i < chunk.Length; i++)
             {
-                some[i] = (StateHash.OfKey(keyAt(first + i)) & ~(ulong)SlotMask) | (uint)(first + i);
+                chunk[i] = (StateHash.HashKey(keyAt(first + i)) & ~(ulong)SlotMask) | (uint)(first + i);
             }
 
-            some.Sort();
-            foreach (ulong hash in some)
+            chunk.Sort();
+            foreach (ulong hash in chunk)
             {
                 Add(hash, (int)(hash & SlotMask));
             }
@@ -63,34 +63,34 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     }
 
     /// <summary>Adds a new key, which the slot already contains.</summary>
-    public void Add(UInt128 key, int slot) => Add(StateHash.OfKey(key), slot);
+    public void Add(UInt128 key, int slot) => Add(StateHash.HashKey(key), slot);
 
     private void Add(ulong hash, int slot)
     {
         Invariant.That((uint)slot < SlotMask, "an indexed slot exists");
         int partition = PartitionOf(hash);
-        uint[] table = _partitions[partition] ??= new uint[PartitionCapacityMin];
+        uint[] table = _partitions[partition] ??= new uint[MinPartitionCapacity];
         if (4 * (_counts[partition] + 1) > 3 * table.Length)
         {
             table = _partitions[partition] = Resize(table, 2 * table.Length);
         }
 
         int mask = table.Length - 1;
-        int place = HomeOf(hash) & mask;
-        for (; table[place] != 0; place = (place + 1) & mask)
+        int bucket = HomeOf(hash) & mask;
+        for (; table[bucket] != 0; bucket = (bucket + 1) & mask)
         {
             Invariant.That(
-                !HasTag(table[place], hash) || keyAt(SlotOf(table[place])) != keyAt(slot), "a key is indexed once");
+                !HasTag(table[bucket], hash) || keyAt(SlotOf(table[bucket])) != keyAt(slot), "a key is indexed once");
         }
 
-        table[place] = ((uint)hash & ~SlotMask) | ((uint)slot + 1);
+        table[bucket] = ((uint)hash & ~SlotMask) | ((uint)slot + 1);
         _counts[partition]++;
     }
 
     /// <summary>Removes a key. Call this while the slot still contains it.</summary>
     public void Remove(UInt128 key)
     {
-        ulong hash = StateHash.OfKey(key);
+        ulong hash = StateHash.HashKey(key);
         int partition = PartitionOf(hash);
         uint[]? table = _partitions[partition];
         Invariant.That(table is not null, "a removed key has a partition");
@@ -99,7 +99,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         CloseHole(table, hole);
         _counts[partition]--;
         Invariant.That(_counts[partition] >= 0, "a partition's count is not negative");
-        if (table.Length > PartitionCapacityMin && 8 * _counts[partition] < table.Length)
+        if (table.Length > MinPartitionCapacity && 8 * _counts[partition] < table.Length)
         {
             _partitions[partition] = Resize(table, table.Length / 2);
         }
@@ -119,7 +119,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
                 return;
             }
 
-            int home = HomeOf(StateHash.OfKey(keyAt(SlotOf(table[next])))) & mask;
+            int home = HomeOf(StateHash.HashKey(keyAt(SlotOf(table[next])))) & mask;
             if (((next - home) & mask) >= ((next - hole) & mask))
             {
                 table[hole] = table[next];
@@ -136,13 +136,13 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         {
             if (entry != 0)
             {
-                int place = HomeOf(StateHash.OfKey(keyAt(SlotOf(entry)))) & mask;
-                while (resized[place] != 0)
+                int bucket = HomeOf(StateHash.HashKey(keyAt(SlotOf(entry)))) & mask;
+                while (resized[bucket] != 0)
                 {
-                    place = (place + 1) & mask;
+                    bucket = (bucket + 1) & mask;
                 }
 
-                resized[place] = entry;
+                resized[bucket] = entry;
             }
         }
 
@@ -153,13 +153,13 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     private int Probe(uint[] table, ulong hash, UInt128 key)
     {
         int mask = table.Length - 1;
-        int place = HomeOf(hash) & mask;
-        while (table[place] != 0 && (!HasTag(table[place], hash) || keyAt(SlotOf(table[place])) != key))
+        int bucket = HomeOf(hash) & mask;
+        while (table[bucket] != 0 && (!HasTag(table[bucket], hash) || keyAt(SlotOf(table[bucket])) != key))
         {
-            place = (place + 1) & mask;
+            bucket = (bucket + 1) & mask;
         }
 
-        return place;
+        return bucket;
     }
 
     private static int SlotOf(uint entry) => (int)(entry & SlotMask) - 1;

@@ -35,14 +35,14 @@ internal sealed class Table<T>
     private static readonly T[] _empty = new T[ChunkSlots];
 
     private readonly SlotIndex _index;
-    private readonly Stack<int> _chunksWithRoom = [];
+    private readonly Stack<int> _nonFullChunks = [];
     private T[][] _chunks = [];
     private ulong[] _chunkGenerations = [];
     private int[] _chunkCounts = [];
     private ulong _generation = 1;
 
     /// <summary>A bit for each slot that is in use.</summary>
-    private ulong[] _used = [];
+    private ulong[] _usedBits = [];
 
     public Table() => _index = new SlotIndex(slot => this[slot].Key);
 
@@ -51,7 +51,7 @@ internal sealed class Table<T>
     public int Count { get; private set; }
 
     /// <summary>All slots ever used are below this number. Free ones hold the default value.</summary>
-    public int SlotsEnd { get; private set; }
+    public int SlotCount { get; private set; }
 
     /// <summary>Memory that the next items take first: free slots in chunks with items.</summary>
     public long FreeBytes => ((_chunkCounts.LongCount(count => count > 0) * ChunkSlots) - Count) * Unsafe.SizeOf<T>();
@@ -71,8 +71,8 @@ internal sealed class Table<T>
     /// <summary>Finds an item like <see cref="Find"/>, but looks first beside the slot found last: after it if the step is 1, or
     /// before it if that is -1. Items that belong together mostly have the same order in their tables, and then this avoids a
     /// cache miss.</summary>
-    public int FindBeside(int slot, int step, UInt128 key) =>
-        (uint)(slot + step) < (uint)SlotsEnd && this[slot + step].Key == key ? slot + step : Find(key);
+    public int FindAdjacent(int slot, int step, UInt128 key) =>
+        (uint)(slot + step) < (uint)SlotCount && this[slot + step].Key == key ? slot + step : Find(key);
 
     public int Add(in T item)
     {
@@ -86,35 +86,35 @@ internal sealed class Table<T>
     {
         Invariant.That(item.Key != UInt128.Zero, "a key is not zero");
         Digest += item.Hash();
-        int chunk = _chunksWithRoom.Count > 0 ? _chunksWithRoom.Peek() : Extend();
+        int chunk = _nonFullChunks.Count > 0 ? _nonFullChunks.Peek() : AddChunk();
         int word = chunk * (ChunkSlots / SlotsPerWord);
-        while (_used[word] == ulong.MaxValue)
+        while (_usedBits[word] == ulong.MaxValue)
         {
             word++;
         }
 
-        int bit = BitOperations.TrailingZeroCount(~_used[word]);
-        _used[word] |= 1UL << bit;
+        int bit = BitOperations.TrailingZeroCount(~_usedBits[word]);
+        _usedBits[word] |= 1UL << bit;
         Count++;
         if (++_chunkCounts[chunk] == ChunkSlots)
         {
-            _chunksWithRoom.Pop();
+            _nonFullChunks.Pop();
         }
 
         int slot = (word * SlotsPerWord) + bit;
-        SlotsEnd = Math.Max(SlotsEnd, slot + 1);
-        Change(slot) = item;
+        SlotCount = Math.Max(SlotCount, slot + 1);
+        GetWritable(slot) = item;
         return slot;
     }
 
-    public void BuildIndex() => _index.Build(SlotsEnd);
+    public void BuildIndex() => _index.Build(SlotCount);
 
     public void Replace(int slot, in T item)
     {
-        ref T place = ref Change(slot);
-        Invariant.That(place.Key == item.Key, "an item keeps its key");
-        Digest -= place.Hash();
-        place = item;
+        ref T current = ref GetWritable(slot);
+        Invariant.That(current.Key == item.Key, "an item keeps its key");
+        Digest -= current.Hash();
+        current = item;
         Digest += item.Hash();
     }
 
@@ -124,12 +124,12 @@ internal sealed class Table<T>
         Invariant.That(item.Key != UInt128.Zero, "a removed item is in the table");
         Digest -= item.Hash();
         _index.Remove(item.Key);
-        _used[slot / SlotsPerWord] &= ~(1UL << slot);
+        _usedBits[slot / SlotsPerWord] &= ~(1UL << slot);
         Count--;
         int chunk = slot >> _shift;
         if (_chunkCounts[chunk]-- == ChunkSlots)
         {
-            _chunksWithRoom.Push(chunk);
+            _nonFullChunks.Push(chunk);
         }
 
         if (_chunkCounts[chunk] == 0)
@@ -138,22 +138,22 @@ internal sealed class Table<T>
         }
         else
         {
-            Change(slot) = default;
+            GetWritable(slot) = default;
         }
     }
 
     /// <summary>Returns a copy that never changes. Takes time proportional to the number of chunks.</summary>
     public FrozenChunks<T> Freeze()
     {
-        int used = (SlotsEnd + ChunkSlots - 1) >> _shift;
+        int used = (SlotCount + ChunkSlots - 1) >> _shift;
         _generation++;
-        return new FrozenChunks<T>(_chunks[..used], SlotsEnd);
+        return new FrozenChunks<T>(_chunks[..used], SlotCount);
     }
 
     public UInt128 RecomputeDigest()
     {
         UInt128 sum = 0;
-        for (int slot = 0; slot < SlotsEnd; slot++)
+        for (int slot = 0; slot < SlotCount; slot++)
         {
             sum += this[slot].Key == UInt128.Zero ? 0 : this[slot].Hash();
         }
@@ -162,9 +162,9 @@ internal sealed class Table<T>
     }
 
     /// <summary>A writable reference to an item, valid until the next <see cref="Freeze"/>.</summary>
-    private ref T Change(int slot)
+    private ref T GetWritable(int slot)
     {
-        Invariant.That((uint)slot < (uint)SlotsEnd, "a changed slot exists");
+        Invariant.That((uint)slot < (uint)SlotCount, "a changed slot exists");
         int chunk = slot >> _shift;
         if (_chunkGenerations[chunk] != _generation)
         {
@@ -181,30 +181,30 @@ internal sealed class Table<T>
         return ref _chunks[chunk][slot & (ChunkSlots - 1)];
     }
 
-    private int Extend()
+    private int AddChunk()
     {
-        int chunk = SlotsEnd >> _shift;
+        int chunk = SlotCount >> _shift;
         if (chunk == _chunks.Length)
         {
             int length = Math.Max(4, 2 * chunk);
             Array.Resize(ref _chunks, length);
             Array.Resize(ref _chunkGenerations, length);
             Array.Resize(ref _chunkCounts, length);
-            Array.Resize(ref _used, length * (ChunkSlots / SlotsPerWord));
+            Array.Resize(ref _usedBits, length * (ChunkSlots / SlotsPerWord));
         }
 
         _chunks[chunk] = _empty;
-        _chunksWithRoom.Push(chunk);
+        _nonFullChunks.Push(chunk);
         return chunk;
     }
 }
 
 /// <summary>The result of <see cref="Table{T}.Freeze"/>. Any thread may read it.</summary>
-internal readonly struct FrozenChunks<T>(T[][] chunks, int slotsEnd)
+internal readonly struct FrozenChunks<T>(T[][] chunks, int slotCount)
     where T : struct, ITableItem
 {
     /// <summary>Number of slots. Free ones hold the default value.</summary>
-    public int SlotsEnd => slotsEnd;
+    public int SlotCount => slotCount;
 
     public ref readonly T this[int slot] => ref Table<T>.At(chunks, slot);
 }

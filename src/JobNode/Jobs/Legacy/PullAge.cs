@@ -10,7 +10,7 @@ namespace JobNode.Jobs.Legacy;
 internal static class PullAge
 {
     /// <summary>Counts a delay on the way to the log.</summary>
-    public static void Add(Command command, TimeSpan delay)
+    public static void AddDelay(Command command, TimeSpan delay)
     {
         if (command.Pull is { HasOpenMs: true } pull)
         {
@@ -20,18 +20,18 @@ internal static class PullAge
 
     /// <summary>Lets a younger call pass the empty answer of its key.</summary>
     /// <returns>False if the call is older.</returns>
-    public static bool Admit(Command command, in PullRecord known, long nowMs)
+    public static bool TryPassFence(Command command, in PullRecord existing, long nowMs)
     {
-        if (command.Pull is not { HasOpenMs: true } pull || known.EmptyNumber == 0)
+        if (command.Pull is not { HasOpenMs: true } pull || existing.EmptyPullId == 0)
         {
             return true;
         }
 
-        pull.Again = known.EmptyNumber;
-        return pull.OpenMs <= nowMs - known.TimeMs;
+        pull.Again = existing.EmptyPullId;
+        return pull.OpenMs <= nowMs - existing.TimeMs;
     }
 
     /// <summary>A leader of these versions lets the key of an expired lease take other results only if the call has an
     /// age.</summary>
-    public static void AddTo(Lease lease) => lease.Pull.OpenMs = 0;
+    public static void Initialize(Lease lease) => lease.Pull.OpenMs = 0;
 }

@@ -7,7 +7,7 @@ namespace JobNode.Scheduler.Eta;
 internal sealed class JobOverhead
 {
     /// <summary>With fewer jobs, chance would decide.</summary>
-    private const ulong JobsMin = 200;
+    private const ulong MinJobs = 200;
 
     private (TimeSpan At, ulong Finished, double Rate) _last;
 
@@ -18,10 +18,10 @@ internal sealed class JobOverhead
     /// <param name="now">When this forecast began, from a monotonic clock.</param>
     /// <param name="finished">Number of jobs that had ever been finished then.</param>
     /// <param name="rate">Short jobs per second that it expects; 0 if there are none.</param>
-    public void Learn(TimeSpan now, ulong finished, double rate)
+    public void Update(TimeSpan now, ulong finished, double rate)
     {
         ulong jobs = finished - _last.Finished;
-        if (rate > 0 && _last.Rate > 0 && jobs >= JobsMin)
+        if (rate > 0 && _last.Rate > 0 && jobs >= MinJobs)
         {
             // Half of the difference, because a moment may not be typical.
             double taken = (now - _last.At).TotalSeconds / jobs;

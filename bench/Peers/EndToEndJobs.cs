@@ -1,0 +1,145 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Security.Cryptography;
+using JobNode.Membership;
+
+namespace JobNode.Bench.Peers;
+
+/// <summary>Compares whole jobs with files of 16 to 256 KB with other servers that understand the same calls.</summary>
+internal static class EndToEndJobs
+{
+    private const string Flask = "Python, Flask, hashlib";
+    private const string FlaskCommand =
+        "PYTHONDONTWRITEBYTECODE=1 /usr/bin/gunicorn --chdir bench/Peers --threads 8 --bind 127.0.0.1:{port} flask_server:app";
+
+    private const int Iterations = 3;
+    private const int Connections = 64;
+
+    private static readonly int[] Kilobytes = [16, 100, 256];
+    private static readonly TimeSpan ResultTimeout = TimeSpan.FromSeconds(30);
+    private static readonly HttpClient Http = new();
+
+    /// <param name="binaries">Builds of jobnode, by the names of their sides.</param>
+    /// <param name="peer">The command that starts one more server, or null.</param>
+    /// <param name="profile">How long to measure.</param>
+    /// <param name="directory">For the servers' data.</param>
+    public static async Task<string> RunAsync(
+        IReadOnlyDictionary<string, string> binaries, string? peer, BenchProfile profile, string directory)
+    {
+        // wrk measures whole seconds.
+        int seconds = (int)Math.Ceiling(profile.LoadTime.TotalSeconds * 3 / 4);
+        var servers = new Dictionary<string, string> { [Flask] = FlaskCommand };
+        if (peer is not null)
+        {
+            servers.Add("the other server", peer);
+        }
+
+        var experiment = new Experiment(profile.Rounds, directory, [.. binaries.Keys, .. servers.Keys]);
+        await experiment.RunAsync(async (target, runDir, emit) =>
+        {
+            if (servers.TryGetValue(target, out string? command))
+            {
+                await MeasureSizesAsync(await StartAsync(command, runDir), "one node", "three nodes");
+                return;
+            }
+
+            await MeasureSizesAsync((await Cluster.StartAsync(binaries[target], $"{runDir}/one", 1)).Nodes[0], "one node");
+            ServerProcess.KillAll();
+            Cluster cluster = await Cluster.StartAsync(binaries[target], $"{runDir}/three", 3);
+            await MeasureSizesAsync(cluster.Nodes[cluster.Leader], "three nodes");
+
+            async Task MeasureSizesAsync(Uri server, params string[] rows)
+            {
+                foreach (int kilobytes in Kilobytes)
+                {
+                    double rate = await MeasureAsync(server, runDir, 1000 * kilobytes, seconds);
+                    Array.ForEach(rows, row => emit($"jobs per second on {row}, {kilobytes} KB", rate));
+                }
+            }
+        });
+        return experiment.ToTable() + $"""
+
+            For {seconds} s, `wrk` uploads files with {Iterations} iterations over {Connections} connections. Then one more
+            connection pulls the results. The rate counts correct results, from the first upload to the last result pulled.
+
+            - jobnode: default settings; it syncs each job to disk before it answers. Three nodes share this machine's cores, and
+              the uploads go to their leader.
+            - {Flask}: the stack of the earlier designs, written anew in `bench/Peers/flask_server.py` and run by
+              gunicorn, with a worker thread per core. It keeps jobs only in memory and has no replication, so the figures of its
+              single server stand in both groups of rows.
+            """;
+    }
+
+    private static async Task<Uri> StartAsync(string command, string directory)
+    {
+        int port = ServerProcess.FindFreePorts(1)[0];
+        var address = new Uri($"http://127.0.0.1:{port}");
+
+        // Runs where this program does, so that the command may contain relative paths.
+        var server = new ServerProcess(
+            directory, ["sh", "-c", $"cd \"$0\" && {command.Replace("{port}", $"{port}")}", Environment.CurrentDirectory]);
+        await server.RetryAsync(() => PullAsync(address, ExpectedDigest(0)));
+        return address;
+    }
+
+    /// <returns>Jobs per second.</returns>
+    private static async Task<double> MeasureAsync(Uri server, string directory, int bytes, int seconds)
+    {
+        string expected = ExpectedDigest(bytes);
+        string script = Path.Combine(directory, "enqueue.lua");
+        await File.WriteAllTextAsync(
+            script,
+            $"""
+            wrk.method = "PUT"
+            wrk.body = string.rep("x", {bytes})
+            wrk.headers["Content-Type"] = "application/octet-stream"
+            function done(summary)
+                io.write("accepted: ", summary.requests - summary.errors.status)
+            end
+            """);
+        long begin = Stopwatch.GetTimestamp();
+        string report = await Machine.RunAsync(
+            "wrk", "--threads", "1", "--connections", $"{Connections}", "--duration", $"{seconds}", "--script", script,
+            "--timeout", "30", $"{server}enqueue?iterations={Iterations}");
+        int accepted = int.Parse(report.Split(' ')[^1], CultureInfo.InvariantCulture);
+        int done = 0;
+        for (long lastResultAt = Stopwatch.GetTimestamp(); done < accepted;)
+        {
+            int pulled = await PullAsync(server, expected);
+            done += pulled;
+            if (pulled > 0)
+            {
+                lastResultAt = Stopwatch.GetTimestamp();
+            }
+            else if (Stopwatch.GetElapsedTime(lastResultAt) < ResultTimeout)
+            {
+                await Task.Delay(10);
+            }
+            else
+            {
+                throw new InvalidOperationException($"Only {done} of {accepted} jobs have a correct result.");
+            }
+        }
+
+        return done / Stopwatch.GetElapsedTime(begin).TotalSeconds;
+    }
+
+    /// <summary>Pulls results and counts the correct ones, whatever form the server gives its answer.</summary>
+    private static async Task<int> PullAsync(Uri server, string expected)
+    {
+        using HttpResponseMessage response = await Http.PostAsync(new Uri(server, "/pullCompleted?top=1000"), null);
+        string body = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+        return body.AsSpan().Count(expected);
+    }
+
+    private static string ExpectedDigest(int bytes)
+    {
+        byte[] data = [.. Enumerable.Repeat((byte)'x', bytes)];
+        for (int iteration = 0; iteration < Iterations; iteration++)
+        {
+            data = SHA512.HashData(data);
+        }
+
+        return Convert.ToHexStringLower(data);
+    }
+}

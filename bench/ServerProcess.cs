@@ -1,0 +1,105 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+
+namespace JobNode.Bench;
+
+/// <summary>A server started by this program, with its own directory.</summary>
+internal sealed class ServerProcess
+{
+    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1);
+    private static readonly List<ServerProcess> Running = [];
+
+    private readonly Process _process;
+    private readonly string _logPath;
+
+    static ServerProcess() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
+    {
+        // Never released, so that nothing can start after this.
+        Monitor.Enter(Running);
+        KillAll();
+    };
+
+    /// <param name="directory">Working directory, created if missing, which also gets the server's output.</param>
+    /// <param name="command">The program and its arguments.</param>
+    /// <param name="variables">Additional environment variables.</param>
+    public ServerProcess(string directory, IEnumerable<string> command, IReadOnlyDictionary<string, string>? variables = null)
+    {
+        Directory.CreateDirectory(directory);
+        _logPath = Path.Combine(directory, "output.log");
+        var startInfo = new ProcessStartInfo("sh", ["-c", "exec \"$@\" >>\"$0\" 2>&1 </dev/null", _logPath, .. command])
+        {
+            WorkingDirectory = directory,
+        };
+        foreach ((string name, string value) in variables ?? new Dictionary<string, string>())
+        {
+            startInfo.Environment[name] = value;
+        }
+
+        lock (Running)
+        {
+            _process = Process.Start(startInfo)!;
+            Running.Add(this);
+        }
+    }
+
+    public TimeSpan CpuTime => _process.TotalProcessorTime;
+
+    public long ResidentBytes
+    {
+        get
+        {
+            _process.Refresh();
+            return _process.WorkingSet64;
+        }
+    }
+
+    /// <summary>Finds free ports on the loopback interface.</summary>
+    public static int[] FindFreePorts(int count)
+    {
+        TcpListener[] listeners = [.. Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0))];
+        Array.ForEach(listeners, listener => listener.Start());
+        int[] ports = [.. listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port)];
+        Array.ForEach(listeners, listener => listener.Dispose());
+        return ports;
+    }
+
+    public static void KillAll()
+    {
+        lock (Running)
+        {
+            Running.ForEach(server => server.Kill());
+            Running.Clear();
+        }
+    }
+
+    /// <summary>Kills the server and all processes that it has started.</summary>
+    public void Kill()
+    {
+        _process.Kill(entireProcessTree: true);
+        _process.WaitForExit();
+    }
+
+    /// <summary>Repeats the attempt until it succeeds. Gives up after a minute, or if the server has exited.</summary>
+    public async Task RetryAsync(Func<Task> attempt)
+    {
+        long begin = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                await attempt();
+                return;
+            }
+            catch when (!_process.HasExited && Stopwatch.GetElapsedTime(begin) < RetryTimeout)
+            {
+                await Task.Delay(20);
+            }
+            catch (Exception error)
+            {
+                string tail = string.Join('\n', File.ReadLines(_logPath).TakeLast(10));
+                throw new InvalidOperationException($"{error.Message} {_logPath} ends with:\n{tail}", error);
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+namespace JobNode.Chaos.Checking;
+
+/// <summary>
+/// Checks the answers of many clients against each other. Takes a call with an unknown outcome for one that may have taken
+/// effect at any time since it was sent, or never, and so reports only what no order of events can explain. Its time is that of
+/// sorting the calls.
+/// </summary>
+internal sealed class HistoryChecker
+{
+    /// <summary>A lease lasts at least its duration. This many seconds allow for rounding.</summary>
+    public const double DefaultSlack = 0.02;
+
+    /// <summary>A connection between nodes that was interrupted may deliver a copy of a call this many seconds later, which then
+    /// renews its lease.</summary>
+    private const double MaxDuplicateDelay = 4;
+
+    /// <summary>A node may take this many seconds to notice that a client has given up a call. Until then, that call may make the
+    /// next poll with its key end empty.</summary>
+    private const double MaxDisconnectDelay = 0.5;
+
+    private readonly Dictionary<string, JobTimeline> _jobs = [];
+    private readonly List<Pull> _pulls = [];
+    private readonly LeaseBounds _leases;
+    private readonly IntervalSet _elections;
+
+    /// <summary>When results may have been held by calls whose answers nobody saw.</summary>
+    private readonly IntervalSet _indeterminate;
+
+    /// <param name="ops">The calls of all clients.</param>
+    /// <param name="elections">Disjoint periods that contain all changes of leader; null if there were none.</param>
+    public HistoryChecker(IEnumerable<ClientOp> ops, IReadOnlyCollection<(double From, double To)>? elections = null)
+    {
+        var unobserved = new List<(double From, double To, double Lease)>();
+        foreach (IGrouping<string, ClientOp> group in ops.OrderBy(op => op.Begin).GroupBy(op => op.Key))
+        {
+            AddOps([.. group.Where(op => !op.IsLateDuplicate)], unobserved);
+            unobserved.AddRange(group.Where(op => op.IsLateDuplicate && double.IsFinite(op.Lease))
+                .Select(op => (op.Begin, op.End + MaxDuplicateDelay, op.Lease)));
+        }
+
+        _elections = new IntervalSet(elections ?? []);
+        _leases = new LeaseBounds(
+            elections ?? [], _pulls.Where(pull => pull.Op.Jobs.Count > 0).Select(pull => (pull.From, pull.Op.End)));
+        _indeterminate = new IntervalSet(unobserved.Select(held => (held.From, _leases.ExpiredBy(held.To, held.Lease))));
+    }
+
+    /// <summary>Finds results that two consumers had at the same time, or that came back after an acknowledgement.</summary>
+    /// <param name="slack">How many seconds before its time a lease may end.</param>
+    public IEnumerable<string> FindDuplicates(double slack = DefaultSlack)
+    {
+        foreach (JobTimeline job in _jobs.Values)
+        {
+            Delivery[] deliveries = [.. job.Deliveries.Where(delivery => delivery.Op.IsCompleted).OrderBy(delivery => delivery.From)];
+            for (int i = 0; i < deliveries.Length; i++)
+            {
+                Delivery first = deliveries[i];
+                foreach (Delivery second in deliveries.Skip(i + 1).TakeWhile(next => next.From <= first.Op.End + first.Op.Lease))
+                {
+                    if (first.Op.Key != second.Op.Key
+                        && !CouldFollow(first, second, slack)
+                        && !CouldFollow(second, first, slack))
+                    {
+                        yield return $"two consumers had the result of {job.Id}: {first.Op} and {second.Op}";
+                        i = deliveries.Length;
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// <summary>Finds pulls that passed over a result, although it was there during the whole call, and nobody had it.</summary>
+    public IEnumerable<string> FindSkipped() => _pulls.GroupBy(pull => pull.Op.Batch).SelectMany(FindSkipped);
+
+    /// <summary>Finds answers in which a result comes before an older one. Those of a batch are in the order in which its jobs
+    /// were sent, and not of their results.</summary>
+    public IEnumerable<string> FindOutOfOrder()
+    {
+        foreach (Pull pull in _pulls.Where(pull => pull.Op.Batch.Length == 0))
+        {
+            double earliest = double.NegativeInfinity;
+            foreach (JobTimeline job in pull.Op.Jobs.Select(GetJob))
+            {
+                if (job.Latest < earliest)
+                {
+                    yield return $"{pull.Op} has the older result of {job.Id} after a newer one";
+                    break;
+                }
+
+                earliest = Math.Max(earliest, job.Earliest);
+            }
+        }
+    }
+
+    /// <summary>Finds pulls that went on waiting, although there was a result that nobody took.</summary>
+    /// <param name="quiet">The periods in which nothing disturbed the cluster.</param>
+    /// <param name="maxDelay">How many seconds after a result the answer may come.</param>
+    public IEnumerable<string> FindStalled(IReadOnlyCollection<(double From, double To)> quiet, double maxDelay = 1) => _pulls
+        .Where(pull => pull.Op.Wait > 0 && pull.From == pull.Op.Begin)
+        .GroupBy(pull => pull.Op.Batch)
+        .SelectMany(group =>
+        {
+            var free = new IntervalSet(FreeIntervals(group.Key)
+                .Where(interval => interval.To - interval.From > maxDelay)
+                .Select(interval => (interval.From + maxDelay, interval.To)));
+            return group.SelectMany(pull => quiet.Select(period => FindStalled(pull, free, period, maxDelay)).OfType<string>().Take(1));
+        });
+
+    /// <summary>Notes the calls with one key, or all without a key.</summary>
+    /// <param name="ops">In the order in which they were sent.</param>
+    /// <param name="unobserved">Gets the periods in which they may have been granted leases that nobody saw.</param>
+    private void AddOps(ClientOp[] ops, List<(double From, double To, double Lease)> unobserved)
+    {
+        double? lostSince = null;
+        double fencedUntil = double.NegativeInfinity;
+        bool isFinal = false;
+        foreach (ClientOp op in ops)
+        {
+            if (op.Kind is OpKind.Enqueue or OpKind.Read)
+            {
+                GetJob(op.Jobs[0]).Record(op);
+                continue;
+            }
+
+            double from = lostSince ?? op.Begin;
+            lostSince = op.IsCompleted ? null : from;
+            foreach (string id in op.Jobs)
+            {
+                GetJob(id).Record(new Delivery(op, from));
+            }
+
+            if (op.Kind != OpKind.Pull || !op.IsCompleted)
+            {
+                continue;
+            }
+
+            // If the answer to an earlier copy got lost, that one may have held other results until its lease ended.
+            // While there is no leader, nodes keep such copies, too, and a lease may end before they get an answer.
+            if (from < op.Begin && double.IsFinite(op.Lease))
+            {
+                unobserved.Add((from, op.End + MaxDuplicateDelay, op.Lease));
+            }
+            else if (op.End - op.Begin > op.Lease)
+            {
+                unobserved.Add((from, op.End, 0));
+            }
+            else if (!isFinal && (op.Jobs.Count > 0 || from > fencedUntil))
+            {
+                _pulls.Add(new Pull(op, from));
+            }
+
+            fencedUntil = from < op.Begin ? op.End + MaxDisconnectDelay : fencedUntil;
+
+            // From now on, this key gets the same results again, or those that are left of them.
+            isFinal = op.Jobs.Count > 0 || op.Key.StartsWith(ClientOp.OncePrefix, StringComparison.Ordinal);
+        }
+
+        if (lostSince is { } since && ops[^1].Kind == OpKind.Pull)
+        {
+            unobserved.Add((since, double.PositiveInfinity, 0));
+        }
+    }
+
+    private string? FindStalled(Pull pull, IntervalSet free, (double From, double To) quiet, double maxDelay)
+    {
+        (double begin, double end) = (Math.Max(pull.From, quiet.From), Math.Min(pull.Op.End, quiet.To));
+        if (end - begin <= maxDelay || _indeterminate.Overlaps(begin, end) || _elections.Overlaps(begin, end))
+        {
+            return null;
+        }
+
+        if (free.Overlaps(begin + maxDelay, end))
+        {
+            return $"{pull.Op} did not return a result that nobody took";
+        }
+
+        // Its own results are not free while it waits.
+        double readyAt = pull.Op.Jobs.Select(id => GetJob(id).FreeSince(pull.Op, _leases))
+            .DefaultIfEmpty(double.PositiveInfinity).Min();
+        return end == pull.Op.End && end - Math.Max(begin, readyAt) > maxDelay
+            ? $"{pull.Op} returned a result only {end - Math.Max(begin, readyAt):F1} s after it came"
+            : null;
+    }
+
+    private IEnumerable<string> FindSkipped(IGrouping<string, Pull> pulls)
+    {
+        FreeInterval[] free = [.. FreeIntervals(pulls.Key).OrderBy(interval => interval.From)];
+        double[] completions = [.. free.Select(interval => interval.Job.Latest).Distinct().Order()];
+        var tree = new FreeIntervalTree(completions.Length);
+        int next = 0;
+        foreach (Pull pull in pulls.OrderBy(pull => pull.From))
+        {
+            for (; next < free.Length && free[next].From <= pull.From; next++)
+            {
+                tree.Add(Array.BinarySearch(completions, free[next].Job.Latest), free[next]);
+            }
+
+            // If there were as many results as it wanted, only older ones count, and none of a batch.
+            double cutoff = pull.Op.Jobs.Count < pull.Op.Top ? double.PositiveInfinity
+                : pull.Op.Batch.Length > 0 ? double.NegativeInfinity
+                : pull.Op.Jobs.Max(id => GetJob(id).Earliest);
+            int older = Array.BinarySearch(completions, cutoff);
+            if (tree.PrefixMax(older < 0 ? ~older : older) is { } skipped
+                && skipped.To >= pull.Op.End
+                && !_indeterminate.Overlaps(pull.From, pull.Op.End))
+            {
+                yield return $"{pull.Op} with {pull.Op.Jobs.Count} results passed over {skipped.Job.Id}, which was there from "
+                    + $"{skipped.From:F3} to {skipped.To:F3} s";
+            }
+        }
+    }
+
+    private IEnumerable<FreeInterval> FreeIntervals(string batch) => _jobs.Values
+        .Where(job => batch.Length == 0 || job.Batch == batch)
+        .SelectMany(job => job.FreeIntervals(_leases));
+
+    /// <summary>Whether the second call may have got the result after the first one had it.</summary>
+    private static bool CouldFollow(Delivery first, Delivery second, double slack) => double.IsFinite(first.Op.Lease)
+        && first.From < second.Op.End
+        && (second.Op.Kind == OpKind.Acknowledge
+            || second.Op.End >= first.Op.Begin + first.Op.Lease - slack);
+
+    private JobTimeline GetJob(string id)
+    {
+        if (!_jobs.TryGetValue(id, out JobTimeline? job))
+        {
+            _jobs[id] = job = new JobTimeline(id);
+        }
+
+        return job;
+    }
+
+    /// <param name="Op">The call that was answered.</param>
+    /// <param name="From">When the first call with this key was sent of which that may be the answer.</param>
+    private sealed record Pull(ClientOp Op, double From);
+}

@@ -1,0 +1,59 @@
+using System.Security.Cryptography;
+using JobNode.Cli;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Membership;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class LocalHasherTests
+{
+    private readonly LocalHasher _lanes = new(ChainKernel.Create(null), TimeProvider.System);
+
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 200_000)]
+    [InlineData(3, 100_000)]
+    [InlineData(150, 2_000)]
+    public async Task Parts_of_any_number_and_length_are_each_computed_once(int count, int stepsMax)
+    {
+        var random = new Random(count);
+        ulong[] steps = [.. Enumerable.Range(0, count).Select(part => part % 10 == 9 ? 0 : (ulong)random.Next(stepsMax))];
+        ChainPart[] parts = [.. steps.Select((left, part) => new ChainPart(StartOf(part), 7, 7 + left))];
+        Digest512[] ends = await _lanes.ComputeAsync(parts, () => { }, default);
+        Assert.Equal(steps.Select((left, part) => Advance(StartOf(part), left)), ends);
+        Assert.Equal(steps.Sum(left => (long)left), (long)_lanes.Iterations);
+    }
+
+    [Fact]
+    public async Task Endless_parts_take_turns_and_keep_all_their_progress_after_a_cancellation()
+    {
+        using var stop = new CancellationTokenSource();
+        ChainPart[] parts =
+            [.. Enumerable.Range(0, _lanes.TotalLanes + 1).Select(part => new ChainPart(StartOf(part), 0, ulong.MaxValue))];
+        void StopOnceAllHaveRun()
+        {
+            if (parts.All(part => part.Done > 0))
+            {
+                stop.Cancel();
+            }
+        }
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _lanes.ComputeAsync(parts, StopOnceAllHaveRun, stop.Token));
+        Assert.Equal(parts.Sum(part => (long)part.Done), (long)_lanes.Iterations);
+        Assert.Equal(Advance(StartOf(0), parts[0].Done), parts[0].Digest);
+    }
+
+    private static Digest512 StartOf(int part) => Digest512.From(SHA512.HashData(BitConverter.GetBytes(part)));
+
+    private static Digest512 Advance(Digest512 start, ulong steps)
+    {
+        byte[] digest = start.Bytes.ToArray();
+        for (; steps > 0; steps--)
+        {
+            digest = SHA512.HashData(digest);
+        }
+
+        return Digest512.From(digest);
+    }
+}

@@ -1,0 +1,49 @@
+using JobNode.Hashing;
+using JobNode.Membership;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Hashing;
+
+public sealed class KernelCalibrationTests
+{
+    private static readonly double[][] Recorded =
+    [
+        .. File.ReadLines(Repository.PathOf("src/JobNode.Tests/Hashing/kernel-timings.txt"))
+            .Where(line => !line.StartsWith('#'))
+            .Select(line => line.Split(' ').Skip(1).Select(double.Parse).ToArray()),
+    ];
+
+    [Fact]
+    public void With_busy_neighbours_the_kernel_wins_that_is_faster_over_time_although_the_other_has_the_best_samples()
+    {
+        double[][][] starts = [.. Recorded.Chunk(2)];
+        Assert.True(starts.Count(start => 5 / start[1].Min() > 4 / start[0].Min()) > 0.7 * starts.Length);
+        Assert.True(starts.Count(start => ChooseLanes(4, start[0], start[1]) == 4) > 0.85 * starts.Length);
+    }
+
+    /// <summary>The recorded noise, on top of the speeds of other processors.</summary>
+    [Theory]
+    [InlineData(4, 1.87 / 2.4, 4)]     // Skylake, AVX2
+    [InlineData(16, 3.9 / 5.1, 16)]    // Skylake, AVX-512
+    [InlineData(4, 1.23, 5)]           // Zen 5, AVX2
+    [InlineData(16, 1.07, 17)]         // Zen 5, AVX-512
+    public void An_extra_lane_is_used_in_every_start_where_it_gains_and_in_none_where_it_loses(int lanes, double gain, int best)
+    {
+        foreach (double[] noise in Recorded.Chunk(2).Select(start => start[0]))
+        {
+            // The wider kernel runs after the other, so it meets the noise a little later.
+            double[] wider = [.. noise.Skip(1).Append(noise[^1]).Select(time => time * (lanes + 1) / lanes / gain)];
+            Assert.Equal(best, ChooseLanes(lanes, noise, wider));
+        }
+    }
+
+    [Fact]
+    public void Interruptions_do_not_count() =>
+        Assert.Equal(110, KernelCalibration.Estimate([100, 120, 40_000, 100, 9_000, 120, 110]));
+
+    private static int ChooseLanes(int lanes, double[] narrower, double[] wider) => KernelCalibration.SelectFastest(
+    [
+        new LaneKernel(lanes, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(narrower) },
+        new LaneKernel(lanes + 1, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(wider) },
+    ])[^1].Lanes;
+}

@@ -1,0 +1,45 @@
+using System.Text.Json;
+using JobNode.Hosting.Telemetry;
+using JobNode.Settings;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Logging.Console;
+
+namespace JobNode.Tests.Hosting;
+
+public sealed class LoggingSetupTests
+{
+    [Fact]
+    public void Each_line_of_text_says_when_also_in_another_time_zone() => Assert.Matches(
+        @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d\d:\d\d info: JobNode\.Api\.EventLog\[1\] b is back$", WriteLine(isJson: false));
+
+    [Fact]
+    public void A_line_of_JSON_has_the_fields_of_all_versions()
+    {
+        using JsonDocument line = JsonDocument.Parse(WriteLine(isJson: true));
+        string Read(string name) => line.RootElement.GetProperty(name).ToString();
+        Assert.Matches(@"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$", Read("time"));
+        Assert.Equal(Read("time"), Read("Timestamp"));
+        Assert.Equal(("b is back", "b is back"), (Read("message"), Read("Message")));
+        Assert.Equal(("info", "Information"), (Read("level"), Read("LogLevel")));
+        Assert.Equal(("JobNode.Api.EventLog", "JobNode.Api.EventLog"), (Read("category"), Read("Category")));
+        Assert.Equal(("1", "1"), (Read("eventId"), Read("EventId")));
+        Assert.Equal("b is back", line.RootElement.GetProperty("State").GetProperty("Message").GetString());
+    }
+
+    private static string WriteLine(bool isJson)
+    {
+        using ServiceProvider services = new ServiceCollection()
+            .AddLogging(logging => logging.AddNodeLogging(new NodeOptions { DataDirectory = "", LogJson = isJson }))
+            .BuildServiceProvider();
+        ConsoleFormatter formatter = services.GetServices<ConsoleFormatter>().Single(
+            formatter => formatter.Name == (isJson ? JsonLogFormatter.FormatterName : ConsoleFormatterNames.Simple));
+        using var line = new StringWriter();
+        formatter.Write(
+            new LogEntry<string>(LogLevel.Information, "JobNode.Api.EventLog", 1, "b is back", null, (text, _) => text),
+            scopeProvider: null,
+            line);
+        return line.ToString().TrimEnd();
+    }
+}

@@ -1,0 +1,167 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using static JobNode.Tests.Jobs.RandomCommands;
+
+namespace JobNode.Tests.Jobs;
+
+public sealed class PullOperationTests
+{
+    private const int Seeds = 4_000;
+
+    private readonly JobStateMachine _machine = new();
+    private int _jobs;
+
+    [Fact]
+    public void No_delay_of_any_message_loses_a_result_of_a_once_key_even_behind_a_proxy() =>
+        Assert.DoesNotContain(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Once, seesDisconnects: false));
+
+    [Fact]
+    public void A_reusable_key_loses_none_if_its_node_sees_that_a_client_has_gone() =>
+        Assert.DoesNotContain(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: true));
+
+    /// <summary>The risk that the manual states. It also shows that the search can find a loss.</summary>
+    [Fact]
+    public void Behind_a_proxy_a_late_copy_with_a_reusable_key_looks_like_a_new_poll() =>
+        Assert.Contains(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: false));
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1_000)]
+    public void A_program_can_poll_with_a_reusable_key_until_there_are_results(uint leaseMs)
+    {
+        Assert.Empty(Call(PullKeyKind.Reusable, leaseMs));
+        Assert.Empty(Call(PullKeyKind.Reusable, leaseMs));
+        Complete();
+        Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs));
+        Complete();
+        Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1_000)]
+    public void The_empty_answer_to_a_once_key_is_final(uint leaseMs)
+    {
+        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
+        Complete();
+        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
+        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
+    }
+
+    [Fact]
+    public void Once_its_lease_has_ended_only_a_reusable_key_takes_results_again()
+    {
+        Complete();
+        Assert.Equal([1], Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_000));
+        Assert.Equal([1], Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_900));
+        Assert.Empty(Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_000));
+        Assert.Empty(Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_001));
+        for (long atMs = 20_000; atMs < 50_000; atMs += 10_000)
+        {
+            Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs: 1_000, atMs));
+            Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs: 1_000, atMs + 500));
+        }
+    }
+
+    [Fact]
+    public void A_waiting_call_that_a_rival_was_faster_than_still_gets_the_next_result()
+    {
+        var call = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs: 0, PullKeyKind.Once);
+        Assert.Equal(PullStep.Wait, call.Handle(_machine.Apply(call.Next(isLast: false), 1)));
+        Complete();
+        Assert.Single(_machine.Apply(call.Next(isLast: false), 1).Jobs);
+    }
+
+    /// <summary>
+    /// A client retries a call with one key until it has an answer, while results arrive and a rival takes them. Any step may be
+    /// delayed for any time, and a node may send a command again because the leader has changed.
+    /// </summary>
+    private static bool LosesResults(int seed, PullKeyKind key, bool seesDisconnects)
+    {
+        var random = new Random(seed);
+        var test = new PullOperationTests();
+        JobStateMachine machine = test._machine;
+        List<Action> steps = [];
+        int attempts = 0;
+        int? answer = null;
+        steps.AddRange([test.Complete, test.Complete, Rival, Retry, Retry]);
+        Retry();
+        while (steps.Count > 0)
+        {
+            int next = random.Next(steps.Count);
+            Action step = steps[next];
+            steps.RemoveAt(next);
+            step();
+        }
+
+        int slot = machine.Tables.Pulls.Records.Find(1);
+        return answer != (slot < 0 ? 0 : machine.Tables.Pulls.Records[slot].JobCount);
+
+        void Rival() => machine.Apply(new Command { Pull = new Pull { Key = Number(2), Top = 9 } }, 1);
+
+        void Retry()
+        {
+            if (answer is null)
+            {
+                int attempt = ++attempts;
+                steps.Add(() => Send(new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs: 0, key), attempt));
+            }
+        }
+
+        void Send(PullOperation call, int attempt)
+        {
+            if (seesDisconnects && attempt < attempts)
+            {
+                return;
+            }
+
+            Command command = call.Next(isLast: random.Next(2) == 0);
+            if (random.Next(4) == 0)
+            {
+                Propose(command.Clone(), _ => { });
+                command.Pull.MayForget = false;
+            }
+
+            Propose(command, outcome =>
+            {
+                if (call.Handle(outcome) != PullStep.Respond)
+                {
+                    Send(call, attempt);
+                }
+                else if (attempt == attempts)
+                {
+                    answer = outcome.Jobs.Count;
+                }
+            });
+        }
+
+        void Propose(Command command, Action<Outcome> handle) => steps.Add(() =>
+        {
+            Outcome? idle = machine.Tables.ShortCircuit(command, 1);
+            steps.Add(() =>
+            {
+                Outcome outcome = idle ?? machine.Apply(command, 1);
+                steps.Add(() => handle(outcome));
+            });
+        });
+    }
+
+    private void Complete() =>
+        _machine.Apply(new Command { Enqueue = new Job { Id = Number(++_jobs), Digest = Digest(0), Iterations = 1 } }, 1);
+
+    /// <returns>The ids of its results.</returns>
+    private int[] Call(PullKeyKind key, uint leaseMs, long atMs = 1)
+    {
+        var call = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs, key);
+        for (int attempt = 1; ; attempt++)
+        {
+            Assert.InRange(attempt, 1, 3);
+            Command command = call.Next(isLast: true);
+            Outcome outcome = _machine.Tables.ShortCircuit(command, atMs) ?? _machine.Apply(command, atMs);
+            if (call.Handle(outcome) == PullStep.Respond)
+            {
+                return [.. outcome.Jobs.Select(job => (int)job.Id.ToUInt128())];
+            }
+        }
+    }
+}

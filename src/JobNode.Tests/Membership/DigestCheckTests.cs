@@ -1,0 +1,119 @@
+using JobNode.Api.Status;
+using JobNode.Membership;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>Changes the state of nodes behind their backs, as a bug or faulty memory would.</summary>
+public sealed class DigestCheckTests
+{
+    [Fact]
+    public async Task A_voter_with_other_data_is_named_until_it_has_copied_that_of_the_others()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        await cluster.UntilWellAsync();
+        int odd = (await cluster.WaitForLeaderAsync() + 1) % 3;
+        Falsify(cluster, odd);
+        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
+
+        // It also shows while the cluster is busy, and after a restart.
+        await cluster.StopAsync(odd);
+        await cluster.StartAsync(odd);
+        await cluster.UntilWellAsync();
+        Falsify(cluster, odd);
+        Task busy = EnqueueAsync(cluster, seconds: 3);
+        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
+        await busy;
+
+        await ReplaceDataAsync(cluster, odd);
+        await cluster.UntilWellAsync();
+        await cluster.AssertEqualAsync();
+    }
+
+    [Fact]
+    public async Task If_all_voters_differ_the_others_copy_the_data_of_the_leader_one_after_the_other()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilWellAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
+        Falsify(cluster, first);
+        Falsify(cluster, second, by: 2);
+        await UntilSaidAsync(cluster, "it is not clear which is right. Clients have got the answers of the leader");
+
+        await ReplaceDataAsync(cluster, first);
+        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(second).Listen} differs from that of most voters. On");
+        await ReplaceDataAsync(cluster, second);
+        await cluster.UntilWellAsync();
+        await cluster.AssertEqualAsync();
+    }
+
+    [Fact]
+    public async Task Neither_restarts_nor_snapshots_nor_new_leaders_nor_idle_times_raise_a_false_alarm()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
+        await cluster.StartAsync();
+        await cluster.UntilWellAsync();
+        using var end = new CancellationTokenSource();
+        Task<int> watching = CountAlarmsAsync(cluster, end.Token);
+        for (int round = 0; round < 3; round++)
+        {
+            // The next leader, too, was away for longer than the log reaches back.
+            int node = await cluster.WaitForLeaderAsync();
+            await cluster.StopAsync(node);
+            await cluster.WaitForLeaderAsync();
+            await EnqueueAsync(cluster, seconds: 2);
+            await cluster.StartAsync(node);
+            await EnqueueAsync(cluster, seconds: 1);
+            await cluster.UntilWellAsync();
+        }
+
+        await end.CancelAsync();
+        Assert.Equal(0, await watching);
+    }
+
+    private static void Falsify(ClusterUnderTest cluster, int node, ulong by = 1) =>
+        cluster.JobsOf(node).Read(tables => tables.DifferentResults += by);
+
+    private static async Task ReplaceDataAsync(ClusterUnderTest cluster, int node)
+    {
+        await cluster.StopAsync(node);
+        cluster.Wipe(node);
+        await cluster.StartAsync(node);
+    }
+
+    private static async Task EnqueueAsync(ClusterUnderTest cluster, int seconds)
+    {
+        for (DateTime end = DateTime.UtcNow.AddSeconds(seconds); DateTime.UtcNow < end;)
+        {
+            await cluster.EnqueueAsync(cluster.Running.First());
+        }
+    }
+
+    private static async Task<int> CountAlarmsAsync(ClusterUnderTest cluster, CancellationToken end)
+    {
+        int alarms = 0;
+        while (!end.IsCancellationRequested)
+        {
+            alarms += cluster.Running.Count(node =>
+                cluster.Get<ClusterMonitor>(node).Report?.Members.Any(member => member.Divergence.Length > 0) == true);
+            await Task.Delay(50, CancellationToken.None);
+        }
+
+        return alarms;
+    }
+
+    private static async Task UntilSaidAsync(ClusterUnderTest cluster, string part)
+    {
+        foreach (int node in cluster.Running)
+        {
+            Verdict verdict = null!;
+            await ClusterUnderTest.UntilAsync(
+                async () => $"{verdict = (await cluster.StatusAsync(node)).Verdict}".Contains(part, StringComparison.Ordinal),
+                () => $"node {node} says {part}, not: {verdict}");
+        }
+    }
+}

@@ -1,0 +1,63 @@
+using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using static JobNode.Tests.Api.TestStatus;
+
+namespace JobNode.Tests.Membership;
+
+public sealed class LeadershipTransferTests
+{
+    [Fact]
+    public async Task Each_transfer_lets_another_voter_lead_and_the_wanted_one_if_it_was_named()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        for (int round = 0; round < 6; round++)
+        {
+            await cluster.UntilWellAsync();
+            int before = await cluster.WaitForLeaderAsync();
+            string? wanted = round < 3 ? null : cluster.OptionsOf((before + 1) % 3).Listen.ToString();
+
+            string detail = (await cluster.Http.PostAsync(
+                cluster.Api(round % 3, wanted is null ? "/transfer" : $"/transfer?to={wanted}"), null)).Read(ApiJson.Default.Done)
+                .Detail;
+
+            int after = await cluster.WaitForLeaderAsync();
+            Assert.NotEqual(before, after);
+            Assert.Equal($"{wanted ?? cluster.OptionsOf(after).Listen.ToString()} is the leader now.", detail);
+        }
+    }
+
+    [Theory]
+    [InlineData("leader well full", "c")]
+    [InlineData("leader slow well", "b")]
+    [InlineData("leader slow full", "")]
+    [InlineData("full well well", "")]
+    [InlineData("leader slow well worker:full silent:full", "b")]
+    public void A_voter_whose_disk_is_full_or_slow_does_not_lead_next_if_there_is_another(string nodes, string weak) =>
+        Assert.Equal(weak, string.Join(' ', LeadershipTransfer.FindUnfit(
+            nodes.Split(' ').Select((node, number) => new NodeInfo(
+                new Member
+                {
+                    Address = $"{(char)('a' + number)}",
+                    IsVoter = !node.StartsWith("worker", StringComparison.Ordinal),
+                    DiskLow = node.EndsWith("full", StringComparison.Ordinal),
+                    WriteSeconds = node == "slow" ? 0.5 : 0.001,
+                },
+                TimeSpan.FromSeconds(node.StartsWith("silent", StringComparison.Ordinal) ? 9 : 0))),
+            leader: "a")));
+
+    [Fact]
+    public void A_transfer_that_cannot_succeed_says_why()
+    {
+        Assert.Equal("This is the only voter, so no other node can lead.", ClusterEndpoints.FindTransferBlocker([]));
+        Assert.Null(ClusterEndpoints.FindTransferBlocker([Silent("b"), Node("c")]));
+        Assert.Equal(
+            "No other node can lead: b does not answer, c is shutting down.",
+            ClusterEndpoints.FindTransferBlocker([Silent("b"), Node("c") with { Draining = true }]));
+        Assert.Equal("No other node can lead: d has no vote.", ClusterEndpoints.FindTransferBlocker([Node("d", "worker")]));
+    }
+}

@@ -1,0 +1,368 @@
+using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Api;
+using JobNode.Forwarding;
+using JobNode.Membership;
+using JobNode.Membership.Legacy;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Membership;
+
+/// <summary>Tests how nodes join and leave a cluster, and are replaced.</summary>
+public sealed class MembershipTests
+{
+    [Fact]
+    public async Task After_failed_elections_two_voters_elect_a_leader_although_the_third_never_answers()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        int silent = await cluster.WaitForLeaderAsync();
+        int port = cluster.OptionsOf(silent).ClusterListen.Port;
+
+        cluster.Network.Silent = port;
+        cluster.Network.Cut(port);
+        cluster.Network.Loss = 1;
+        await Task.Delay(TimeSpan.FromSeconds(3));
+        cluster.Network.Heal();
+
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Running.Any(
+                node => node != silent && !cluster.Get<IRaftCluster>(node).LeadershipToken.IsCancellationRequested),
+            "another voter leads");
+    }
+
+    [Fact]
+    public async Task One_node_grows_to_three_voters_and_all_know_the_jobs()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(3);
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        string id = await cluster.EnqueueAsync(0);
+
+        await cluster.StartAsync(1);
+        await cluster.StartAsync(2);
+
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await cluster.AssertEqualAsync();
+        Assert.Equal([id], (await cluster.PullAsync(2, 10)).Select(job => job.Id));
+    }
+
+    [Fact]
+    public async Task A_fourth_node_is_a_worker_without_a_log_but_answers_calls()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(4);
+        await cluster.StartAsync();
+        int worker = await WaitForWorkerAsync(cluster);
+
+        string id = await cluster.EnqueueAsync(worker);
+
+        Assert.Equal([id], (await cluster.PullAsync(worker, 10)).Select(job => job.Id));
+        Assert.Equal("worker", (await cluster.StatusAsync(worker)).Node.Role);
+    }
+
+    [Theory]
+    [InlineData("0.5")]
+    [InlineData("0.6")]
+    public async Task A_node_that_is_about_to_become_a_voter_already_votes_for_the_others(string leaderVersion)
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(4);
+        await cluster.StartAsync();
+        int worker = await WaitForWorkerAsync(cluster);
+        int leader = await cluster.WaitForLeaderAsync();
+        RaftLog log = cluster.Get<RaftLog>(leader);
+        await ClusterUnderTest.UntilAsync(
+            () => log.Voters.Count == 3 && cluster.Get<ClusterMonitor>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
+            "the node has heard of all voters");
+        Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
+
+        if (leaderVersion == "0.5")
+        {
+            string name = cluster.Get<DataDirectory>(worker).VoterName!.Authority;
+            await new LegacyAdmission(name, log.ClusterId)
+                .WaitAsync(cluster.Get<ClusterMonitor>(leader), TimeProvider.System, default);
+        }
+        else
+        {
+            Assert.Null(await cluster.Get<ClusterJoiner>(worker).AdmitAsync(
+                log.ClusterId, log.Voters.Select(voter => $"http://{voter}/"), default));
+        }
+
+        // Raft refuses to vote for others.
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<IRaftCluster>(worker).Members.Select(VoterName.Of).Order().SequenceEqual(log.Voters.Order()),
+            "the node knows the voters");
+    }
+
+    [Fact]
+    public async Task A_voter_that_lost_its_disk_comes_back_as_a_new_one()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await cluster.EnqueueAsync(0);
+        string oldId = cluster.Get<DataDirectory>(2).NodeId;
+
+        await cluster.StopAsync(2);
+        cluster.Wipe(2);
+        await cluster.StartAsync(2);
+
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await cluster.AssertEqualAsync();
+        string newId = cluster.Get<DataDirectory>(2).NodeId;
+        Assert.NotEqual(oldId, newId);
+        Assert.Equal(1, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
+
+        IReadOnlyList<MemberStatus> nodes = [];
+        await ClusterUnderTest.UntilAsync(
+            async () => (nodes = (await cluster.StatusAsync(0)).Nodes).Any(node => node.Id == newId && node.Role != "worker"),
+            () => "the status shows the new voter");
+        Assert.Equal(3, nodes.Count);
+    }
+
+    [Fact]
+    public async Task A_wiped_voter_takes_no_part_in_raft_until_the_leader_admits_it()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await cluster.StopAsync(1);
+        await cluster.StopAsync(2);
+        cluster.Wipe(2);
+
+        // Only one of three voters has the log. A wiped one must not complete the majority.
+        await cluster.StartAsync(2);
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.StatusAsync(0)).Node.State == "noQuorum", () => "the survivor has no majority");
+
+        // Long enough for an election.
+        await Task.Delay(2000);
+        Assert.True(cluster.Get<ClusterJoiner>(2).AwaitsAdmission);
+        ClusterStatus status = await cluster.StatusAsync(0);
+        Assert.Equal(("noQuorum", "Stopped"), (status.Node.State, status.Verdict.Headline));
+        Assert.Contains("a node without its data runs there now", status.Verdict.ToString(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_founder_that_is_still_forming_the_cluster_keeps_its_vote()
+    {
+        Member founder = NodeAt("b");
+        founder.AwaitsAdmission = true;
+        VoterReconciler.Change? PlanWith(params string[] founders) => VoterReconciler.Plan(
+            ["node-a", "node-b"], founders, [new(founder, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5));
+        Assert.Null(PlanWith("a", "b"));
+        Assert.NotNull(PlanWith("a", "c")!.RemovalReason);
+    }
+
+    [Fact]
+    public async Task A_voter_that_was_away_for_long_gets_a_snapshot()
+    {
+        await using var cluster = new ClusterUnderTest(
+            3, adapt: (options, _) => options with { EntriesPerSnapshot = 20, JournalSegmentBytes = 1_000 });
+        await cluster.StartAsync();
+        for (int round = 0; round < 5; round++)
+        {
+            int away = (await cluster.WaitForLeaderAsync() + 1) % 3;
+            await cluster.StopAsync(away);
+            for (int job = 0; job < 50; job++)
+            {
+                await cluster.EnqueueAsync((away + 1) % 3);
+            }
+
+            await cluster.StartAsync(away);
+            await cluster.AssertEqualAsync();
+        }
+    }
+
+    [Theory]
+    [InlineData(3, 4, 0, null)] // Four voters are no safer than three.
+    [InlineData(3, 5, 0, "d")]
+    [InlineData(4, 5, 0, "e")]
+    [InlineData(5, 6, 0, null)]
+    [InlineData(5, 5, 1, null)] // The others can still lose one.
+    [InlineData(5, 5, 2, "d")] // The others cannot, but as three voters they could.
+    [InlineData(4, 4, 1, "d")]
+    [InlineData(3, 3, 1, null)]
+    public void The_number_of_voters_follows_the_number_of_nodes(int voters, int nodes, int silent, string? changed)
+    {
+        string[] names = ["a", "b", "c", "d", "e", "f"];
+        NodeInfo[] known = [.. names[..nodes].Select((name, i) => new NodeInfo(
+            NodeAt(name), i >= voters - silent && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
+        string[] voterNames = [.. names[..voters].Select(name => $"node-{name}")];
+        Assert.Equal(changed, VoterReconciler.Plan(voterNames, [], known, "node-a", TimeSpan.FromMinutes(5))?.Node.Address);
+
+        // An older build could lead more than three voters, but would lose jobs.
+        known[1].Member.CountsCopies = false;
+        Assert.False(VoterReconciler.Plan(voterNames[..3], [], known, "node-a", TimeSpan.FromMinutes(5)) is { RemovalReason: null });
+    }
+
+    [Fact]
+    public async Task A_worker_replaces_a_voter_that_stays_away()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(
+            4, (options, _) => options with { ReplaceAfter = TimeSpan.FromSeconds(1) });
+        await cluster.StartAsync();
+        int worker = await WaitForWorkerAsync(cluster);
+        int leader = await cluster.WaitForLeaderAsync();
+        int lost = cluster.Running.First(node => node != leader && node != worker);
+
+        await cluster.StopAsync(lost);
+
+        await cluster.UntilVotersAsync([.. cluster.Running]);
+    }
+
+    [Fact]
+    public async Task A_node_that_never_had_a_job_joins_the_cluster_in_peers()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(2);
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        cluster.Change(1, options => options with { Peers = [] });
+        await cluster.StartAsync(1);
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<LeaderDiscovery>(1).IsSelf, "the second node runs alone");
+        await cluster.StopAsync(1);
+
+        cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
+        await cluster.StartAsync(1);
+
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).WillArchiveLog, "it starts over as a new node");
+    }
+
+    [Fact]
+    public async Task A_node_with_jobs_of_its_own_stays_out_and_says_what_to_do()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(2);
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        cluster.Change(1, options => options with { Peers = [] });
+        await cluster.StartAsync(1);
+        await cluster.EnqueueAsync(1);
+        await cluster.StopAsync(1);
+
+        cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
+        await cluster.StartAsync(1);
+
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<ClusterJoiner>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true, "it stays out");
+        NodeStatus node = (await cluster.StatusAsync(1)).Node;
+        Assert.Equal("starting", node.State);
+        Assert.Contains("holds jobs", string.Join('\n', node.Warnings), StringComparison.Ordinal);
+
+        // More jobs would keep it out.
+        HttpResponseMessage refusal = await cluster.Http.PutAsync(
+            cluster.Api(1, "/enqueue?iterations=3"), new StringContent("x"));
+        await OneNode.AssertProblemAsync(refusal, 503, "not-ready", "holds jobs");
+    }
+
+    [Fact]
+    public async Task Nodes_that_all_hold_jobs_become_one_cluster_if_their_advice_is_followed()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        for (int node = 0; node < 3; node++)
+        {
+            IReadOnlyList<HostPort> peers = cluster.OptionsOf(node).Peers;
+            cluster.Change(node, options => options with { Peers = [] });
+            await cluster.StartAsync(node);
+            await cluster.EnqueueAsync(node);
+            await cluster.StopAsync(node);
+            cluster.Change(node, options => options with { Peers = [.. peers] });
+        }
+
+        await cluster.StartAsync();
+        int[] WhoSays(string advice) => [.. cluster.Running.Where(
+            node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains(advice, StringComparison.Ordinal) == true)];
+        int[] joining = [];
+        await ClusterUnderTest.UntilAsync(
+            () => (joining = WhoSays("To join it")).Length == 2 && WhoSays("To let them join this node").Length == 1,
+            "they agree");
+        foreach (int node in joining)
+        {
+            await cluster.StopAsync(node);
+            cluster.Wipe(node);
+            await cluster.StartAsync(node);
+        }
+
+        await cluster.UntilVotersAsync(0, 1, 2);
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Running.All(node => cluster.Get<ClusterJoiner>(node).NotReadyReason is null), "all are ready");
+    }
+
+    [Fact]
+    public async Task Nodes_that_were_started_with_different_lists_say_so()
+    {
+        await using var cluster = new ClusterUnderTest(2);
+        cluster.Change(1, options => options with { Peers = [.. options.Peers, new HostPort("127.0.0.1", 1)] });
+
+        await cluster.StartAsync();
+
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<ClusterJoiner>(0).NotReadyReason?.Contains("was started with --peers", StringComparison.Ordinal) == true,
+            "the difference is named");
+    }
+
+    [Fact]
+    public async Task The_only_voter_leads_in_a_new_term_after_each_start()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        long term = (await cluster.StatusAsync(0)).Term;
+        await cluster.StopAsync(0);
+
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+
+        Assert.Equal(term + 1, (await cluster.StatusAsync(0)).Term);
+    }
+
+    [Fact]
+    public async Task A_survivor_is_checked_and_recovered_and_a_wiped_node_gets_a_vote_even_without_new_jobs()
+    {
+        await using ClusterUnderTest cluster = FirstAndJoiners(2);
+        await cluster.StartAsync(0);
+        await cluster.WaitForLeaderAsync();
+        string id = await cluster.EnqueueAsync(0);
+        await cluster.StartAsync(1);
+        await cluster.UntilVotersAsync(0, 1);
+        await cluster.StopAsync(0);
+        await cluster.StopAsync(1);
+
+        string folder = cluster.OptionsOf(0).DataDirectory;
+        Assert.Contains("is intact: 1 jobs", await OfflineData.CheckAsync(folder, default), StringComparison.Ordinal);
+        await OfflineData.RecoverAsync(folder, apply: true, default);
+        cluster.Wipe(1);
+        await cluster.StartAsync();
+
+        await cluster.UntilVotersAsync(0, 1);
+        Assert.Equal([id], (await cluster.PullAsync(1, 10)).Select(job => job.Id));
+    }
+
+    private static Member NodeAt(string address) =>
+        new() { Address = address, Id = address, CountsCopies = true, VoterName = VoterName.Of(address).ToString() };
+
+    /// <summary>Waits until all nodes but one are voters.</summary>
+    /// <returns>The other one.</returns>
+    private static async Task<int> WaitForWorkerAsync(ClusterUnderTest cluster)
+    {
+        int[] workers = [];
+        await ClusterUnderTest.UntilAsync(
+            () => (workers = [.. cluster.Running.Where(node => !cluster.Get<ClusterJoiner>(node).IsVoter)]).Length == 1,
+            "all but one are voters");
+        return workers[0];
+    }
+
+    private static ClusterUnderTest FirstAndJoiners(int nodes, Func<NodeOptions, int, NodeOptions>? adapt = null)
+    {
+        HostPort? first = null;
+        return new ClusterUnderTest(nodes, adapt: (options, i) =>
+        {
+            first ??= options.ClusterListen;
+            options = adapt?.Invoke(options, i) ?? options;
+            return options with { Peers = i == 0 ? [] : [first.Value] };
+        });
+    }
+}

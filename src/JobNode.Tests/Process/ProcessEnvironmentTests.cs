@@ -1,0 +1,152 @@
+using System.Diagnostics;
+using System.Net;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>A node of the native binary, in whatever state other programs and the system leave a process.</summary>
+public sealed class ProcessEnvironmentTests : IDisposable
+{
+    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly int[] _ports = ClusterUnderTest.TakePorts(2);
+
+    private string Log => $"{_folder}/log";
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    [BinaryTheory]
+    [InlineData("exec NODE <&- >&- 2>&-")]
+    [InlineData("exec NODE >/dev/full 2>&1")]
+    [InlineData("exec env --block-signal NODE >LOG")]
+    [InlineData("exec env --ignore-signal=CHLD,HUP,PIPE NODE >LOG")]
+    [InlineData("exec env -i NODE >LOG")]
+    [InlineData("cd / && umask 0 && exec env HOME=/none TMPDIR=/none LANG=none TZ=none NODE >LOG")]
+    [InlineData("ulimit -n 256 && exec NODE >LOG")]
+    [InlineData("ulimit -c 0 && ulimit -f 1000 && exec NODE >LOG")]
+    public async Task A_node_accepts_jobs_and_stops_gracefully(string command)
+    {
+        using Process node = Start(command);
+        using var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}") };
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                Assert.False(node.HasExited, $"it exited with {(node.HasExited ? node.ExitCode : 0)}");
+                try
+                {
+                    return (await http.GetAsync("/readyz")).IsSuccessStatusCode;
+                }
+                catch (HttpRequestException)
+                {
+                    return false;
+                }
+            },
+            () => "the node is ready");
+
+        // More than a megabyte in all.
+        string jobs = string.Concat(Enumerable.Range(0, 1_000).Select(
+            i => $$"""{"text":"{{i}}","iterations":1,"name":"{{new string('x', 120)}}"}""" + "\n"));
+        for (int i = 0; i < 10; i++)
+        {
+            using HttpResponseMessage answer = await http.PostAsync("/jobs", new StringContent(jobs));
+            Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+        }
+
+        await KillAsync("TERM", node.Id);
+        await node.WaitForExitAsync();
+        Assert.Equal(0, node.ExitCode);
+        string log = File.Exists(Log) ? await File.ReadAllTextAsync(Log) : "Stopping";
+        Assert.Contains("Stopping", log, StringComparison.Ordinal);
+        Assert.DoesNotContain("Starting over", log, StringComparison.Ordinal);
+    }
+
+    [BinaryTheory]
+    [InlineData("ulimit -v 1000000 && exec NODE 2>LOG", "'ulimit -v'")]
+    [InlineData("ulimit -n 20 && exec NODE 2>LOG", "'ulimit -n'")]
+    [InlineData("mkdir LOG.d && cd LOG.d && rmdir LOG.d && exec NODE 2>LOG", "cd /")]
+    [InlineData("OTEL_EXPORTER_OTLP_ENDPOINT=http://LISTEN OTEL_EXPORTER_OTLP_HEADERS=a exec NODE 2>LOG", "NAME=VALUE")]
+    public async Task A_node_that_cannot_start_says_what_to_do(string command, string advice)
+    {
+        using Process node = Start(command);
+        await node.WaitForExitAsync();
+        string last = (await File.ReadAllLinesAsync(Log))[^1];
+        Assert.StartsWith("jobnode: ", last, StringComparison.Ordinal);
+        Assert.Contains(advice, last, StringComparison.Ordinal);
+        Assert.DoesNotContain("report it", last, StringComparison.Ordinal);
+    }
+
+    [BinaryTheory]
+    [InlineData("exec NODE >LOG", "TERM", "it got a signal")]
+    [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
+    [InlineData("exec NODE >LOG", "XCPU", "it has used up its processor time")]
+    [InlineData("exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed")]
+    public async Task A_node_that_is_told_to_stop_says_why(string command, string signal, string reason)
+    {
+        using Process node = Start(command);
+        await UntilLoggedAsync("New jobs are accepted");
+        await KillAsync(signal, node.Id);
+        await UntilLoggedAsync($"Stopping: {reason}");
+        await node.WaitForExitAsync();
+        Assert.Equal(signal == "KILL" ? 137 : 0, node.ExitCode);
+
+        // A node whose terminal was killed takes a moment longer.
+        await ClusterUnderTest.UntilAsync(IsDataFree, "the node has ended");
+    }
+
+    [BinaryFact]
+    public async Task A_server_without_a_terminal_goes_on_after_the_signals_that_ask_others_to_read_their_files()
+    {
+        using Process node = Start("exec setsid NODE >LOG");
+        await UntilLoggedAsync("New jobs are accepted");
+        foreach (string signal in (string[])["HUP", "USR1", "USR2"])
+        {
+            await KillAsync(signal, node.Id);
+        }
+
+        await Task.Delay(TimeSpan.FromSeconds(1));
+        Assert.DoesNotContain("Stopping", await File.ReadAllTextAsync(Log), StringComparison.Ordinal);
+        await KillAsync("TERM", node.Id);
+        await node.WaitForExitAsync();
+        Assert.Equal(0, node.ExitCode);
+    }
+
+    private bool IsDataFree()
+    {
+        try
+        {
+            new DataDirectory($"{_folder}/data").Dispose();
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private static async Task KillAsync(string signal, int process)
+    {
+        using var kill = Process.Start("bash", ["-c", $"kill -{signal} {process}"]);
+        await kill.WaitForExitAsync();
+    }
+
+    private Process Start(string command)
+    {
+        string address = $"127.0.0.1:{_ports[0]}";
+        string node = $"{Repository.PathOf("artifacts/jobnode")} serve --threads 1 --data-dir {_folder}/data --listen {address} "
+            + $"--cluster-listen 127.0.0.1:{_ports[1]}";
+
+        // Whoever runs the tests in the background may ignore some signals, and programs inherit that.
+        return Process.Start(
+            "env",
+            [
+                "--default-signal", "bash", "-c",
+                command.Replace("NODE", node, StringComparison.Ordinal).Replace("LOG", Log, StringComparison.Ordinal)
+                    .Replace("LISTEN", address, StringComparison.Ordinal),
+            ]);
+    }
+
+    private Task UntilLoggedAsync(string text) => ClusterUnderTest.UntilAsync(
+        async () => File.Exists(Log) && (await File.ReadAllTextAsync(Log)).Contains(text, StringComparison.Ordinal),
+        () => text);
+}

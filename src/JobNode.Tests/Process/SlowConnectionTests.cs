@@ -1,0 +1,50 @@
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>For the clients, a tenth of a second is a second.</summary>
+public sealed class SlowConnectionTests
+{
+    [Fact]
+    public async Task The_clients_upload_large_files_although_a_slow_line_needs_longer_than_any_answer_may_take()
+    {
+        await using WebApplication server = await LocalServer.StartAsync(node =>
+        {
+            node.MapGet("/status", () => Results.Text("{\"nodes\":[]}"));
+            node.MapPut("/enqueue", async (HttpContext http) =>
+            {
+                byte[] megabyte = new byte[1 << 20];
+                for (int second = 0; second < 40; second++)
+                {
+                    await http.Request.Body.ReadExactlyAsync(megabyte);
+                    await Task.Delay(100);
+                }
+
+                // The rest, which was on its way.
+                await http.Request.Body.CopyToAsync(Stream.Null);
+                return Results.Text("{\"id\":\"the job\"}");
+            });
+        });
+        string address = new Uri(server.Urls.Single()).Authority;
+
+        Task<string> python = Shell.RunAsync($"""
+            PYTHONPATH=clients/python python3 -c 'import jobnode, socket
+            limit = socket.socket.settimeout
+            socket.socket.settimeout = lambda self, seconds: limit(self, seconds and seconds / 10)
+            print(jobnode.Cluster("{address}").enqueue(bytes(56 << 20), 1))'
+            """);
+        Task<string> javaScript = Shell.RunAsync($$"""
+            node --input-type=module -e '
+                import { Cluster } from "./clients/javascript/jobnode.mjs";
+                const wait = setTimeout;
+                globalThis.setTimeout = (then, ms, ...values) => wait(then, ms / 10, ...values);
+                console.log(await new Cluster("{{address}}").enqueue(new Uint8Array(56 << 20), 1));'
+            """);
+
+        // A stall of this machine only causes a retry. With a limit on the whole upload, no attempt could succeed.
+        Assert.Equal(["the job\n", "the job\n"], await Task.WhenAll(python, javaScript));
+    }
+}

@@ -1,0 +1,179 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
+using Grpc.Core;
+using JobNode.Api;
+using JobNode.Health;
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Scheduler;
+using JobNode.Storage;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Hosting;
+using JobNode.Tests.Jobs;
+using JobNode.Worker;
+using Microsoft.Extensions.Logging;
+
+namespace JobNode.Tests.Scheduler;
+
+/// <summary>Tests of real nodes that hash.</summary>
+public sealed class SchedulerServiceTests
+{
+    [Fact]
+    public async Task Every_job_gets_its_right_result_although_the_leader_dies_and_all_is_checked()
+    {
+        await using var cluster = new ClusterUnderTest(
+            3, adapt: (options, _) => options with { Threads = 1, VerifyShare = 1 });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        int[] iterations = [.. Enumerable.Range(1, 40).Select(i => i * 30), 100_000, 80_000];
+        var jobs = new Dictionary<string, string>();
+        foreach (int count in iterations)
+        {
+            jobs.Add(await cluster.EnqueueAsync(count % 3, (ulong)count, $"{count}"), Hash($"{count}", count));
+        }
+
+        await cluster.CrashAsync(await cluster.WaitForLeaderAsync());
+
+        int node = cluster.Running.First();
+        using var patient = new HttpClient();
+        foreach ((string id, string result) in jobs)
+        {
+            JobView? job = null;
+            await ClusterUnderTest.UntilAsync(
+                async () =>
+                {
+                    // Without a leader, the answer is a refusal.
+                    using HttpResponseMessage answer = await patient.GetAsync(cluster.Api(node, $"/jobs/{id}?wait=30s"));
+                    job = answer.IsSuccessStatusCode ? answer.Read(ApiJson.Default.JobView) : null;
+                    return job?.State == "completed";
+                },
+                () => $"job {id} is completed, not {job?.State}");
+            Assert.Equal(result, job!.Result);
+        }
+    }
+
+    [Fact]
+    public async Task A_second_result_that_differs_from_the_first_is_logged()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        var log = new RecordedLog();
+        cluster.Get<ILoggerFactory>(0).AddProvider(log);
+        Assert.True(JobId.TryParse(await cluster.EnqueueAsync(0, iterations: 1), out JobId id));
+        var late = new FromWorker
+        {
+            Node = new Member { Id = "late", Address = "10.0.0.9:5001" },
+            Finished = { new Job { Id = id.ToBytes(), Digest = RandomCommands.Digest(1) } },
+        };
+
+        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = cluster.Get<SchedulerService>(0).Connect(CancellationToken.None);
+        await call.RequestStream.WriteAsync(late);
+
+        await ClusterUnderTest.UntilAsync(
+            () => log.Lines.Any(line => line.Contains($"10.0.0.9:5001 has another result for job {id} ")), "it is logged");
+    }
+
+    [Fact]
+    public async Task A_leader_that_shuts_down_says_so_to_the_next_one()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilWellAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        string address = cluster.OptionsOf(leader).ClusterListen.ToString();
+
+        cluster.Get<NodeHealth>(leader).IsDraining = true;
+        await cluster.Get<LeadershipTransfer>(leader).StandByAsync();
+        await cluster.Get<WorkerService>(leader).LeaveAsync(TimeSpan.FromSeconds(30));
+        await cluster.StopAsync(leader);
+
+        int next = await cluster.WaitForLeaderAsync();
+        MemberStatus? stopped = null;
+        await ClusterUnderTest.UntilAsync(
+            async () => await cluster.StatusAsync(next) is { Queue.LastKnown: false } status
+                && (stopped = status.Nodes.FirstOrDefault(node => node.Address == address)) is { Alive: false },
+            () => "the next leader misses it");
+        Assert.True(stopped!.Draining);
+    }
+
+    [Fact]
+    public async Task A_dead_worker_that_was_removed_is_not_mentioned_any_more()
+    {
+        await using var cluster = new ClusterUnderTest(2, adapt: (options, i) => options with
+        {
+            Peers = i == 0 ? [] : [options.Peers[0]],
+            ComputeOnly = i == 1,
+        });
+        await cluster.StartAsync();
+        string id = cluster.Get<DataDirectory>(1).NodeId;
+        Task UntilAsync(Func<MemberStatus?, bool> isSo, string belief) => ClusterUnderTest.UntilAsync(
+            async () => isSo((await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.Id == id)), () => belief);
+        await UntilAsync(worker => worker is { Alive: true }, "the worker has joined");
+        await cluster.StopAsync(1);
+        await UntilAsync(worker => worker is { Alive: false }, "it is missed");
+
+        // By itself, the leader would forget it after a minute.
+        var watch = Stopwatch.StartNew();
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{id}"))).IsSuccessStatusCode,
+            () => "it is removed");
+        await UntilAsync(worker => worker is null, "it is forgotten");
+        Assert.InRange(watch.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(40));
+    }
+
+    [Fact]
+    public async Task A_node_that_cannot_work_for_the_leader_is_not_ready_and_says_why()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
+        await cluster.StartAsync();
+        int follower = (await cluster.WaitForLeaderAsync() + 1) % cluster.Count;
+        string answer = "";
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                using HttpResponseMessage ready = await cluster.Http.GetAsync(cluster.Api(follower, "/readyz"));
+                answer = await ready.Content.ReadAsStringAsync();
+                return !ready.IsSuccessStatusCode && answer.Contains("This node gets no jobs");
+            },
+            () => $"the node is not ready: {answer}");
+        Assert.Contains("This node gets no jobs", (await cluster.StatusAsync(follower)).Verdict.ToString());
+
+        cluster.Network.BrokenPath = null;
+        await ClusterUnderTest.UntilAsync(
+            async () => (await cluster.StatusAsync(follower)).Node.State == "ready", () => "the node is ready again");
+    }
+
+    [Fact]
+    public async Task Old_jobs_are_forgotten_as_fast_as_they_come()
+    {
+        const int Jobs = 60_000;
+        await using var cluster = new ClusterUnderTest(
+            1, adapt: (options, _) => options with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await cluster.Get<Proposer>(0).ProposeAsync(
+            [.. Enumerable.Range(1, Jobs).Select(id => new Command
+            {
+                Enqueue = new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 1 },
+            })],
+            default);
+        await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 0, "all are forgotten");
+    }
+
+    private static string Hash(string text, int iterations)
+    {
+        byte[] digest = Encoding.UTF8.GetBytes(text);
+        for (; iterations > 0; iterations--)
+        {
+            digest = SHA512.HashData(digest);
+        }
+
+        return Convert.ToHexStringLower(digest);
+    }
+}

@@ -1,0 +1,87 @@
+using System.Diagnostics;
+using JobNode.Jobs;
+using JobNode.Storage;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Storage;
+
+public sealed class DataDirectoryTests
+{
+    [Fact]
+    public void A_pipe_in_place_of_a_file_is_refused_without_blocking()
+    {
+        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string pipe = Path.Combine(folder, "node-id");
+        using (var make = System.Diagnostics.Process.Start(new ProcessStartInfo("mkfifo", [pipe]))!)
+        {
+            make.WaitForExit();
+        }
+
+        Assert.Contains(pipe, Assert.Throws<IOException>(() => new DataDirectory(folder)).Message, StringComparison.Ordinal);
+        Directory.Delete(folder, recursive: true);
+    }
+
+    [Theory]
+    [InlineData("is in use by another jobnode", "")]
+    [InlineData("cannot be used: ", "/lock/data")]
+    public void A_directory_that_cannot_be_used_says_why_and_which_flag_names_another(string reason, string path)
+    {
+        using var folder = new DataDirectory(Directory.CreateTempSubdirectory("jobnode").FullName);
+        string message = Assert.Throws<IOException>(() => new DataDirectory(folder.Root + path)).Message;
+        Directory.Delete(folder.Root, recursive: true);
+        Assert.Contains($"{folder.Root}{path} {reason}", message, StringComparison.Ordinal);
+        Assert.Contains("--data-dir", message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Root_leaves_files_that_the_owner_of_the_directory_can_use()
+    {
+        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string backup = Path.GetTempFileName();
+        DurableFile.Write(backup, new JobSnapshot(new JobStateMachine().Tables).Write);
+        new UnixFile(User: 65534, Group: 65534, Mode: 0).ChownTree(folder);
+        uint owner = UnixFile.Of(folder).User;
+
+        string data = $"{folder}/new/data";
+        foreach (string command in (string[])
+            [$"restore {backup} --data-dir {data}", $"recover --yes --data-dir {data}", $"check {data}"])
+        {
+            CliRun run = await CliRun.OfAsync(command);
+            Assert.Equal((0, ""), (run.Code, run.Errors));
+            Assert.All(
+                Directory.EnumerateFileSystemEntries(folder, "*", SearchOption.AllDirectories),
+                path => Assert.Equal((path, owner), (path, UnixFile.Of(path).User)));
+        }
+
+        // Whatever else root names by mistake must stay as it is.
+        File.Delete($"{data}/node-id");
+        await File.WriteAllTextAsync($"{data}/of-another-user", "");
+        uint other = UnixFile.Of($"{data}/of-another-user").User;
+        Assert.Equal(1, (await CliRun.OfAsync($"check {data}")).Code);
+        Assert.Equal(other, UnixFile.Of($"{data}/of-another-user").User);
+
+        Directory.Delete(folder, recursive: true);
+        File.Delete(backup);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(85)]
+    public async Task A_founder_whose_power_failed_while_it_wrote_the_voters_is_still_a_voter(int bytes)
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        (string id, string voters) = (cluster.Get<DataDirectory>(2).NodeId, cluster.Get<DataDirectory>(2).Voters);
+        await cluster.StopAsync(2);
+        File.WriteAllBytes(voters, new byte[bytes]);
+
+        await cluster.StartAsync(2);
+
+        await cluster.EnqueueAsync(0);
+        await cluster.AssertEqualAsync();
+        Assert.Equal(id, cluster.Get<DataDirectory>(2).NodeId);
+        await cluster.UntilVotersAsync(0, 1, 2);
+    }
+}

@@ -1,0 +1,114 @@
+using DotNext.IO.Log;
+using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
+using JobNode.Raft.DotNext;
+using JobNode.Storage;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Raft;
+
+namespace JobNode.Tests.Storage.Legacy;
+
+/// <summary>Tests that data directories of jobnode 0.2 still open.</summary>
+public sealed class LegacyLogTests : IDisposable
+{
+    private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    private string Folder => Path.Combine(_root, "node");
+
+    [Fact]
+    public async Task The_log_is_converted_with_its_vote_and_entries_that_are_not_committed()
+    {
+        await WriteOldLogAsync();
+        Assert.Contains("is intact: 0 jobs", await OfflineData.CheckAsync(Folder, default), StringComparison.Ordinal);
+        Assert.True(Directory.Exists(Path.Combine(Folder, "log")), "a check changes nothing");
+
+        await AssertConvertedAsync();
+        await AssertConvertedAsync();
+        Assert.True(File.Exists(Path.Combine(Folder, "log")), "the old build cannot start with converted data");
+    }
+
+    [Fact]
+    public async Task An_interrupted_conversion_is_completed()
+    {
+        await WriteOldLogAsync();
+        string old = Path.Combine(_root, "old");
+        ClusterUnderTest.CopyFolder(Folder, old);
+        await AssertConvertedAsync();
+        string converted = Path.Combine(_root, "converted");
+        Directory.Move(Folder, converted);
+
+        // While it copied the entries.
+        ClusterUnderTest.CopyFolder(old, Folder);
+        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(Folder, "journal.new"));
+        string copy = Directory.GetFiles(Path.Combine(Folder, "journal.new")).Single();
+        await File.WriteAllBytesAsync(copy, (await File.ReadAllBytesAsync(copy))[..200]);
+        await AssertConvertedAsync();
+
+        // While it deleted the old log.
+        Directory.Delete(Folder, recursive: true);
+        ClusterUnderTest.CopyFolder(old, Folder);
+        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(Folder, "journal"));
+        File.Delete(Path.Combine(Folder, "log", "checkpoint"));
+        await AssertConvertedAsync();
+
+        // Before it replaced the old log.
+        File.Delete(Path.Combine(Folder, "log"));
+        await AssertConvertedAsync();
+    }
+
+    [Fact]
+    public async Task Entries_that_were_being_replaced_during_a_power_failure_are_dropped()
+    {
+        await WriteOldLogAsync();
+        string log = Path.Combine(Folder, "log");
+        string torn = Path.Combine(_root, "torn");
+        ClusterUnderTest.CopyFolder(log, torn);
+        await using (var old = new WriteAheadLog(LogAdapter.OptionsFor(log), IStateMachine.CreateNoOp()))
+        {
+            await AppendAsync(old, 8, 9);
+            await old.FlushAsync();
+        }
+
+        // The metadata of the new entry reached the disk, but its content did not.
+        Directory.Delete(Path.Combine(torn, "metadata"), recursive: true);
+        ClusterUnderTest.CopyFolder(Path.Combine(log, "metadata"), Path.Combine(torn, "metadata"));
+        Directory.Delete(log, recursive: true);
+        ClusterUnderTest.CopyFolder(torn, log);
+        await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(Folder, default));
+
+        await File.WriteAllTextAsync(Path.Combine(log, "overwriting-from"), "8");
+        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(Folder);
+        Assert.Equal(7, afterwards.Log.LastIndex);
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    private static async Task AppendAsync(WriteAheadLog log, long startIndex, params long[] terms) =>
+        await ((IPersistentState)log).AppendAsync(
+            new LogEntryProducer<BinaryLogEntry>([.. terms.Select(term => LogUnderTest.EntryOf(term))]),
+            startIndex,
+            skipCommitted: true);
+
+    private async Task WriteOldLogAsync()
+    {
+        using var data = new DataDirectory(Folder);
+        Directory.CreateDirectory(data.Snapshots);
+        await using var old = new WriteAheadLog(LogAdapter.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
+        await old.InitializeAsync();
+        var node = (IPersistentState)old;
+        await node.UpdateTermAsync(4, resetLastVote: true);
+        await node.UpdateVotedForAsync(LogUnderTest.Node(1));
+        await AppendAsync(old, 1, 1, 1, 1, 2, 2, 2, 2, 3, 3, 3);
+        await node.CommitAsync(3);
+        await old.FlushAsync();
+    }
+
+    private async Task AssertConvertedAsync()
+    {
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        Assert.Equal([1, 1, 1, 2, 2, 2, 2, 3, 3, 3], await log.ReadTermsAsync());
+        Assert.Equal(
+            (4, true, false),
+            (log.Raft.Term, log.Raft.IsVotedFor(LogUnderTest.Node(1)), log.Raft.IsVotedFor(LogUnderTest.Node(2))));
+    }
+}

@@ -1,0 +1,167 @@
+using System.Net.Sockets;
+using JobNode.Api;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Tests.Api;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Security;
+using JobNode.Transport;
+
+namespace JobNode.Tests.Transport;
+
+/// <summary>New log entries and commands travel over plain connections, which are protected like all others.</summary>
+public sealed class PeerListenerTests : IDisposable
+{
+    private readonly string _tokens = Path.GetTempFileName();
+    private readonly CertificateFolder _certificates = new();
+
+    public PeerListenerTests() => File.WriteAllText(_tokens, "first-secret-of-the-cluster\nsecond-secret-of-the-cluster\n");
+
+    [Fact]
+    public async Task Entries_and_commands_travel_encrypted_if_the_nodes_have_certificates()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, node) => options with
+        {
+            JoinTokenFile = _tokens,
+            ClusterTls = _certificates.Make($"node{node}"),
+        });
+        await cluster.StartAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        await UntilConnectedAsync(cluster);
+        cluster.Network.BrokenPath = "/jobnode.Nodes/Propose";
+        await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
+
+        // A node with certificates does not understand a connection without.
+        Assert.Null(await AskAsync(cluster, leader, "first-secret-of-the-cluster"));
+    }
+
+    [Fact]
+    public async Task A_voter_answers_only_its_own_cluster()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { JoinTokenFile = _tokens });
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+
+        Assert.Null(await AskAsync(cluster, 1, "another secret"));
+        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", history: "another cluster"));
+        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "another-voter"));
+        Assert.Equal(0, await AskAsync(cluster, 1, "first-secret-of-the-cluster"));
+
+        int leader = await cluster.WaitForLeaderAsync();
+        Assert.False(TakesCommands("another secret"));
+        Assert.False(TakesCommands("first-secret-of-the-cluster", history: "another cluster"));
+        Assert.True(TakesCommands("first-secret-of-the-cluster"));
+
+        bool TakesCommands(string token, string? history = null)
+        {
+            using FramedConnection line = Connect(cluster, leader, token, history, PeerListener.Leader);
+            return Record.Exception(() => line.Receive(Outcomes.Parser)) is null;
+        }
+    }
+
+    [Fact]
+    public async Task The_leader_takes_no_longer_messages_than_by_gRPC()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+        using FramedConnection line = Connect(cluster, await cluster.WaitForLeaderAsync(), "", voter: PeerListener.Leader);
+        line.Receive(Outcomes.Parser);
+
+        var tooLong = new Proposals { Commands = { new Command { Release = new string('x', ClusterNetwork.MaxRequestBytes) } } };
+        await Task.Run(() => Assert.ThrowsAny<IOException>(() =>
+        {
+            line.Send(tooLong);
+            line.Receive(Outcomes.Parser);
+        }));
+        await cluster.EnqueueAsync(0);
+    }
+
+    [Fact]
+    public async Task Commands_go_by_gRPC_to_a_leader_that_takes_no_plain_connections()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        cluster.Network.RefusesPlainConnections = true;
+        await cluster.StartAsync();
+
+        string[] sent = await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
+        Assert.Equal(sent.Order(), (await cluster.PullAsync(0, 10)).Select(job => job.Id).Order());
+    }
+
+    [Fact]
+    public async Task A_command_for_a_leader_that_falls_silent_goes_to_the_next_one()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+        int leader = await cluster.WaitForLeaderAsync();
+        int follower = (leader + 1) % 3;
+        string first = await cluster.EnqueueAsync(follower);
+
+        cluster.Network.Silent = cluster.OptionsOf(leader).ClusterListen.Port;
+        using HttpResponseMessage answer = await cluster.Http.PutAsync(
+            cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));
+        string second = answer.Read(ApiJson.Default.EnqueuedJob).Id;
+        Assert.Equal([first, second], (await cluster.PullAsync(follower, 10)).Select(job => job.Id));
+    }
+
+    [Fact]
+    public async Task A_connection_ends_soon_after_its_join_token_was_removed()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { JoinTokenFile = _tokens });
+        await cluster.StartAsync();
+        await UntilConnectedAsync(cluster);
+        using FramedConnection line = Connect(cluster, 1, "second-secret-of-the-cluster");
+
+        await File.WriteAllTextAsync(_tokens, "first-secret-of-the-cluster\n");
+        await Task.Run(() => Assert.ThrowsAny<IOException>(() => line.Receive(AppendReply.Parser)));
+    }
+
+    public void Dispose()
+    {
+        File.Delete(_tokens);
+        _certificates.Dispose();
+    }
+
+    private static Task UntilConnectedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+        () => cluster.Leader() is >= 0 and int leader && cluster.Get<Replicator>(leader).StreamsToQuorum,
+        "the leader sends new entries itself");
+
+    /// <summary>Asks a voter for its last entry of a term that never was.</summary>
+    /// <returns>Null if it ends the connection instead.</returns>
+    private static async Task<long?> AskAsync(
+        ClusterUnderTest cluster, int node, string token, string? history = null, string? voter = null)
+    {
+        using FramedConnection line = Connect(cluster, node, token, history, voter);
+        try
+        {
+            return await Task.Run(() =>
+            {
+                line.Send(new AppendRequest { Term = 1_000_000 });
+                return line.Receive(AppendReply.Parser).MatchIndex;
+            });
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    private static FramedConnection Connect(
+        ClusterUnderTest cluster, int node, string token, string? history = null, string? voter = null)
+    {
+        HostPort place = cluster.OptionsOf(node).ClusterListen;
+        var client = new TcpClient(place.Host, place.Port);
+        client.GetStream().WriteByte(PeerListener.Preface);
+        var line = new FramedConnection(client.GetStream());
+        line.Send(new PeerHello
+        {
+            Receiver = voter ?? cluster.Get<DataDirectory>(node).VoterName!.Authority,
+            ClusterId = history ?? cluster.Get<RaftLog>(node).ClusterId,
+            JoinToken = token,
+        });
+        return line;
+    }
+}

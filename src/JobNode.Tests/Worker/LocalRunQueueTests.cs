@@ -1,0 +1,298 @@
+using System.Security.Cryptography;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Tests.Jobs;
+using JobNode.Worker;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace JobNode.Tests.Worker;
+
+/// <summary>Tests the jobs of a node with real lanes, while the test controls the threads and the time.</summary>
+public sealed class LocalRunQueueTests
+{
+    private const int QuantumSteps = 50;
+    private const ulong Endless = 1UL << 50;
+
+    private static readonly ChainKernel Kernel = ChainKernel.Create("avx2");
+    private static readonly int SliceTurns = (int)LocalRunQueue.Slice.TotalMilliseconds;
+
+    private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];
+
+    [Fact]
+    public async Task Every_job_ends_once_with_its_result_and_no_lane_is_idle_while_jobs_wait()
+    {
+        for (int seed = 0; seed < 6; seed++)
+        {
+            var random = new Random(seed);
+            Worker worker = Create(threads: 1 + (seed % 3));
+            var wanted = new Dictionary<int, ulong>();
+            var results = new Dictionary<int, Job>();
+            for (int turn = 0; turn < 300 || results.Count < wanted.Count; turn++)
+            {
+                if (turn < 300 && random.Next(3) == 0)
+                {
+                    for (int i = random.Next(1, 40); i > 0; i--)
+                    {
+                        ulong iterations = (ulong)random.Next(2, random.Next(4) == 0 ? 500 : 20);
+                        wanted.Add(wanted.Count + 1, iterations);
+                        worker.Add([NewJob(wanted.Count, iterations)]);
+                    }
+                }
+
+                if (turn < 300 && random.Next(20) == 0 && wanted.Count > 0)
+                {
+                    int victim = random.Next(1, wanted.Count + 1);
+                    if (!results.ContainsKey(victim))
+                    {
+                        worker.Drop([RandomCommands.Number(victim)]);
+                        wanted[victim] = 0;
+                        results.Add(victim, new Job());
+                    }
+                }
+
+                Turn(worker);
+                // A job may finish while it is dropped.
+                foreach (Job job in (await TakeFinishedAsync(worker)).Finished.Where(job => wanted[Number(job)] > 0))
+                {
+                    results.Add(Number(job), job);
+                }
+            }
+
+            Assert.All(results.Where(result => wanted[result.Key] > 0), result => Assert.Equal(
+                Chain(result.Key, wanted[result.Key]), Digest512.From(result.Value.Digest.Span)));
+        }
+    }
+
+    [Fact]
+    public void Chains_spread_over_the_threads_before_they_share_one()
+    {
+        Worker worker = Create(threads: 2);
+        worker.Add([NewJob(1, Endless), NewJob(2, Endless)]);
+        Turn(worker);
+        Assert.Equal([1, 1], _threads.Select(thread => thread.Lanes.Active));
+    }
+
+    [Fact]
+    public async Task A_short_job_waits_for_one_slice_of_endless_ones_at_most()
+    {
+        Worker worker = Create(threads: 1);
+        worker.Add(Enumerable.Range(1, Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        TurnOften(worker, 8 * SliceTurns);
+
+        worker.Add([NewJob(99, 20)]);
+        TurnOften(worker, SliceTurns + 5);
+        Assert.Equal(99, Number(Assert.Single((await TakeFinishedAsync(worker)).Finished)));
+    }
+
+    [Fact]
+    public async Task Short_jobs_that_need_several_slices_end_in_the_order_assigned()
+    {
+        int lanes = Kernel.Best.Lanes;
+        Worker worker = Create(threads: 1);
+        worker.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, (ulong)(3 * SliceTurns * QuantumSteps))));
+        TurnOften(worker, (3 * SliceTurns) + 2);
+        Assert.Equal(Enumerable.Range(1, lanes), (await TakeFinishedAsync(worker)).Finished.Select(Number).Order());
+    }
+
+    [Fact]
+    public void A_stream_of_short_jobs_does_not_stop_the_long_ones()
+    {
+        Worker worker = Create(threads: 1);
+        worker.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        TurnOften(worker, 4 * SliceTurns);
+        Dictionary<int, ulong> before = worker.Snapshot().Held.ToDictionary(Number, job => job.Done);
+        for (int turn = 0; turn < 10 * SliceTurns; turn++)
+        {
+            // More jobs than there are lanes.
+            worker.Add(Enumerable.Range(0, 5).Select(i => NewJob(100 + (5 * turn) + i, QuantumSteps)));
+            Turn(worker);
+        }
+
+        Assert.All(
+            worker.Snapshot().Held.Where(job => before.ContainsKey(Number(job))),
+            job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} stood still"));
+    }
+
+    [Fact]
+    public async Task A_dropped_job_reports_its_progress_whether_it_runs_waits_or_is_about_to_make_room()
+    {
+        int lanes = Kernel.Best.Lanes;
+        for (int turns = SliceTurns - 2; turns < SliceTurns + 3; turns++)
+        {
+            Worker worker = Create(threads: 1);
+            worker.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, Endless)));
+            TurnOften(worker, turns);
+            JobId[] running = [.. _threads[0].Lanes.Chains.ToArray().Select(chain => chain.Id)];
+            IEnumerable<JobId> waiting = worker.Snapshot().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
+            JobId[] dropped = [.. running, .. waiting];
+            worker.Drop(dropped.Select(id => id.ToBytes()));
+            TurnOften(worker, 2);
+
+            FromWorker message = await TakeFinishedAsync(worker);
+            Assert.False(worker.HasWaiting);
+            Assert.Equal(dropped.Order(), message.Progress.Select(job => JobId.From(job.Id)).Order());
+            Assert.All(
+                message.Progress, job => Assert.Equal(Chain(Number(job), job.Done), Digest512.From(job.Digest.Span)));
+        }
+    }
+
+    [Fact]
+    public async Task A_job_that_is_dropped_while_it_finishes_still_reports_its_result()
+    {
+        Worker worker = Create(threads: 1);
+        Job job = NewJob(1, 2);
+        worker.Add([job]);
+        Turn(worker);
+        worker.Drop([job.Id]);
+        Turn(worker);
+        FromWorker message = await TakeFinishedAsync(worker);
+        Assert.Equal(1, Number(Assert.Single(message.Finished)));
+        Assert.Empty(message.Progress);
+    }
+
+    [Fact]
+    public async Task A_result_is_reported_again_until_it_is_settled()
+    {
+        Worker worker = Create(threads: 1);
+        Job job = NewJob(1, 2);
+        worker.Add([job]);
+        TurnOften(worker, 2);
+        Job result = Assert.Single((await TakeFinishedAsync(worker)).Finished);
+        Assert.Equal([result], worker.Snapshot().Finished);
+        worker.Add([job]);
+        Assert.Equal([result], (await TakeFinishedAsync(worker)).Finished);
+        worker.Acknowledge([job.Id]);
+        Assert.Empty(worker.Snapshot().Finished);
+    }
+
+    [Fact]
+    public void Progress_is_reported_only_once()
+    {
+        Worker worker = Create(threads: 1);
+        worker.Add(Enumerable.Range(1, 1_000).Select(id => NewJob(id, Endless)));
+        Assert.Empty(worker.TakeProgress());
+        TurnOften(worker, 3);
+        Assert.Equal(Kernel.Best.Lanes, worker.TakeProgress().Count);
+        Assert.Empty(worker.TakeProgress());
+    }
+
+    [Fact]
+    public async Task Real_threads_compute_thousands_of_chains()
+    {
+        const int Jobs = 3_000;
+        using var pool = new HashPool(3, Kernel, NullLogger<HashPool>.Instance);
+        var results = new Dictionary<int, Job>();
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(60));
+        for (int first = 1; first <= Jobs; first += 500)
+        {
+            pool.Add(Enumerable.Range(first, 500).Select(id => NewJob(id, 2 + ((ulong)id % 97))));
+        }
+
+        while (results.Count < Jobs)
+        {
+            foreach (Job job in (await pool.TakeFinishedAsync(timeout.Token)).Finished)
+            {
+                results.Add(Number(job), job);
+            }
+        }
+
+        Assert.All(results, result => Assert.Equal(
+            Chain(result.Key, 2 + ((ulong)result.Key % 97)), Digest512.From(result.Value.Digest.Span)));
+        Assert.Equal(results.Values.Sum(job => (long)job.Iterations - 1), (long)pool.Work.Iterations);
+    }
+
+    [Fact]
+    public void Kernel_calls_that_are_too_short_to_show_the_speed_count_only_as_iterations()
+    {
+        Worker worker = Create(threads: 1);
+        worker.Add([NewJob(1, Endless)]);
+        TurnOften(worker, 10);
+        worker.Exchange(0, _threads[0].Lanes);
+        Assert.Equal((10UL * QuantumSteps, TimeSpan.Zero, 0), worker.Work);
+        _threads[0].Lanes.Advanced(1_000_000, TimeSpan.FromSeconds(7));
+        worker.Exchange(0, _threads[0].Lanes);
+        Assert.Equal(TimeSpan.FromSeconds(7), worker.Work.Time);
+        Assert.True(worker.Work.ExpectedSeconds > 0);
+    }
+
+    private static int Number(Job job) => (int)JobId.From(job.Id).Value;
+
+    private static Job NewJob(int id, ulong iterations) => new()
+    {
+        Id = RandomCommands.Number(id),
+        Digest = Chain(id, 1).ToBytes(),
+        Done = 1,
+        Iterations = iterations,
+    };
+
+    private static Digest512 Chain(int id, ulong iterations)
+    {
+        byte[] digest = BitConverter.GetBytes(id);
+        for (; iterations > 0; iterations--)
+        {
+            digest = SHA512.HashData(digest);
+        }
+
+        return Digest512.From(digest);
+    }
+
+    /// <summary>Does not wait. Returns an empty message if nothing has finished.</summary>
+    private static async Task<FromWorker> TakeFinishedAsync(Worker worker)
+    {
+        using var never = new CancellationTokenSource();
+        Task<FromWorker> taking = worker.TakeFinishedAsync(never.Token);
+        if (!taking.IsCompleted)
+        {
+            await never.CancelAsync();
+        }
+
+        await Task.WhenAny(taking);
+        return taking.IsCompletedSuccessfully ? await taking : new FromWorker();
+    }
+
+    private Worker Create(int threads)
+    {
+        _threads = [.. Enumerable.Range(0, threads).Select(_ =>
+        {
+            ChainLanes kernel = Kernel.CreateLanes();
+            return (kernel, new Lanes(kernel));
+        })];
+        return new Worker(threads);
+    }
+
+    private void TurnOften(Worker worker, int turns)
+    {
+        for (; turns > 0; turns--)
+        {
+            Turn(worker);
+        }
+    }
+
+    /// <summary>Lets the threads take turns until all have noticed all changes, and then hash for a millisecond.</summary>
+    private void Turn(Worker worker)
+    {
+        for (int turn = 0; turn < 4 * _threads.Length; turn++)
+        {
+            worker.Exchange(turn % _threads.Length, _threads[turn % _threads.Length].Lanes);
+        }
+
+        // A dropped chain blocks others until it leaves its lane.
+        Assert.True(
+            !worker.HasWaiting || Array.TrueForAll(_threads, thread => thread.Lanes.Free == 0)
+                || Array.Exists(_threads, thread => thread.Lanes.Chains.ToArray().Any(chain => chain.IsDropped)),
+            "a lane is idle while jobs wait");
+        foreach ((ChainLanes kernel, Lanes lanes) in _threads.Where(thread => thread.Lanes.Active > 0))
+        {
+            ulong steps = lanes.NextSteps(QuantumSteps);
+            kernel.Advance(lanes.Active, steps);
+            lanes.Advanced(steps, TimeSpan.FromMilliseconds(1));
+        }
+    }
+
+    private sealed class Worker(int threads) : LocalRunQueue(threads)
+    {
+        public new bool HasWaiting => base.HasWaiting;
+    }
+}

@@ -1,0 +1,161 @@
+using DotNext.IO.Log;
+using JobNode.Forwarding;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Transport;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>
+/// Calls that only the leader can answer, because only it knows the progress of running jobs. Other nodes forward them
+/// unchanged, with the caller's token, to the leader's cluster port.
+/// </summary>
+internal sealed class LeaderProxy(
+    RaftNode raft, LeaderDiscovery discovery, ClusterNetwork network, IHostApplicationLifetime node, TimeProvider time)
+{
+    /// <summary>Path of the API on the cluster port.</summary>
+    public const string Prefix = "/api";
+
+    /// <summary>The header of a forwarded call that names the caller, for the log of events.</summary>
+    private const string CallerHeader = "Jobnode-Caller";
+
+    /// <summary>The answer to a forwarded call if this node is not the leader.</summary>
+    private const int NotLeader = StatusCodes.Status421MisdirectedRequest;
+
+    /// <summary>A fencing token goes stale whenever another change gets ahead (<see cref="ChangeSequencer"/>).</summary>
+    private const int MaxFencedAttempts = 10;
+
+    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Serves the API on the cluster port, with the same checks.</summary>
+    public static void AcceptForwarded(HttpContext http, PathString rest)
+    {
+        Caller node = Caller.Of(http);
+        string name = http.Request.Headers[CallerHeader].ToString();
+        http.Features.Set(node with { IsForwarded = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
+        http.Request.Path = rest;
+
+        // Headers between nodes are ASCII.
+        http.Request.Headers[JobEndpoints.KeyHeader] =
+            Uri.UnescapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString());
+    }
+
+    /// <summary>Endpoint filter: runs the call if this node is the leader, and forwards it otherwise.</summary>
+    public async ValueTask<object?> RunOnLeaderAsync(
+        EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    {
+        HttpContext http = context.HttpContext;
+        long began = time.GetTimestamp();
+        using var timeout = new TimeoutTokenSource(LeaderTimeout, time, http.RequestAborted, node.ApplicationStopping);
+        try
+        {
+            while (true)
+            {
+                string leader = await discovery.FindAsync(timeout.Token);
+                if (discovery.IsSelf)
+                {
+                    if (await raft.ReadBarrierAsync(timeout.Token))
+                    {
+                        try
+                        {
+                            return await next(context);
+                        }
+                        catch (LeaderLostException)
+                        {
+                            // The next leader finishes it.
+                        }
+                    }
+
+                    await Task.Delay(RetryDelay, time, timeout.Token);
+                    continue;
+                }
+
+                if (Caller.Of(http).IsForwarded)
+                {
+                    return Results.StatusCode(NotLeader);
+                }
+
+                // The call itself may take minutes. A connection that fails takes seconds.
+                long tried = time.GetTimestamp();
+                timeout.Restart(Timeout.InfiniteTimeSpan);
+                if (await TryForwardAsync(http, leader, timeout.Token))
+                {
+                    return Results.Empty;
+                }
+
+                discovery.Suspect(leader);
+                began = time.GetElapsedTime(tried) > LeaderTimeout ? time.GetTimestamp() : began;
+                TimeSpan left = LeaderTimeout - time.GetElapsedTime(began);
+                timeout.Restart(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+                await Task.Delay(RetryDelay, time, timeout.Token);
+            }
+        }
+        catch (Exception error) when (
+            !http.Response.HasStarted
+                && (error is IOException or IntegrityException
+                    || (error is OperationCanceledException && !http.RequestAborted.IsCancellationRequested)))
+        {
+            return node.ApplicationStopping.IsCancellationRequested ? Problems.Stopping() : Problems.NoQuorum();
+        }
+    }
+
+    /// <returns>False if the other node is down or is not the leader.</returns>
+    private async Task<bool> TryForwardAsync(
+        HttpContext http, string leader, CancellationToken token, string fence = "none", int attempt = 1)
+    {
+        http.ThrowIfDisconnected();
+
+        // As it was sent, because the decoded path no longer tells %2F from %252F.
+        string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        string path = Prefix
+            + (target.StartsWith('/') ? target : $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}");
+        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(network.UriOf(leader), path))
+        {
+            Version = System.Net.HttpVersion.Version20,
+            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+        foreach (string header in (string[])["Accept", "Authorization"])
+        {
+            request.Headers.TryAddWithoutValidation(header, (IEnumerable<string?>)http.Request.Headers[header]);
+        }
+
+        request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
+        request.Headers.TryAddWithoutValidation(
+            JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
+        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, fence);
+        try
+        {
+            using HttpResponseMessage response = await network.Http.SendAsync(
+                request, HttpCompletionOption.ResponseHeadersRead, token);
+            if ((int)response.StatusCode == NotLeader)
+            {
+                return false;
+            }
+
+            if (response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? current))
+            {
+                return attempt < MaxFencedAttempts && await TryForwardAsync(http, leader, token, current.First(), attempt + 1);
+            }
+
+            http.Response.StatusCode = (int)response.StatusCode;
+            http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
+            http.Response.ContentLength = response.Content.Headers.ContentLength;
+            foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
+                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+                    || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
+            {
+                http.Response.Headers[name] = values.ToArray();
+            }
+
+            await response.Content.CopyToAsync(http.Response.Body, token);
+            return true;
+        }
+        catch (Exception error) when (error is HttpRequestException or IOException && !http.Response.HasStarted)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,79 @@
+// Needed for programs that were written for version 0.1.
+using System.Text.Json;
+using JobNode.Api.Parsing;
+using JobNode.Api.Status;
+using JobNode.Cli;
+
+namespace JobNode.Api.Legacy;
+
+/// <summary>Calls that programs for earlier versions still make. New ones should use those in docs/http.md.</summary>
+internal static partial class LegacyEndpoints
+{
+    public const string EventStream = "text/event-stream";
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+    private static int _hasWarned;
+
+    public static void MapLegacy(this IEndpointRouteBuilder routes)
+    {
+        routes.MapGet("/members", ListMembersAsync).ExcludeFromDescription();
+        routes.MapPost("/members/{id}/promote", Promote).RequireScope("admin").ExcludeFromDescription();
+        routes.MapGet("/problems", GetProblemDocs).AllowAnonymous().ExcludeFromDescription();
+        routes.MapGet("/problems/{name}", GetProblemDocs).AllowAnonymous().ExcludeFromDescription();
+    }
+
+    private static async Task<JsonResponse> ListMembersAsync(HttpContext http, StatusView view)
+    {
+        IReadOnlyList<MemberStatus> nodes = (await view.DescribeAllAsync(http.RequestAborted)).Nodes;
+        return new JsonResponse(new MemberList(nodes.FirstOrDefault(node => node.Role == "leader")?.Address, nodes));
+    }
+
+    private static JsonResponse Promote(string id, ILogger<StatusView> logger)
+    {
+        if (Interlocked.Exchange(ref _hasWarned, 1) == 0)
+        {
+            LogPromotion(logger);
+        }
+
+        return new JsonResponse(
+            new Done($"Nothing to do for {id}: the cluster chooses its voters itself, and GET /status lists them."));
+    }
+
+    /// <summary>Whether a program wants what <c>GET /events</c> used to answer. Many named no type.</summary>
+    public static bool WantsStatusStream(HttpRequest request) => request.Headers.Accept is { Count: 0 } or [""]
+        || request.Headers.Accept.ToString().Contains(EventStream, StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Server-sent events with the status, whenever it has changed.</summary>
+    public static async Task StreamStatusAsync(HttpContext http, StatusView view, IHostApplicationLifetime lifetime)
+    {
+        using var cts = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, lifetime.ApplicationStopping);
+        http.Response.ContentType = EventStream;
+        for (string last = ""; !cts.IsCancellationRequested;)
+        {
+            string status = JsonSerializer.Serialize(await view.DescribeAllAsync(cts.Token), ApiJson.Default.ClusterStatus);
+            if (status != last)
+            {
+                last = status;
+                await http.Response.WriteAsync($"event: status\ndata: {status}\n\n", cts.Token);
+                await http.Response.Body.FlushAsync(cts.Token);
+            }
+
+            await Task.Delay(PollInterval, http.Time, cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>The type of a problem is a path, and people follow it.</summary>
+    private static IResult GetProblemDocs(HttpContext http)
+    {
+        using Stream file = typeof(LegacyEndpoints).Assembly.GetManifestResourceStream("JobNode.Api.http.md")!;
+        using var reader = new StreamReader(file);
+        string text = reader.ReadToEnd();
+        return text.Contains($"`{http.Request.Path}`", StringComparison.Ordinal) || http.Request.Path == "/problems"
+            ? Results.Text(text[text.IndexOf("## Errors", StringComparison.Ordinal)..])
+            : Problems.PathUnknown();
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "A program still calls POST /members/ID/promote, which does nothing any more: remove the "
+        + "call. GET /status lists the voters.", EventName = "LogPromotion")]
+    private static partial void LogPromotion(ILogger logger);
+}

@@ -1,0 +1,91 @@
+using JobNode.Forwarding;
+using JobNode.Protocol;
+using JobNode.Runtime;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Api.Status;
+
+/// <summary>Notes in the logbook how busy the cluster is. Saves what is new there, and exchanges it with the leader, so that any
+/// node can be lost or replaced.</summary>
+internal sealed class EventHistorySync(
+    EventHistory history, BackgroundWriter writer, StatusView view, LeaderDiscovery discovery, ClusterNetwork network, TimeProvider time)
+    : BackgroundService
+{
+    /// <summary>What is older than this is on all nodes, except those that have just started.</summary>
+    private const int RecentMs = 10 * 60_000;
+
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SyncTimeout = TimeSpan.FromSeconds(2);
+
+    private long _syncedMs;
+
+    /// <summary>Exchanges all pages with the leader, or only news. If it does not answer, or is of an earlier version, the next
+    /// call has them.</summary>
+    public async Task SyncAsync(bool isFull, CancellationToken token)
+    {
+        if (discovery.Current is not { } leader || discovery.IsSelf)
+        {
+            return;
+        }
+
+        long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
+        long sinceMs = isFull ? 0 : Math.Max(0, Interlocked.Read(ref _syncedMs) - RecentMs);
+        using var limit = new TimeoutTokenSource(SyncTimeout, time, token);
+        try
+        {
+            history.Add(await network.ClientOf(leader).ShareLogbookAsync(history.Read(sinceMs), cancellationToken: limit.Token));
+            Interlocked.Exchange(ref _syncedMs, nowMs);
+        }
+        catch (Exception error) when (ClusterNetwork.IsTransportError(error) && !token.IsCancellationRequested)
+        {
+            // It is busy, or has just been lost.
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        int saved = history.Version;
+        string? leader = null;
+        var minute = new HistoryMinute();
+        int samples = 0;
+        try
+        {
+            for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
+            {
+                ClusterStatus status = view.Describe();
+                long now = time.GetUtcNow().ToUnixTimeSeconds() / 60;
+                if (minute.Minute != now)
+                {
+                    if (samples > 0)
+                    {
+                        history.Add(new EventHistoryData { Minutes = { minute } });
+                    }
+
+                    (minute, samples) = (new HistoryMinute { Minute = now }, 0);
+                }
+
+                // Without a leader, nobody knows.
+                if (!status.Queue.LastKnown && status.Node.State is not "starting")
+                {
+                    minute.Pending = (ulong)status.Queue.Pending;
+                    minute.Running = (ulong)status.Queue.Running;
+                    minute.Completed = (ulong)status.Queue.Completed;
+                    minute.Nodes = view.Totals?.Alive ?? 0;
+                    minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / ++samples;
+                }
+
+                if (history.Version != saved || discovery.Current != leader)
+                {
+                    (saved, leader) = (history.Version, discovery.Current);
+                    await SyncAsync(isFull: false, stoppingToken);
+                    writer.Post(history, history.Save);
+                }
+            }
+        }
+        finally
+        {
+            writer.Post(history, history.Save);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+using JobNode.Jobs;
+using JobNode.Membership;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+
+namespace JobNode.Cli;
+
+/// <summary>A table without borders, which uses a wide terminal and fits a narrow one. Only sentences and names wrap, between
+/// words.</summary>
+/// <param name="headers">The headings, with marks before them: &gt; aligns the column to the right, ~ lets it wrap, ? leaves it out
+/// where there is no room (the last one first), and + shows it only on a terminal, because scripts count the columns.</param>
+internal sealed class ResponsiveTable(params string[] headers) : Renderable
+{
+    private const int ColumnGap = 2;
+
+    /// <summary>Room for a sentence or name. For more, no column is left out.</summary>
+    private const int MaxWrappedWidth = 30;
+
+    private readonly List<(Style Style, string[] Cells)> _rows = [];
+
+    public void AddRow(Style style, params string[] cells) => _rows.Add((style, cells));
+
+    protected override IEnumerable<Segment> Render(RenderOptions options, int maxWidth)
+    {
+        List<int> visible = [.. Enumerable.Range(0, headers.Length)
+            .Where(i => maxWidth < Terminal.RedirectedWidth || !headers[i].Contains('+'))];
+        while (visible.Sum(WidthOf) - ColumnGap > maxWidth && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
+        {
+            visible.RemoveAt(optional);
+        }
+
+        // What does not even have room for headings goes, too, except for the first column.
+        while (visible.Sum(i => headers[i].Contains('~') ? ColumnGap + HeaderOf(i).Length : WidthOf(i)) - ColumnGap > maxWidth && visible.Count > 1)
+        {
+            visible.RemoveAt(Math.Max(1, visible.FindLastIndex(i => !headers[i].Contains('~'))));
+        }
+
+        var table = new Table { Border = TableBorder.None };
+        foreach (int i in visible)
+        {
+            table.AddColumn(new TableColumn(new Text(HeaderOf(i)))
+            {
+                Alignment = headers[i].Contains('>') ? Justify.Right : Justify.Left,
+                Padding = new Padding(0, 0, i == visible[^1] ? 0 : ColumnGap, 0),
+                NoWrap = !headers[i].Contains('~'),
+            });
+        }
+
+        foreach ((Style style, string[] cells) in _rows)
+        {
+            table.AddRow(visible.Select(i => new Text(cells[i], style) { Overflow = Overflow.Ellipsis }));
+        }
+
+        // The library fills the last column with spaces.
+        foreach (SegmentLine line in Segment.SplitLines(((IRenderable)table).Render(options, maxWidth)))
+        {
+            int last = line.FindLastIndex(segment => !string.IsNullOrWhiteSpace(segment.Text));
+            foreach (Segment segment in line.Take(last))
+            {
+                yield return segment;
+            }
+
+            yield return last < 0 ? Segment.Empty : new Segment(line[last].Text.TrimEnd(), line[last].Style);
+            yield return Segment.LineBreak;
+        }
+    }
+
+    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '?', '+');
+
+    private int WidthOf(int column)
+    {
+        int width = _rows.Select(row => new Segment(row.Cells[column]).CellCount()).Append(HeaderOf(column).Length).Max();
+        return ColumnGap + (headers[column].Contains('~') ? Math.Min(width, MaxWrappedWidth) : width);
+    }
+}

@@ -1,0 +1,135 @@
+using System.Threading.Channels;
+using Grpc.Core;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Transport;
+
+namespace JobNode.Forwarding;
+
+/// <summary>Opens a plain connection to the leader at this cluster address, for commands.</summary>
+/// <returns>Null if it cannot be reached, or is of a version that only takes them by gRPC.</returns>
+internal delegate Task<FramedConnection?> CommandConnector(string leader, CancellationToken token);
+
+/// <summary>Sends commands to a leader on another node, in batches. The answers arrive in the same order.</summary>
+internal sealed class CommandStreamClient : IDisposable
+{
+    private const int MaxCommandsPerMessage = 4_096;
+    private const int MaxQueued = 65_536;
+
+    private readonly Channel<Waiter> _queued = Channel.CreateBounded<Waiter>(MaxQueued);
+    private readonly Channel<Waiter> _inFlight = Channel.CreateUnbounded<Waiter>();
+    private readonly TaskCompletionSource _established = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource _closed = new();
+
+    /// <param name="leader">Gets the commands by gRPC, unless there is a plain connection.</param>
+    /// <param name="connect">See <see cref="CommandConnector"/>.</param>
+    public CommandStreamClient(Nodes.NodesClient leader, Func<CancellationToken, Task<FramedConnection?>>? connect = null) =>
+        _ = RunAsync(leader, connect?.Invoke(_closed.Token));
+
+    public bool IsClosed => _closed.IsCancellationRequested;
+
+    /// <summary>The token ends the wait, but not the command.</summary>
+    /// <exception cref="LeaderLostException">The stream ended before the answer arrived.</exception>
+    public Task<Outcome> SendAsync(Command command, CancellationToken token)
+    {
+        var waiter = new Waiter(command);
+        return _queued.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendLaterAsync(waiter, token);
+    }
+
+    /// <summary>Does not wait for the end of the call, because raft waits for this when there is a new leader.</summary>
+    public void Dispose() => _ = _closed.CancelAsync();
+
+    private async Task<Outcome> SendLaterAsync(Waiter waiter, CancellationToken token)
+    {
+        try
+        {
+            await _queued.Writer.WriteAsync(waiter, token);
+        }
+        catch (ChannelClosedException)
+        {
+            throw new LeaderLostException(mayBeLogged: false);
+        }
+
+        return await waiter.Task.WaitAsync(token);
+    }
+
+    private async Task RunAsync(Nodes.NodesClient leader, Task<FramedConnection?>? connecting)
+    {
+        try
+        {
+            using FramedConnection? line = connecting is null ? null : await connecting;
+            if (line is null)
+            {
+                using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _closed.Token);
+                await ExchangeAsync(call.RequestStream, call.ResponseStream);
+            }
+            else
+            {
+                var plain = new PlainStream<Proposals, Outcomes>(line, Outcomes.Parser);
+                await ExchangeAsync(plain, plain);
+            }
+        }
+        finally
+        {
+            await _closed.CancelAsync();
+            _queued.Writer.TryComplete();
+            _inFlight.Writer.TryComplete();
+            await FailAsync(_inFlight.Reader, mayBeLogged: true);
+            await FailAsync(_queued.Reader, mayBeLogged: false);
+        }
+    }
+
+    private async Task ExchangeAsync(IAsyncStreamWriter<Proposals> proposals, IAsyncStreamReader<Outcomes> replies)
+    {
+        Task[] both = [WriteAsync(proposals), ReadAsync(replies)];
+        await Task.WhenAny(both);
+        await _closed.CancelAsync();
+
+        // Whatever the reason, the remaining callers get an exception.
+        await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async Task WriteAsync(IAsyncStreamWriter<Proposals> stream)
+    {
+        // Commands that were never sent are known not to be logged, so none is sent before the leader has answered.
+        await stream.WriteAsync(new Proposals(), _closed.Token);
+        await _established.Task.WaitAsync(_closed.Token);
+        while (await _queued.Reader.WaitToReadAsync(_closed.Token))
+        {
+            var message = new Proposals();
+            while (message.Commands.Count < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter))
+            {
+                message.Commands.Add(waiter.Command);
+                _inFlight.Writer.TryWrite(waiter);
+            }
+
+            await stream.WriteAsync(message, _closed.Token);
+        }
+    }
+
+    private async Task ReadAsync(IAsyncStreamReader<Outcomes> stream)
+    {
+        await foreach (Outcomes message in stream.ReadAllAsync(_closed.Token))
+        {
+            _established.TrySetResult();
+            foreach (Outcome outcome in message.Outcomes_)
+            {
+                (await _inFlight.Reader.ReadAsync(_closed.Token)).TrySetResult(outcome);
+            }
+        }
+    }
+
+    private static async Task FailAsync(ChannelReader<Waiter> waiters, bool mayBeLogged)
+    {
+        await foreach (Waiter waiter in waiters.ReadAllAsync())
+        {
+            waiter.TrySetException(new LeaderLostException(mayBeLogged));
+        }
+    }
+
+    private sealed class Waiter(Command command)
+        : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
+    {
+        public Command Command => command;
+    }
+}

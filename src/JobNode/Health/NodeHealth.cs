@@ -1,0 +1,202 @@
+using System.Reflection;
+using JobNode.Forwarding;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Security;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Storage.Legacy;
+using JobNode.Transport;
+
+namespace JobNode.Health;
+
+/// <summary>Monitors this node's disk, memory and log, and describes its state to the others.</summary>
+internal sealed partial class NodeHealth(
+    RaftLog log,
+    ReplicatedJobs jobs,
+    ClusterJoiner joiner,
+    PeerAuthFailures authFailures,
+    WarningSource findExpiry,
+    DataDirectory directory,
+    NodeAddress self,
+    NodeOptions options,
+    NodeLifetime lifetime,
+    StallTracker stalls,
+    LeaderDiscovery discovery,
+    TimeProvider time,
+    ILogger<NodeHealth> logger) : BackgroundService
+{
+    /// <summary>The warning of a node that has a leader, but whose commands get no answers.</summary>
+    public const string CannotCommit = "Nothing that this node sends to the leader is committed, so it can neither accept jobs "
+        + "nor deliver results. Check the disks of the voters, and the network between the nodes.";
+
+    /// <summary>Warnings are logged only if they persist, because some appear briefly at every start.</summary>
+    private const int SamplesBeforeLogged = 10;
+
+    /// <summary>A disk may be slow for moments, because of a backup for example.</summary>
+    private const int SamplesBeforeSlow = 5;
+
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FailureDisplayTime = TimeSpan.FromSeconds(20);
+
+    private readonly string? _legacyDataWarning = LegacyDirectory.FindWarning(directory.Root);
+
+    private readonly long _maxMemory =
+        options.MaxMemoryBytes ?? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 5 * 4;
+
+    /// <summary>A disk that needs longer for a write is slow.</summary>
+    public static TimeSpan SlowWriteLatency { get; } = TimeSpan.FromMilliseconds(100);
+
+    public static string Version { get; } = typeof(NodeHealth).Assembly
+        .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion.Split('+')[0];
+
+    public int Threads { get; } = options.Threads ?? Environment.ProcessorCount;
+
+    /// <summary>Whether this node is handing over its work and about to stop.</summary>
+    public bool IsDraining { get; set; }
+
+    /// <summary>Whether this node wants to give up its vote.</summary>
+    public bool IsLeaving { get; set; }
+
+    /// <summary>Whether the disk has less free space than <c>--min-free-disk</c>.</summary>
+    public bool IsDiskLow { get; private set; }
+
+    /// <summary>The free space on the disk, as last measured.</summary>
+    public long FreeBytes { get; private set; }
+
+    /// <summary>Whether writes to the disk have taken long for several seconds.</summary>
+    public bool IsDiskSlow { get; private set; }
+
+    /// <summary>Whether this process uses more memory than <c>--max-memory</c>.</summary>
+    public bool IsMemoryLow { get; private set; }
+
+    /// <summary>The speed of the hash threads as a share of that at start.</summary>
+    public double RelativeHashRate { get; set; } = 1;
+
+    /// <summary>See <see cref="CpuContention"/>.</summary>
+    public bool IsCpuLow { get; private set; }
+
+    /// <summary>What is wrong with this node, and what to do.</summary>
+    public IReadOnlyList<string> Warnings =>
+    [
+        .. new[]
+        {
+            joiner.NotReadyReason,
+            !stalls.IsDiskHung ? null
+                : $"The disk of {directory.Root} does not complete writes, so this voter stores nothing. Check the disk "
+                    + "('dmesg' may say more), or replace the machine.",
+            stalls.CannotCommit && discovery.Current is not null ? CannotCommit : null,
+            !IsDiskLow ? null
+                : $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. Free some space: "
+                    + (joiner.IsVoter ? "new jobs are refused while most voters are short of it."
+                        : "this node cannot replace a voter until then."),
+
+            // With a number that changes each second, it would never persist, and so not reach the log.
+            !IsDiskSlow ? null
+                : $"The disk of {directory.Root} needs more than "
+                    + $"{Math.Floor(stalls.WriteLatency / SlowWriteLatency) * SlowWriteLatency.TotalMilliseconds} ms for a write, and new jobs "
+                    + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
+            !IsMemoryLow ? null
+                : $"jobnode is using more than {_maxMemory >> 20} MiB of memory, so "
+                    + (joiner.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
+                        : "this node refuses new jobs. Send them to another one, or use a larger machine."),
+            !IsCpuLow ? null
+                : "Other programs leave jobnode little CPU time, so jobs are slow here, or go to other nodes. Stop those "
+                    + "programs, or give jobnode cores of its own.",
+            _legacyDataWarning,
+        }.OfType<string>(),
+        .. findExpiry(),
+    ];
+
+    /// <summary>Without the memory that new jobs take first: what the collector holds but cannot return to the system, and free
+    /// slots between jobs.</summary>
+    private long MemoryInUse =>
+        Environment.WorkingSet - GC.GetGCMemoryInfo().TotalCommittedBytes + GC.GetTotalMemory(forceFullCollection: false)
+        - jobs.Read(tables => tables.FreeBytes);
+
+    public Member Describe() => new()
+    {
+        Id = directory.NodeId,
+        Address = self.Cluster,
+        ApiAddress = self.Api,
+        Zone = options.Zone,
+        Version = Version,
+        Threads = (uint)Threads,
+        ComputeOnly = options.ComputeOnly,
+        IsVoter = joiner.IsVoter,
+        AwaitsAdmission = joiner.AwaitsAdmission,
+        Draining = IsDraining,
+        IsLeaving = IsLeaving,
+        DiskLow = IsDiskLow,
+        MemoryLow = IsMemoryLow,
+        IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
+        LogIndex = log.LastIndex,
+        WriteSeconds = stalls.WriteLatency.TotalSeconds,
+        CountsCopies = true,
+        VoterName = directory.VoterName!.ToString(),
+        Failure = lifetime.Failure ?? "",
+        Warnings = { Warnings },
+        AuthFailures = { authFailures.Current },
+        StateDigests = { joiner.IsVoter ? jobs.RecentDigests() : [] },
+    };
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        long started = time.GetTimestamp();
+        int slowSamples = 0;
+        var contention = new CpuContention(Math.Min(Threads, Environment.ProcessorCount));
+        TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
+        var trimmer = new MemoryTrimmer(log, time);
+        var seen = new Dictionary<string, int>();
+        Task measuring = Task.CompletedTask;
+        for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
+        {
+            trimmer.Tick(jobs.Read(tables => tables.Jobs.Count), isMemoryLow: Environment.WorkingSet > _maxMemory);
+            IsMemoryLow = MemoryInUse > _maxMemory;
+
+            if (time.GetElapsedTime(started) > FailureDisplayTime && !lifetime.WillRestart)
+            {
+                lifetime.Failure = null;
+            }
+
+            if (measuring.IsCompleted)
+            {
+                // A network file system that hangs would block a pool thread even for this.
+                await measuring;
+                measuring = DedicatedThread.RunAsync(MeasureFreeSpace);
+            }
+
+            slowSamples = joiner.IsVoter && stalls.WriteLatency > SlowWriteLatency ? slowSamples + 1 : 0;
+            IsDiskSlow = slowSamples >= SamplesBeforeSlow;
+            TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
+            cpuTime += used;
+            contention.Sample(RelativeHashRate, used / SampleInterval);
+            IsCpuLow = contention.IsHigh;
+            seen = Warnings.ToDictionary(warning => warning, warning => seen.GetValueOrDefault(warning) + 1);
+            foreach (string warning in seen.Keys.Where(warning => seen[warning] == SamplesBeforeLogged))
+            {
+                LogWarning(logger, warning);
+            }
+
+            if (log.Failure is { } error)
+            {
+                lifetime.Restart($"{NodeLifetime.LogFailed}: {error.Message}", archiveLog: false);
+                return;
+            }
+        }
+    }
+
+    private void MeasureFreeSpace()
+    {
+        FreeBytes = new DriveInfo(directory.Root).AvailableFreeSpace;
+        IsDiskLow = !options.ComputeOnly && FreeBytes < options.MinFreeDiskBytes;
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "{Warning}", EventName = "LogWarning")]
+    private static partial void LogWarning(ILogger logger, string warning);
+}
+
+/// <summary>Says which of this node's certificates expire soon, and what to do.</summary>
+internal delegate IEnumerable<string> WarningSource();

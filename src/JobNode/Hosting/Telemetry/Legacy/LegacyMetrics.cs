@@ -1,0 +1,42 @@
+// Needed for alerts and dashboards that were made for version 0.1.
+using System.Diagnostics.Metrics;
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Membership;
+using JobNode.Raft;
+using JobNode.Storage;
+
+namespace JobNode.Hosting.Telemetry.Legacy;
+
+/// <summary>Metrics that have successors.</summary>
+internal static class LegacyMetrics
+{
+    public static void AddTo(Meter meter, StatusView view, ReplicatedJobs jobs)
+    {
+        // Now jobnode.nodes and jobnode.entries_behind.
+        Gauge("voters", voters => [new(voters.Count)]);
+        Gauge("voters_heard", voters => [new(voters.Count(voter => voter.Alive))]);
+        Gauge("member_entries_behind", voters => voters.Select(voter => new Measurement<long>(
+            voter.EntriesBehind ?? 0, NodeMetrics.Tag("node", voter.Id), NodeMetrics.Tag("address", voter.Address))));
+
+        // Now jobnode.condition.
+        meter.CreateObservableCounter("jobnode.scrub_damage", () => LogMetrics.Corruptions);
+
+        // Now jobnode.quarantined_nodes. A node may be released later.
+        (int quarantined, long differed) = (0, 0);
+        meter.CreateObservableCounter("jobnode.verify_differed", () =>
+        {
+            int before = quarantined;
+            quarantined = jobs.Read(tables => tables.Quarantined.Count);
+            return differed += Math.Max(0, quarantined - before);
+        });
+
+        // Only the leader tells what concerns all nodes.
+        void Gauge(string name, Func<List<MemberStatus>, IEnumerable<Measurement<long>>> read) =>
+            meter.CreateObservableGauge($"jobnode.{name}", () =>
+            {
+                ClusterStatus status = view.Describe();
+                return status.Node.Role == "leader" ? read([.. status.Nodes.Where(node => node.Role != "worker")]) : [];
+            });
+    }
+}

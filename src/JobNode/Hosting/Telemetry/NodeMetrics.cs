@@ -1,0 +1,277 @@
+using System.Collections;
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Hashing;
+using JobNode.Health;
+using JobNode.Hosting.Telemetry.Legacy;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Security;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Worker;
+using OpenTelemetry;
+using OpenTelemetry.Exporter;
+using OpenTelemetry.Metrics;
+using OpenTelemetry.Resources;
+using OpenTelemetry.Trace;
+
+namespace JobNode.Hosting.Telemetry;
+
+/// <summary>
+/// This node's own metrics, computed on request. Together with those of DotNext, ASP.NET Core and the runtime, they are
+/// exported at <c>/metrics</c> for Prometheus. If OTEL_EXPORTER_OTLP_ENDPOINT is set, metrics and traces are also sent there.
+/// </summary>
+internal sealed class NodeMetrics : IDisposable
+{
+    private const string Name = "jobnode";
+
+    private readonly Meter _meter = new(Name);
+
+    public NodeMetrics(
+        StatusView view,
+        NodeHealth health,
+        HashPool pool,
+        ChainKernel kernel,
+        Certificates certificates,
+        IServiceProvider node)
+    {
+        LegacyMetrics.AddTo(_meter, view, node.GetRequiredService<ReplicatedJobs>());
+        RequestMetrics.AddTo(_meter);
+        AddQueue(view, node.GetRequiredService<ReplicatedJobs>(), node.GetRequiredService<TimeProvider>());
+        AddNodes(view);
+        AddProgress(view, node.GetRequiredService<StallTracker>());
+        AddData(node);
+        AddProcess();
+
+        Gauge("lanes_busy", "Chains that this node is computing", () => pool.LanesBusy);
+        Gauge("lanes", "Chains that this node can compute at once", () => kernel.Best.Lanes * health.Threads);
+        _meter.CreateObservableCounter(
+            "jobnode.iterations", () => (long)pool.Work.Iterations, description: "Iterations computed by this node");
+        Gauges("condition", "1 for each condition that keeps this node from its work", () =>
+        {
+            string failure = node.GetRequiredService<NodeLifetime>().Failure ?? "";
+            int Fails(string prefix) => failure.StartsWith(prefix, StringComparison.Ordinal) ? 1 : 0;
+            return (Measurement<int>[])
+            [
+                new(health.IsDraining ? 1 : 0, Tag("condition", "draining")),
+                new(health.IsDiskLow ? 1 : 0, Tag("condition", "disk_low")),
+                new(Fails(NodeLifetime.LogFailed), Tag("condition", "disk_blocked")),
+                new(Fails(NodeLifetime.SnapshotFailed), Tag("condition", "snapshot_failed")),
+                new(LogMetrics.Corruptions > 0 ? 1 : 0, Tag("condition", "damaged_at_rest")),
+            ];
+        });
+        Gauge("disk_low", "1 while the disk is too full for new jobs", () => health.IsDiskLow ? 1 : 0);
+        Gauges("certificate_expiry_timestamp_seconds", "When a certificate expires", () =>
+            new[] { (Port: "api", End: certificates.ApiExpiry), (Port: "cluster", End: certificates.ClusterExpiry) }
+                .Where(port => port.End is not null)
+                .Select(port => new Measurement<long>(
+                    new DateTimeOffset(port.End!.Value).ToUnixTimeSeconds(), Tag("port", port.Port))));
+        string isa = kernel.Best.Name;
+        Gauges("build_info", "The version of this node, and its hash kernel", () => (Measurement<int>[])
+            [new(1, Tag("version", NodeHealth.Version), Tag("isa", isa))]);
+        _meter.CreateObservableCounter(
+            "jobnode.otlp_dropped",
+            () => OtlpHandler.Dropped.Select(signal => new Measurement<long>(signal.Value, Tag("signal", signal.Key))),
+            description: "Metrics and traces that the collector did not take");
+    }
+
+    public static KeyValuePair<string, object?> Tag(string name, string value) => new(name, value);
+
+    public void Dispose() => _meter.Dispose();
+
+    /// <summary>The variables of OpenTelemetry, which name the collector. The library needs a scheme, and would otherwise use its
+    /// default address.</summary>
+    public static IEnumerable<KeyValuePair<string, string?>> ReadVariables() =>
+        Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
+            .Select(variable => (Name: (string)variable.Key, Value: (string?)variable.Value ?? ""))
+            .Where(variable => variable.Name.StartsWith("OTEL_", StringComparison.Ordinal))
+            .Select(variable => KeyValuePair.Create<string, string?>(
+                variable.Name,
+                variable.Name.EndsWith("_ENDPOINT", StringComparison.Ordinal) && variable.Value.Length > 0
+                    && !variable.Value.Contains("://", StringComparison.Ordinal)
+                    ? $"http://{variable.Value}"
+                    : variable.Value));
+
+    public static void AddTo(IServiceCollection services, string nodeId)
+    {
+        services.AddSingleton<NodeMetrics>();
+        IOpenTelemetryBuilder telemetry = services.AddOpenTelemetry()
+            .ConfigureResource(node => node
+                .AddService(Name, serviceVersion: NodeHealth.Version, serviceInstanceId: nodeId)
+                .AddAttributes([new("host.name", Environment.MachineName)])
+                // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES count more.
+                .AddEnvironmentVariableDetector())
+            .WithMetrics(metrics => metrics
+                .AddMeter(Name, "DotNext.*", "Microsoft.AspNetCore.Hosting", "System.Runtime")
+
+                // The library reserves memory for so many combinations of labels in each metric; by default, 2,000.
+                .AddView(instrument => instrument.Meter.Name.StartsWith("DotNext.Buffers.", StringComparison.Ordinal)
+                    ? MetricStreamConfiguration.Drop
+                    : new MetricStreamConfiguration { CardinalityLimit = 200 })
+                .AddPrometheusExporter());
+        if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable("OTEL_EXPORTER_OTLP_ENDPOINT")))
+        {
+            const string Headers = "OTEL_EXPORTER_OTLP_HEADERS";
+            string headers = Environment.GetEnvironmentVariable(Headers) ?? "";
+            if (headers.Split(',').Any(header => header.Length > 0 && !header.Contains('=', StringComparison.Ordinal)))
+            {
+                throw new IOException($"The variable {Headers} is invalid: write NAME=VALUE, with commas between several.");
+            }
+
+            // Otherwise spans have no path.
+            AppContext.SetSwitch("Microsoft.AspNetCore.Hosting.SuppressActivityOpenTelemetryData", isEnabled: false);
+            services.AddOptions<OtlpExporterOptions>().PostConfigure<ILogger<OtlpHandler>>(OtlpHandler.Configure);
+            telemetry
+                .WithMetrics(metrics => metrics
+                    .AddInstrumentation(node => node.GetRequiredService<NodeMetrics>())
+                    .AddOtlpExporter())
+                .WithTracing(traces => traces.AddSource("Microsoft.AspNetCore").AddOtlpExporter());
+        }
+    }
+
+    /// <summary>Creates the node's metrics when somebody first asks for them, since most nodes on laptops and in tests never
+    /// need any.</summary>
+    public static void CreateOnFirstScrape(EndpointBuilder endpoint)
+    {
+        RequestDelegate scrape = endpoint.RequestDelegate!;
+        endpoint.RequestDelegate = http =>
+        {
+            http.RequestServices.GetRequiredService<NodeMetrics>();
+            return scrape(http);
+        };
+    }
+
+    /// <summary>Middleware that keeps a call between nodes out of the traces: raft sends some every second.</summary>
+    public static Task DropTraceAsync(HttpContext http, RequestDelegate next)
+    {
+        if (Activity.Current is { } call)
+        {
+            call.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
+        }
+
+        return next(http);
+    }
+
+    private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
+    {
+        Gauges("jobs", "Jobs in the cluster", () =>
+        {
+            QueueStatus queue = view.Describe().Queue;
+            return ((Measurement<long>[])
+            [
+                new(queue.Pending, Tag("state", "pending")),
+                new(queue.Running, Tag("state", "running")),
+                new(queue.Completed, Tag("state", "completed")),
+                new(queue.Pulled, Tag("state", "pulled")),
+                new(queue.Cancelled, Tag("state", "cancelled")),
+            ])
+            .Where(jobs => jobs.Value >= 0);
+        });
+        Gauges("iterations_remaining", "Iterations left in the cluster", () =>
+            view.Describe().IterationsRemaining is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
+
+        // The first job of each queue is its oldest.
+        Gauge<double>("oldest_pending_job_age_seconds", "Time since the oldest unfinished job was accepted", () =>
+            jobs.Read(tables => tables.Pending.Used
+                .Select(queue => tables.Pending[queue]!.TryNext(0, out _, out int slot)
+                    ? tables.Jobs[slot].EnqueuedMs
+                    : (long?)null)
+                .Min()) is { } oldest
+            ? Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldest) / 1e3)
+            : 0);
+        _meter.CreateObservableCounter(
+            "jobnode.result_mismatches",
+            () => (long)jobs.Read(tables => tables.DifferentResults),
+            description: "Second results of a job that differed from the first");
+    }
+
+    private void AddNodes(StatusView view)
+    {
+        Gauge("has_leader", "1 while this node has a leader", () => view.Describe().Leader is null ? 0 : 1);
+        Gauge("is_leader", "1 while this node is the leader", () => view.Describe().Node.Role == "leader" ? 1 : 0);
+        Gauges("nodes", "Nodes of the cluster, as the leader sees them", () =>
+        {
+            MemberStatus[] voters = [.. view.Describe().Nodes.Where(node => node.Role != "worker")];
+            int alive = voters.Count(node => node.Alive);
+            Totals totals = view.Totals ?? new Totals();
+            return ((Measurement<int>[])
+            [
+                new(alive, Tag("role", "voter"), Tag("alive", "true")),
+                new(voters.Length - alive, Tag("role", "voter"), Tag("alive", "false")),
+                new((int)totals.Workers, Tag("role", "worker"), Tag("alive", "true")),
+                new((int)totals.UnreachableWorkers, Tag("role", "worker"), Tag("alive", "false")),
+            ])
+            .Where(group => group.Value > 0);
+        });
+        Gauge(
+            "nodes_wanted",
+            "Nodes needed to finish each job within --drain-target, or give it a lane",
+            () => view.Describe().NodesWanted);
+        Gauges("entries_behind", "Log entries that a voter has not received yet", () =>
+            view.Describe().Nodes.Where(node => node is { Alive: true, EntriesBehind: not null }).Select(
+                node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.ApiAddress ?? node.Address))));
+        Gauges("quarantined_nodes", "Nodes that computed wrong results and get no work", () =>
+            view.Totals is { } totals ? (Measurement<int>[])[new((int)totals.Quarantined)] : []);
+        Gauge("differing_voters", "Voters whose data differs from that of others", () =>
+            view.Describe().Nodes.Count(node => node.Differs is not null));
+    }
+
+    private void AddProgress(StatusView view, StallTracker stalls)
+    {
+        Gauge("ready", "1 while /readyz answers 200", () => view.Describe().Node.State == "ready" ? 1 : 0);
+        Gauge("commit_stall_seconds", "How long commands have had no answer", () => stalls.CommitStall.TotalSeconds);
+        Gauge("disk_stall_seconds", "How long a write has waited for the disk", () => stalls.DiskStall.TotalSeconds);
+    }
+
+    /// <summary>The log, its snapshots, and their disk.</summary>
+    private void AddData(IServiceProvider node)
+    {
+        var directory = node.GetRequiredService<DataDirectory>();
+        var health = node.GetRequiredService<NodeHealth>();
+        var jobs = node.GetRequiredService<ReplicatedJobs>();
+        var options = node.GetRequiredService<NodeOptions>();
+        var proposer = node.GetRequiredService<Proposer>();
+        var raft = node.GetRequiredService<IRaftCluster>();
+        Gauge("disk_free_bytes", "Free space on the disk of --data-dir", () => health.FreeBytes);
+        Gauge<double>("disk_free_wanted_bytes", "With less, the node takes no new jobs", () => options.MinFreeDiskBytes);
+        Gauge<double>("log_bytes", "Size of the log on disk", () => new DirectoryInfo(directory.Journal) is { Exists: true } journal
+            ? journal.EnumerateFiles().Sum(file => file.Length)
+            : 0);
+        Gauge<double>("snapshot_bytes", "Size of the last snapshot", () => jobs.Snapshot?.File.Length ?? 0);
+        Gauges("snapshot_timestamp_seconds", "When the last snapshot was written", () => jobs.Snapshot is { } snapshot
+            ? (Measurement<long>[])[new(new DateTimeOffset(snapshot.File.LastWriteTimeUtc).ToUnixTimeSeconds())]
+            : []);
+        Gauge<double>("proposals_pending", "Commands that wait for the log", () => proposer.QueueLength);
+        Gauge<double>("raft_commit_index", "Last committed log entry", () => raft.AuditTrail.LastCommittedEntryIndex);
+        long leaderChanges = 0;
+        raft.LeaderChanged += (_, leader) => leaderChanges += leader is null ? 0 : 1;
+        _meter.CreateObservableCounter(
+            "jobnode.leader_changes", () => leaderChanges, description: "How often this node has seen a new leader");
+    }
+
+    /// <summary>What every client library of Prometheus tells.</summary>
+    private void AddProcess()
+    {
+        using var self = Process.GetCurrentProcess();
+        double started = new DateTimeOffset(self.StartTime).ToUnixTimeMilliseconds() / 1e3;
+        long limit = ProcessEnvironment.LimitOf("Max open files");
+        double maxFiles = limit == long.MaxValue ? double.PositiveInfinity : limit;
+        _meter.CreateObservableGauge("process.start_time_seconds", () => started);
+        _meter.CreateObservableGauge("process.max_fds", () => maxFiles);
+        _meter.CreateObservableGauge("process.open_fds", () => Directory.EnumerateFileSystemEntries("/proc/self/fd").Count());
+        _meter.CreateObservableGauge("process.resident_memory_bytes", () => Environment.WorkingSet);
+        _meter.CreateObservableCounter("process.cpu_seconds", () => Environment.CpuUsage.TotalTime.TotalSeconds);
+    }
+
+    private void Gauge<T>(string name, string description, Func<T> read)
+        where T : struct => _meter.CreateObservableGauge($"jobnode.{name}", read, description: description);
+
+    private void Gauges<T>(string name, string description, Func<IEnumerable<Measurement<T>>> read)
+        where T : struct => _meter.CreateObservableGauge($"jobnode.{name}", read, description: description);
+}

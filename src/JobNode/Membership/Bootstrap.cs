@@ -1,0 +1,119 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Security;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Membership;
+
+/// <summary>Finds the nodes with which this one can form a new cluster, and says what they are waiting for.</summary>
+internal sealed class Bootstrap(
+    ClusterNetwork network, PeerAuthFailures authFailures, DataDirectory directory, NodeAddress self, NodeOptions options)
+{
+    /// <summary>Addresses of the nodes with which this one would form a cluster, itself included; empty until known.</summary>
+    public IReadOnlyList<string> Peers { get; private set; } = [];
+
+    /// <summary>Returns why this node cannot form a cluster with the others in <c>--peers</c> yet, or null.</summary>
+    public async Task<string?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
+    {
+        Peers = SelectPeers(others, replies);
+        return DescribeExistingCluster(replies)
+            ?? (Peers.Count == 0 ? await DescribeUnreachableAsync(others, replies, token) : DescribeMismatch(replies));
+    }
+
+    /// <summary>Returns the ids of the partners, in the same order on each of them.</summary>
+    public IReadOnlyList<string> IdsOf(GreetReply?[] replies) =>
+    [
+        .. replies.OfType<GreetReply>()
+            .Where(reply => Peers.Contains(reply.Address))
+            .Select(reply => reply.Node)
+            .Append(directory.NodeId)
+            .Distinct()
+            .Order(StringComparer.Ordinal),
+    ];
+
+    /// <summary>Returns the first nodes in <c>--peers</c>, which form a cluster together, or none if they are not known yet.
+    /// Their own addresses count, because the lists may use other names for them, or lack the node that was started with
+    /// it.</summary>
+    private string[] SelectPeers(string[] others, GreetReply?[] replies)
+    {
+        // Usually, all nodes have the same list with these addresses. Then the others need not run yet.
+        string[] first = [.. self.Peers.Take(RaftSettings.BootstrapVoters)];
+        if (self.Peers.Contains(self.Cluster)
+            && first.All(peer => peer == self.Cluster || replies[Array.IndexOf(others, peer)]?.Address == peer))
+        {
+            return first;
+        }
+
+        IEnumerable<string?> all = replies.Select(reply => reply?.Address).Append(self.Cluster).Distinct();
+        return all.Contains(null) ? [] : [.. all.OfType<string>().Order().Take(RaftSettings.BootstrapVoters)];
+    }
+
+    private async Task<string?> DescribeUnreachableAsync(string[] others, GreetReply?[] replies, CancellationToken token)
+    {
+        string[] unreachable = [.. others.Where((_, i) => replies[i] is null)];
+        Dictionary<string, string> rejected = authFailures.Current;
+        foreach (string address in unreachable)
+        {
+            if (rejected.TryGetValue(address, out string? rejection))
+            {
+                return $"No contact with {address}: {rejection}";
+            }
+
+            if (await network.IsApiPortAsync(address, token))
+            {
+                return $"--peers names {address}, which is the API port of a node. Use its cluster port instead "
+                    + $"({HostPort.DefaultClusterPort} by default).";
+            }
+        }
+
+        string[] needed = [.. self.Peers.Take(RaftSettings.BootstrapVoters).Where(unreachable.Contains)];
+        return $"Waiting for {string.Join(" and ", needed.Length > 0 ? needed : unreachable)} to form a cluster. Start jobnode there "
+            + "with the same --peers.";
+    }
+
+    /// <summary>A new cluster must not replace one that still has data.</summary>
+    private static string? DescribeExistingCluster(GreetReply?[] replies) =>
+        replies.FirstOrDefault(reply => reply?.IsMember == true) is not { } member ? null
+            : member.NotReadyReason.Length > 0 ? $"{member.Address} reports: {member.NotReadyReason}"
+            : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster.";
+
+    /// <summary>Returns why this node cannot form a cluster with its partners yet, or null.</summary>
+    private string? DescribeMismatch(GreetReply?[] replies)
+    {
+        GreetReply[] peers = [.. replies.OfType<GreetReply>()
+            .Where(reply => reply.Node != directory.NodeId && Peers.Contains(reply.Address))];
+        if (options.ComputeOnly
+            || !Peers.Contains(self.Cluster)
+            || (peers.Length > 0 && peers.All(
+                other => other.BootstrapPeers.Count > 0 && !other.BootstrapPeers.Contains(self.Cluster))))
+        {
+            return "The nodes in --peers have no leader yet. Run 'jobnode status' there to see what they are waiting for.";
+        }
+
+        if (self.Peers.Count < options.BootstrapExpect)
+        {
+            return $"--bootstrap-expect needs {options.BootstrapExpect} nodes, but --peers names {self.Peers.Count}. List "
+                + "them all there.";
+        }
+
+        foreach (GreetReply other in peers)
+        {
+            if (other.VoterName != VoterName.Of(other.Node).ToString())
+            {
+                return $"{other.Address} runs an older version of jobnode. Install the same version on all nodes of a new "
+                    + "cluster.";
+            }
+
+            if (!other.BootstrapPeers.SequenceEqual(Peers))
+            {
+                return $"{other.Address} was started with --peers {string.Join(',', other.Peers)}, but this node with "
+                    + $"{string.Join(',', self.Peers)}. Start all nodes with the same list.";
+            }
+        }
+
+        return null;
+    }
+}

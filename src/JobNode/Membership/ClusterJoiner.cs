@@ -1,0 +1,357 @@
+using DotNext.Net.Cluster.Consensus.Raft.Membership;
+using JobNode.Forwarding;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+using Microsoft.AspNetCore.Connections;
+
+namespace JobNode.Membership;
+
+/// <summary>
+/// Forms or joins a cluster. The first nodes in <c>--peers</c> form a new one once they can all reach each other and are empty.
+/// Any other node joins an existing cluster as a worker, and the leader promotes it if a voter is missing. A node with data stays
+/// in its cluster, wherever it and the others are now.
+/// </summary>
+internal sealed partial class ClusterJoiner(
+    IClusterConfigurationStorage<UriEndPoint> voters,
+    RaftLog log,
+    ReplicatedJobs jobs,
+    LeaderDiscovery discovery,
+    AddressBook addresses,
+    Bootstrap bootstrap,
+    DataDirectory directory,
+    NodeAddress self,
+    NodeOptions options,
+    NodeLifetime lifetime,
+    ClusterIdentity identity,
+    TimeProvider time,
+    IHostApplicationLifetime node,
+    ILogger<ClusterJoiner> logger) : BackgroundService
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>Only while a cluster is being formed: after a blackout, hundreds of workers may ask the same voters.</summary>
+    private static readonly TimeSpan BootstrapPollInterval = TimeSpan.FromMilliseconds(100);
+
+    private volatile IReadOnlyList<string> _voters = [];
+    private volatile bool _isAdmitted;
+
+    /// <summary>Whether this node, if it ran alone, has asked its peers. Until then, it may be about to give up its cluster, and
+    /// no worker should be bound to that.</summary>
+    private volatile bool _hasProbedPeers = self.Peers.All(peer => peer == self.Cluster);
+
+    /// <summary>The leader of the cluster that this node can only join once it has no more jobs, or null.</summary>
+    private volatile string? _leaderToJoin;
+
+    /// <summary>Whether this node should get rid of its jobs, and not accept new ones.</summary>
+    public bool MustDrainToJoin => _leaderToJoin is not null;
+
+    /// <summary>Why this node is not part of a cluster yet, or null.</summary>
+    public string? NotReadyReason { get; private set; } =
+        "This node is still reading its jobs from disk, which takes a minute for ten million.";
+
+    /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
+    public IReadOnlyList<string> Voters => [.. _voters.Select(addresses.AddressOf).Order()];
+
+    public bool IsVoter => _voters.Contains(Name);
+
+    /// <summary>Whether another node was heard at the address of a voter.</summary>
+    public bool IsReplaced(string voter) => _voters.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
+
+    /// <summary>
+    /// An empty node takes no part in raft until the leader admits it. It may be a voter that lost its disk, and with it the
+    /// memory of its votes and acknowledgements.
+    /// </summary>
+    public bool AwaitsAdmission => _voters.Count == 0 && !_isAdmitted;
+
+    public string Name => directory.VoterName!.Authority;
+
+    /// <summary>Whether <c>jobnode restore</c> or <c>recover</c> made the directory, and this node has not run since.</summary>
+    private bool IsRestored => _voters.Count == 0 && jobs.Snapshot is { Term: 0 };
+
+    /// <summary>Lets this node take part in raft, because it is about to become a voter. The log may not contain the others yet,
+    /// and raft refuses to vote for strangers. If the leader stepped down right after it gave this node a vote, they might need
+    /// it for a majority.</summary>
+    /// <returns>Why that is not possible yet, or null.</returns>
+    public async Task<string?> AdmitAsync(string clusterId, IEnumerable<string> others, CancellationToken token)
+    {
+        if (!log.IsOpen || IsRestored)
+        {
+            return log.IsOpen ? "it is about to found a cluster of its own" : "it is still reading its data";
+        }
+
+        if (identity.IsForeign(clusterId))
+        {
+            return "it belongs to another cluster";
+        }
+
+        if (AwaitsAdmission)
+        {
+            log.SetClusterId(clusterId);
+            await SaveVotersAsync(others.Select(name => new Uri(name)), token);
+            _isAdmitted = true;
+        }
+
+        return null;
+    }
+
+    /// <summary>Lets a leader of an older version give this node a vote.</summary>
+    public void AdaptTo(Member leader)
+    {
+        if (leader.VoterName.Length == 0 && AwaitsAdmission && !options.ComputeOnly && !directory.NamesNewVoterByAddress)
+        {
+            directory.NamesNewVoterByAddress = true;
+            lifetime.Restart($"{leader.Address} runs an older version, which knows voters by their addresses", archiveLog: false);
+            lifetime.Failure = null;
+        }
+    }
+
+    /// <summary>Whether this node may answer a raft message. It may be for a voter that was at this address before. Data of
+    /// different clusters must not mix either, although the log entries may have the same numbers.</summary>
+    /// <param name="name">The voter that the message is for; empty if the sender is of version 0.3 or older.</param>
+    /// <param name="clusterId">The cluster that the sender belongs to; empty if unknown.</param>
+    public bool Accepts(string name, string clusterId) =>
+        log.IsOpen
+        && !AwaitsAdmission
+        && !(IsVoter && _voters.Count == 1)
+        && (name.Length == 0 ? Name == self.Cluster : Name == name)
+        && (clusterId.Length == 0 || log.ClusterId.Length == 0 || clusterId == log.ClusterId);
+
+    public async Task<GreetReply> HandleGreetAsync(GreetRequest request)
+    {
+        string name = VoterName.Of(request.VoterName, request.Address);
+        string? duplicate = await FindDuplicateAsync(name, request.Address);
+        if (duplicate is null)
+        {
+            // It may have moved.
+            addresses.Learn(name, request.Address);
+        }
+
+        bool isAlone = IsVoter && _voters.Count == 1;
+        string? leader = isAlone && !_hasProbedPeers ? null : _leaderToJoin ?? discovery.Current;
+        return new GreetReply
+        {
+            Node = directory.NodeId,
+            Address = self.Cluster,
+            VoterName = directory.VoterName!.ToString(),
+            Peers = { self.Peers },
+            BootstrapPeers = { bootstrap.Peers },
+            BootstrapIds = { directory.BootstrapIds },
+            IsMember = _voters.Count > 0 || !log.IsOpen || IsRestored,
+            IsAlone = isAlone,
+            ClusterId = identity.Id,
+            Leader = leader == request.Address ? "" : leader ?? "",
+            NotReadyReason = NotReadyReason ?? "",
+            Duplicate = duplicate ?? "",
+        };
+    }
+
+    public override async Task StartAsync(CancellationToken cancellationToken)
+    {
+        voters.ConfigurationChanged += (configuration, _) =>
+        {
+            NoteVoters(configuration);
+            return ValueTask.CompletedTask;
+        };
+        NoteVoters(await voters.LoadConfigurationAsync(cancellationToken));
+        await base.StartAsync(cancellationToken);
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        await Task.Delay(Timeout.Infinite, node.ApplicationStarted).WaitAsync(stoppingToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        stoppingToken.ThrowIfCancellationRequested();
+        if (addresses.MovedFrom is { } previous
+            && await discovery.GreetAsync(previous, stoppingToken) is { } other
+            && other.Node == directory.NodeId
+            && other.Address != self.Cluster)
+        {
+            lifetime.FailAsDuplicate(previous);
+            return;
+        }
+
+        NotReadyReason = null;
+        await JoinAsync([.. self.Peers.Where(peer => peer != self.Cluster)], stoppingToken);
+        _hasProbedPeers = true;
+        await WatchForLostQuorumAsync(stoppingToken);
+    }
+
+    private async Task JoinAsync(string[] others, CancellationToken token)
+    {
+        if (others.Length == 0 || _voters.Count > 1)
+        {
+            return;
+        }
+
+        if (IsRestored)
+        {
+            await BootstrapAsync([directory.NodeId], token);
+        }
+
+        if (IsVoter)
+        {
+            await JoinFromSingleNodeAsync(others, token);
+        }
+        else if (directory.BootstrapIds.Contains(directory.NodeId))
+        {
+            await BootstrapAsync(directory.BootstrapIds, token);
+        }
+        else
+        {
+            await JoinOrBootstrapAsync(others, token);
+        }
+    }
+
+    /// <summary>Finds the address of another node with this name: somebody may have copied a data directory to a new machine, and
+    /// then started the old one.</summary>
+    private async Task<string?> FindDuplicateAsync(string name, string address)
+    {
+        string? known = addresses.Find(name);
+        return known is not null
+            && known != address
+            && await discovery.GreetAsync(known, node.ApplicationStopping) is { } reply
+            && reply.Address == known
+            && VoterName.Of(reply.VoterName, reply.Address) == name
+                ? known
+                : null;
+    }
+
+    /// <summary>Says what to do if so many voters have lost their data that no majority can ever be found.</summary>
+    private async Task WatchForLostQuorumAsync(CancellationToken token)
+    {
+        for (; ; await Task.Delay(PollInterval, time, token))
+        {
+            if (discovery.Current is not null || !IsVoter || _voters.Count == 1)
+            {
+                NotReadyReason = null;
+                continue;
+            }
+
+            GreetReply[] replies = [.. (await Task.WhenAll(discovery.GreetOthers(token))).OfType<GreetReply>()
+                .DistinctBy(reply => reply.Node)];
+            int quorum = (_voters.Count / 2) + 1;
+            int empty = replies.Count(reply => !reply.IsMember && reply.Leader.Length == 0);
+            bool isLost = empty > 0 && _voters.Count - empty < quorum
+                && replies.Count(reply => _voters.Contains(VoterName.Of(reply.VoterName, reply.Address))) + 1 < quorum;
+            NotReadyReason = !isLost ? null
+                : $"{empty} of {_voters.Count} voters came back without their data, so the cluster cannot go on by itself. This "
+                    + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
+                    + $"{directory.Root}', and start it again. The others will then join it.";
+        }
+    }
+
+    /// <summary>Handles a node that used to run alone but now has <c>--peers</c>.</summary>
+    private async Task JoinFromSingleNodeAsync(string[] others, CancellationToken token)
+    {
+        if (!jobs.Read(tables => tables.UsedQueues.Any()))
+        {
+            lifetime.Restart("this node has never had a job, so it can join the nodes in --peers", archiveLog: true);
+            return;
+        }
+
+        // Others may join this node. But if they hold jobs as well, somebody must decide which jobs to keep.
+        for (; _voters.Count == 1; await Task.Delay(PollInterval, time, token))
+        {
+            GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
+            _leaderToJoin = replies.Where(reply => !ShouldJoinThis(reply)).Select(reply => reply.Leader)
+                .FirstOrDefault(leader => leader.Length > 0);
+            _hasProbedPeers = true;
+            string[] alone = [.. replies.Where(ShouldJoinThis).Select(reply => reply.Address)];
+            NotReadyReason = (_leaderToJoin, alone) switch
+            {
+                ({ } leader, _) =>
+                    "This node ran alone and holds jobs, but the nodes in --peers already have another cluster, led by "
+                    + $"{leader}. To join it, pull this node's results and restart it with an empty --data-dir. To keep it "
+                    + "separate, restart it without --peers.",
+                (_, { Length: > 0 }) =>
+                    $"This node ran alone and holds jobs, and so did {string.Join(" and ", alone)}. To let them join this "
+                    + "node, pull their results and restart them with an empty --data-dir.",
+                _ => null,
+            };
+        }
+
+        (NotReadyReason, _leaderToJoin) = (null, null);
+
+        // Of several nodes that ran alone, the first one stays. Otherwise, each would wait for the others.
+        bool ShouldJoinThis(GreetReply other) => other.IsAlone
+            && other.Peers.Contains(self.Cluster)
+            && string.CompareOrdinal(other.Address, self.Cluster) > 0;
+    }
+
+    /// <summary>Forms a cluster with other empty nodes, or waits for the leader of an existing one, which then includes this node
+    /// by itself.</summary>
+    private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
+    {
+        bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
+        for (; ; await Task.Delay(isInList || bootstrap.Peers.Contains(self.Cluster) ? BootstrapPollInterval : PollInterval, time, token))
+        {
+            GreetReply?[] replies = await GreetAsync(others, token);
+            if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
+            {
+                await BootstrapAsync(member.BootstrapIds, token);
+                return;
+            }
+
+            string? leader = discovery.Current
+                ?? replies.OfType<GreetReply>().Select(reply => reply.Leader).FirstOrDefault(leader => leader.Length > 0);
+            if (leader is not null)
+            {
+                // The others may have formed the cluster since they replied. Then the leader waits for this node.
+                NotReadyReason = null;
+                if (await discovery.GreetAsync(leader, token) is not { } reply)
+                {
+                    continue;
+                }
+
+                if (reply.BootstrapIds.Contains(directory.NodeId))
+                {
+                    await BootstrapAsync(reply.BootstrapIds, token);
+                }
+
+                return;
+            }
+
+            NotReadyReason = await bootstrap.FindBlockerAsync(others, replies, token);
+            if (NotReadyReason is null)
+            {
+                await BootstrapAsync(bootstrap.IdsOf(replies), token);
+                return;
+            }
+        }
+    }
+
+    /// <summary>Forms a cluster of the nodes with these ids, the first of which identifies it.</summary>
+    private async Task BootstrapAsync(IReadOnlyList<string> ids, CancellationToken token)
+    {
+        // The sync must not block a pool thread.
+        await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
+        log.SetClusterId(ids[0]);
+        await SaveVotersAsync(ids.Select(VoterName.Of), token);
+        NotReadyReason = null;
+        LogFormed(logger, string.Join(", ", Voters));
+    }
+
+    private async Task SaveVotersAsync(IEnumerable<Uri> names, CancellationToken token)
+    {
+        IClusterConfiguration<UriEndPoint> known = await voters.LoadConfigurationAsync(token);
+        await voters.SaveConfigurationAsync(
+            names.Aggregate(known, (list, name) => list.Add(new UriEndPoint(name))), configurationVersion: 0, token);
+    }
+
+    private Task<GreetReply?[]> GreetAsync(string[] others, CancellationToken token) =>
+        Task.WhenAll(others.Select(other => discovery.GreetAsync(other, token)));
+
+    private void NoteVoters(IClusterConfiguration<UriEndPoint> configuration)
+    {
+        _voters = [.. configuration.Members.Select(member => member.Uri.Authority).Order()];
+        addresses.LearnVoters(_voters);
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "Formed a cluster of {Voters}", EventName = "LogFormed")]
+    private static partial void LogFormed(ILogger logger, string voters);
+}

@@ -1,0 +1,75 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Scheduler.Eta;
+
+namespace JobNode.Membership;
+
+internal static class ReportExtensions
+{
+    /// <summary>Returns a report without the workers, whose number has no limit.</summary>
+    public static Report Summarize(this Report report)
+    {
+        var summary = new Report
+        {
+            Pending = report.Pending,
+            Running = report.Running,
+            Completed = report.Completed,
+            Pulled = report.Pulled,
+            Cancelled = report.Cancelled,
+            IterationsLeft = report.IterationsLeft,
+            SecondsLeft = report.SecondsLeft,
+            IterationsDue = report.IterationsDue,
+            Totals = report.Totals,
+            Paused = report.Paused,
+            PausedWork = report.PausedWork,
+        };
+        summary.Members.Add(report.Members.Where(member => member.IsVoter));
+        return summary;
+    }
+
+    /// <summary>Returns the report with the numbers of jobs as they are now, because callers of GET /status expect to see what
+    /// they have just done.</summary>
+    public static Report WithCurrentCounts(this Report report, JobTables tables)
+    {
+        Report renewed = report.Clone();
+        renewed.SetCounts(tables, report.Running);
+        return renewed;
+    }
+
+    /// <summary>Sets the numbers of jobs.</summary>
+    public static void SetCounts(this Report report, JobTables tables, ulong running)
+    {
+        ulong unfinished = (ulong)tables.Pending.Count;
+        report.Running = Math.Min(running, unfinished);
+        report.Pending = unfinished - report.Running;
+        report.Completed = (ulong)tables.Completed.Count;
+        report.Pulled = (ulong)tables.Pulled.Count;
+        report.Cancelled = (ulong)tables.Cancelled.Count;
+        report.Paused = (ulong)tables.Pending.PausedCount;
+        report.PausedWork = string.Join("; ", tables.Pauses.All.Select(pause => pause.Name));
+    }
+
+    /// <summary>Sets the estimates. The numbers of jobs must be set.</summary>
+    public static void SetEstimates(this Report report, EtaSnapshot? snapshot, TimeSpan now, TimeSpan drainTarget)
+    {
+        bool isIdle = report.Pending + report.Running <= report.Paused;
+        report.SecondsLeft = isIdle ? 0 : snapshot?.OfQueue(now).SecondsToEnd ?? -1;
+        report.IterationsDue = Math.Min(report.IterationsLeft, snapshot?.IterationsWithin(drainTarget) ?? 0);
+    }
+
+    public static Totals Sum(this IReadOnlyCollection<Member> members)
+    {
+        Member[] alive = [.. members.Where(member => !member.IsUnreachable)];
+        int workers = alive.Count(member => !member.IsVoter);
+        return new Totals
+        {
+            Alive = (uint)alive.Length,
+            Workers = (uint)workers,
+            UnreachableWorkers = (uint)(members.Count(member => !member.IsVoter) - workers),
+            Quarantined = (uint)members.Count(member => member.Quarantine.Length > 0),
+            Threads = (uint)alive.Sum(member => member.Threads),
+            FullRate = alive.Sum(member => member.FullRate),
+            Rate = alive.Sum(member => member.Rate),
+        };
+    }
+}

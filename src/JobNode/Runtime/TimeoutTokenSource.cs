@@ -1,0 +1,27 @@
+namespace JobNode.Runtime;
+
+/// <summary>A linked token source with a timeout. Unlike that of
+/// <see cref="CancellationTokenSource.CreateLinkedTokenSource(CancellationToken)"/>, its timer runs on a
+/// <see cref="TimeProvider"/>.</summary>
+internal sealed class TimeoutTokenSource : CancellationTokenSource
+{
+    private readonly CancellationTokenRegistration _first;
+    private readonly CancellationTokenRegistration _second;
+
+    public TimeoutTokenSource(TimeSpan timeout, TimeProvider time, CancellationToken first, CancellationToken second = default)
+        : base(timeout, time)
+    {
+        _first = first.UnsafeRegister(static self => ((TimeoutTokenSource)self!).Cancel(), this);
+        _second = second.UnsafeRegister(static self => ((TimeoutTokenSource)self!).Cancel(), this);
+    }
+
+    /// <summary>Sets a new timeout from now on, unless the token is cancelled already.</summary>
+    public void Restart(TimeSpan timeout) => CancelAfter(timeout);
+
+    protected override void Dispose(bool disposing)
+    {
+        _first.Dispose();
+        _second.Dispose();
+        base.Dispose(disposing);
+    }
+}

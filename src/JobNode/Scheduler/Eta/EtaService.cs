@@ -1,0 +1,119 @@
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Raft;
+
+namespace JobNode.Scheduler.Eta;
+
+/// <summary>
+/// Keeps an <see cref="EtaSnapshot"/> for everybody who asks, on the leader. It reads the jobs in short parts, and then rests for so
+/// long that it takes only a small share of a processor.
+/// </summary>
+internal sealed partial class EtaService(
+    ReplicatedJobs jobs, SchedulerService scheduler, TimeProvider time, ILogger<EtaService> logger)
+{
+    /// <summary>How long it rests for each second of work: this takes 3% of a core.</summary>
+    private const double IdleFactor = 30;
+
+    private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>So that others get the lock.</summary>
+    private static readonly TimeSpan YieldDelay = TimeSpan.FromMilliseconds(1);
+
+    private readonly JobOverhead _overhead = new();
+
+    /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
+    public JobEta OfJob(in JobRecord job) => scheduler.Eta?.OfJob(job, Now) ?? JobEta.Unknown;
+
+    /// <summary>Estimates in how many seconds a batch is done.</summary>
+    public double? OfBatch(UInt128 key) => (scheduler.Eta?.OfBatch(key, Now) ?? JobEta.Unknown).SecondsToEnd;
+
+    /// <summary>Estimates in how many seconds all jobs of a client are done.</summary>
+    public double? OfClient(int client) => (scheduler.Eta?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;
+
+    /// <summary>Renews the outlook again and again, as long as this node leads.</summary>
+    public async Task RunAsync(CancellationToken leading)
+    {
+        try
+        {
+            while (true)
+            {
+                TimeSpan work = TimeSpan.Zero;
+                try
+                {
+                    work = await RefreshAsync(leading);
+                }
+                catch (Exception error) when (error is not OperationCanceledException)
+                {
+                    // Without estimates, a leader still does all that matters.
+                    scheduler.Eta = null;
+                    LogFailed(logger, error);
+                }
+
+                await IdleAsync(work * IdleFactor, leading);
+            }
+        }
+        finally
+        {
+            scheduler.Eta = null;
+        }
+    }
+
+    private TimeSpan Now => time.GetElapsedTime(0);
+
+    /// <returns>How long a processor was busy with it.</returns>
+    private async Task<TimeSpan> RefreshAsync(CancellationToken leading)
+    {
+        if (jobs.Read(tables => tables.Pending.Count) == 0
+            || await scheduler.QueryAsync(DispatcherSnapshot.Of, leading) is not { } state)
+        {
+            scheduler.Eta = null;
+            return TimeSpan.Zero;
+        }
+
+        EtaSnapshot? last = scheduler.Eta;
+        TimeSpan now = Now;
+        ulong finished = jobs.Read(tables => tables.Completed.Next);
+        TimeSpan work = TimeSpan.Zero;
+        var backlog = new Backlog(state.LongJobs);
+        while (Measure(() => jobs.Read(backlog.Read)))
+        {
+            await Task.Delay(YieldDelay, time, leading);
+        }
+
+        EtaSnapshot snapshot = Measure(() => EtaSnapshot.Create(state, backlog, now, last, _overhead.Seconds));
+        while (Measure(() => jobs.Read(snapshot.ReadBatches)))
+        {
+            await Task.Delay(YieldDelay, time, leading);
+        }
+
+        scheduler.Eta = snapshot;
+        _overhead.Update(now, finished, snapshot.ShortJobsPerSecond);
+        return work;
+
+        T Measure<T>(Func<T> part)
+        {
+            long startedAt = time.GetTimestamp();
+            T result = part();
+            work += time.GetElapsedTime(startedAt);
+            return result;
+        }
+    }
+
+    /// <summary>Rests, but not for long after the nodes have changed.</summary>
+    private async Task IdleAsync(TimeSpan idle, CancellationToken leading)
+    {
+        TimeSpan begin = Now;
+        int nodes = await CountNodesAsync();
+        do
+        {
+            await Task.Delay(MinInterval, time, leading);
+        }
+        while (Now - begin < idle && await CountNodesAsync() == nodes);
+
+        async Task<int> CountNodesAsync() => await scheduler.QueryAsync(
+            dispatcher => dispatcher.Workers.Count(worker => worker.AcceptsJobs), leading);
+    }
+
+    [LoggerMessage(1, LogLevel.Error, "Jobs have no estimates now", EventName = "LogFailed")]
+    private static partial void LogFailed(ILogger logger, Exception error);
+}

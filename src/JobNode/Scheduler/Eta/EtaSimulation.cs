@@ -1,0 +1,160 @@
+using JobNode.Worker;
+
+namespace JobNode.Scheduler.Eta;
+
+/// <summary>
+/// Estimates when jobs start and end. Each client's jobs run to completion in a known order, so a job ends when its client's
+/// share of the lanes has done the sum of the work up to it. The shares change whenever a client runs out of jobs.
+/// </summary>
+/// <param name="speed">The speed of the nodes.</param>
+/// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
+internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
+{
+    /// <summary>The shares of short and of long jobs depend on each other.</summary>
+    private const int SharingRounds = 3;
+
+    private ClientShare[] _shares = [];
+
+    /// <summary>Short jobs per second at the beginning.</summary>
+    public double ShortJobsPerSecond { get; private set; }
+
+    /// <summary>Sets when each portion starts and ends.</summary>
+    public void Run(IReadOnlyCollection<JobGroup> groups)
+    {
+        if (speed.Lanes == 0)
+        {
+            return;
+        }
+
+        _shares =
+        [
+            .. groups.GroupBy(group => (group.Client, group.Rank))
+                .OrderByDescending(group => group.Key.Rank)
+                .Select(group => new ClientShare(group.Key.Rank, group)),
+        ];
+        bool hasChanged = true;
+        double now = 0;
+        for (int left = 2 * groups.Count; left > 0; left--)
+        {
+            for (int i = 0; hasChanged && i < SharingRounds; i++)
+            {
+                AllocateShares();
+            }
+
+            SetRates(now);
+            double step = double.PositiveInfinity;
+            foreach (ClientShare share in _shares)
+            {
+                step = Math.Min(step, share.SecondsToNext);
+            }
+
+            if (!double.IsFinite(step))
+            {
+                return;
+            }
+
+            now += step;
+            hasChanged = false;
+            foreach (ClientShare share in _shares)
+            {
+                hasChanged |= share.Advance(step, now);
+            }
+        }
+    }
+
+    /// <summary>
+    /// The client with the least work in progress is served next. So all have the same, except for those that have less to do.
+    /// </summary>
+    private void AllocateShares()
+    {
+        double lanes = speed.Lanes;
+        double inFlight = speed.ShortInFlight;
+        for (int first = 0, end; first < _shares.Length; first = end)
+        {
+            end = first + 1;
+            while (end < _shares.Length && _shares[end].Rank == _shares[first].Rank)
+            {
+                end++;
+            }
+
+            Span<ClientShare> equals = _shares.AsSpan(first..end);
+            double level = FindLevel(
+                equals, lanes, share => share.ShortInFlight / SchedulingPolicy.SliceIterations, share => share.LongCount);
+            foreach (ClientShare share in equals)
+            {
+                share.Lanes = Math.Clamp(level - (share.ShortInFlight / SchedulingPolicy.SliceIterations), 0, share.LongCount);
+                lanes -= share.Lanes;
+            }
+
+            level = FindLevel(
+                equals,
+                inFlight,
+                share => share.Lanes * SchedulingPolicy.SliceIterations,
+                share => share.ShortLength > 0 ? speed.ShortInFlight : 0);
+            foreach (ClientShare share in equals)
+            {
+                share.ShortInFlight = Math.Clamp(
+                    level - (share.Lanes * SchedulingPolicy.SliceIterations), 0, share.ShortLength > 0 ? speed.ShortInFlight : 0);
+                inFlight -= share.ShortInFlight;
+            }
+        }
+    }
+
+    /// <summary>Finds how much work each client has in progress if all together have this much more than they had.</summary>
+    private static double FindLevel(ReadOnlySpan<ClientShare> shares, double total, Func<ClientShare, double> has, Func<ClientShare, double> wants)
+    {
+        const int BisectionSteps = 40;
+        (double low, double high) = (0, 0);
+        foreach (ClientShare share in shares)
+        {
+            high = Math.Max(high, has(share) + wants(share));
+        }
+
+        for (int i = 0; i < BisectionSteps; i++)
+        {
+            double level = (low + high) / 2;
+            double sum = 0;
+            foreach (ClientShare share in shares)
+            {
+                sum += Math.Clamp(level - has(share), 0, wants(share));
+            }
+
+            (low, high) = sum > total ? (low, level) : (level, high);
+        }
+
+        return high;
+    }
+
+    /// <summary>Short and long jobs take turns in the lanes of a worker (<see cref="LocalRunQueue"/>).</summary>
+    private void SetRates(double now)
+    {
+        double slice = LocalRunQueue.Slice.TotalSeconds;
+        double longLanes = 0, shortInFlight = 0, shortChains = 0;
+        foreach (ClientShare share in _shares)
+        {
+            longLanes += share.Lanes;
+            shortInFlight += share.ShortInFlight;
+            shortChains += share.ShortInFlight > 0 ? share.ShortInFlight / share.ShortLength : 0;
+        }
+
+        double length = shortInFlight / Math.Max(shortChains, 1e-9);
+        shortChains = shortInFlight == 0 ? 0 : Math.Max(shortChains, speed.Lanes - longLanes);
+        double chains = Math.Min(speed.Lanes, longLanes + shortChains);
+        double rate = speed.RateOf((int)Math.Round(chains)) / Math.Max(1, chains);
+        double shortTurns = Math.Max(1, Math.Ceiling(length / rate / slice));
+        double turn = ((longLanes * slice) + (shortChains * length / rate / shortTurns)) / speed.Lanes;
+        double inLane = Math.Min(1, slice / turn);
+        double shortRate = shortInFlight == 0 ? 0 : length / ((length / (rate * (chains - (longLanes * inLane)))) + overhead);
+        if (now == 0 && shortRate > 0)
+        {
+            ShortJobsPerSecond = shortRate / length;
+        }
+
+        foreach (ClientShare share in _shares)
+        {
+            share.ShortRate = shortInFlight == 0 ? 0 : shortRate * share.ShortInFlight / shortInFlight;
+            int running = share.Run(now);
+            share.LongRate = rate * inLane * share.Lanes / Math.Max(1, running);
+        }
+    }
+}

@@ -1,0 +1,39 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Settings;
+
+namespace JobNode.Scheduler;
+
+/// <summary>Lets the cluster forget jobs whose retention is over.</summary>
+internal sealed class RetentionSweeper(ReplicatedJobs jobs, Proposer proposer, NodeOptions options, EntryClock clock, TimeProvider time)
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    public async Task RunAsync(CancellationToken leading)
+    {
+        for (; ; await Task.Delay(Interval, time, leading))
+        {
+            // In small commands, so that others can get in between.
+            while (jobs.Read(tables => FindExpired(tables, options, clock)) is { } expire)
+            {
+                await proposer.ProposeAsync([new Command { Expire = expire }], leading);
+            }
+        }
+    }
+
+    internal static Expire? FindExpired(JobTables tables, NodeOptions options, EntryClock clock)
+    {
+        var expire = new Expire
+        {
+            FinishedBeforeMs = Cutoff(options.Retention),
+            UnpulledBeforeMs = options.RetentionUnpulled == TimeSpan.Zero
+                ? 0
+                : tables.ClampToLeases(Cutoff(options.RetentionUnpulled), clock.NowMs(tables)),
+            Max = Limits.MaxJobsPerCommand,
+        };
+        return tables.HasExpired(expire) ? expire : null;
+
+        long Cutoff(TimeSpan retention) => clock.SettledMs(tables, retention) - (long)retention.TotalMilliseconds;
+    }
+}

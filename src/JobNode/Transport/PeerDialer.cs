@@ -1,0 +1,73 @@
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using JobNode.Forwarding;
+using JobNode.Hosting;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Runtime;
+using JobNode.Security;
+
+namespace JobNode.Transport;
+
+/// <summary>Connects a voter with the <see cref="PeerListener"/> of another one.</summary>
+internal sealed class PeerDialer(
+    Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook addresses, RaftLog log, NetworkHooks hooks)
+{
+    /// <inheritdoc cref="EntryConnector"/>
+    public FramedConnection ConnectForEntries(string voter, CancellationToken token) =>
+        Connect(addresses.Find(voter) ?? throw new IOException($"The address of voter {voter} is unknown."), voter, token);
+
+    /// <inheritdoc cref="CommandConnector"/>
+    public async Task<FramedConnection?> ConnectForCommandsAsync(string leader, CancellationToken token)
+    {
+        try
+        {
+            // It may block for a second, which no thread of the pool should do.
+            return await DedicatedThread.RunAsync(() => Connect(leader, PeerListener.Leader, token));
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    private FramedConnection Connect(string address, string receiver, CancellationToken token)
+    {
+        Uri uri = network.UriOf(address);
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
+        try
+        {
+            using TimeoutTokenSource timeout = network.CreateCallTimeout(token);
+            using CancellationTokenRegistration end = timeout.Token.Register(socket.Dispose);
+            string joinToken = peers.AuthenticateAsync(uri, timeout.Token).AsTask().GetAwaiter().GetResult();
+            socket.Connect(uri.DnsSafeHost, uri.Port);
+            PeerListener.EnableKeepAlive(socket);
+            Stream connection = new NetworkStream(socket, ownsSocket: true);
+            connection.WriteByte(PeerListener.Preface);
+            if (certificates.ClientOptions is { } options)
+            {
+                options.TargetHost = uri.DnsSafeHost;
+                var secure = new SslStream(connection);
+                secure.AuthenticateAsClient(options);
+                connection = secure;
+            }
+
+            var framed = new FramedConnection(hooks.Framed(uri.Port, peers.Watch(uri, connection)));
+            framed.Send(new PeerHello { Receiver = receiver, ClusterId = log.ClusterId, JoinToken = joinToken });
+            if (receiver == PeerListener.Leader)
+            {
+                using CancellationTokenRegistration silence = timeout.Token.Register(framed.Dispose);
+                framed.Receive(Outcomes.Parser, maxBytes: 0);
+            }
+
+            return framed;
+        }
+        catch (Exception error) when (
+            error is SocketException or AuthenticationException or OperationCanceledException || ClusterNetwork.IsTransportError(error))
+        {
+            socket.Dispose();
+            throw new IOException($"{uri} cannot be reached: {error.Message}", error);
+        }
+    }
+}
