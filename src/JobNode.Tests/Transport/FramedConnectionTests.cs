@@ -7,7 +7,7 @@ namespace JobNode.Tests.Transport;
 public sealed class FramedConnectionTests
 {
     [Fact]
-    public async Task Messages_of_any_size_arrive_whole_whether_or_not_their_receiver_blocks()
+    public void Messages_of_any_size_arrive_whole_whether_or_not_their_receiver_blocks()
     {
         var random = new Random(1);
         AppendRequest[] messages = [new(), .. Enumerable.Range(0, 60).Select(i => Create(random.Next(1 << (i % 20))))];
@@ -16,7 +16,7 @@ public sealed class FramedConnectionTests
         foreach (AppendRequest message in messages)
         {
             line.Send(message);
-            await line.SendAsync(message, default);
+            line.Send(message);
         }
 
         // The last one is cut off.
@@ -25,12 +25,11 @@ public sealed class FramedConnectionTests
         connection.Position = 0;
         foreach (AppendRequest message in messages)
         {
-            Assert.Equal(message, await line.ReceiveAsync(AppendRequest.Parser, FramedConnection.MaxMessageBytes, default));
+            Assert.Equal(message, line.Receive(AppendRequest.Parser));
             Assert.Equal(message, line.Receive(AppendRequest.Parser));
         }
 
-        await Assert.ThrowsAnyAsync<IOException>(
-            () => line.ReceiveAsync(AppendRequest.Parser, FramedConnection.MaxMessageBytes, default).AsTask());
+        Assert.ThrowsAny<IOException>(() => line.Receive(AppendRequest.Parser));
 
         AppendRequest Create(int bytes) => new() { Entries = { ByteString.CopyFrom(random.GetItems("abc"u8, bytes)) } };
     }

@@ -20,7 +20,7 @@ public sealed class PeerListenerTests : IDisposable
     public PeerListenerTests() => File.WriteAllText(_tokens, "first-secret-of-the-cluster\nsecond-secret-of-the-cluster\n");
 
     [Fact]
-    public async Task Entries_and_commands_travel_encrypted_if_the_nodes_have_certificates()
+    public async Task Entries_travel_encrypted_if_the_nodes_have_certificates()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, node) => options with
         {
@@ -30,7 +30,6 @@ public sealed class PeerListenerTests : IDisposable
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
         await UntilConnectedAsync(cluster);
-        cluster.Network.BrokenPath = "/jobnode.Nodes/Propose";
         await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
 
         // A node with certificates does not understand a connection without.
@@ -47,40 +46,14 @@ public sealed class PeerListenerTests : IDisposable
         Assert.Null(await AskAsync(cluster, 1, "another secret"));
         Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", history: "another cluster"));
         Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "another-voter"));
+
+        // Versions 0.8.1 to 0.10 try this for commands, and fall back to gRPC.
+        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "leader"));
         Assert.Equal(0, await AskAsync(cluster, 1, "first-secret-of-the-cluster"));
-
-        int leader = await cluster.WaitForLeaderAsync();
-        Assert.False(TakesCommands("another secret"));
-        Assert.False(TakesCommands("first-secret-of-the-cluster", history: "another cluster"));
-        Assert.True(TakesCommands("first-secret-of-the-cluster"));
-
-        bool TakesCommands(string token, string? history = null)
-        {
-            using FramedConnection line = Connect(cluster, leader, token, history, PeerListener.Leader);
-            return Record.Exception(() => line.Receive(Outcomes.Parser)) is null;
-        }
     }
 
     [Fact]
-    public async Task The_leader_takes_no_longer_messages_than_by_gRPC()
-    {
-        await using var cluster = new ClusterUnderTest(3);
-        await cluster.StartAsync();
-        await UntilConnectedAsync(cluster);
-        using FramedConnection line = Connect(cluster, await cluster.WaitForLeaderAsync(), "", voter: PeerListener.Leader);
-        line.Receive(Outcomes.Parser);
-
-        var tooLong = new Proposals { Commands = { new Command { Release = new string('x', ClusterNetwork.MaxRequestBytes) } } };
-        await Task.Run(() => Assert.ThrowsAny<IOException>(() =>
-        {
-            line.Send(tooLong);
-            line.Receive(Outcomes.Parser);
-        }));
-        await cluster.EnqueueAsync(0);
-    }
-
-    [Fact]
-    public async Task Commands_go_by_gRPC_to_a_leader_that_takes_no_plain_connections()
+    public async Task Entries_are_replicated_over_HTTP_to_voters_that_accept_no_framed_connections()
     {
         await using var cluster = new ClusterUnderTest(3);
         cluster.Network.RefusesPlainConnections = true;

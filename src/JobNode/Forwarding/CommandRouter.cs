@@ -22,7 +22,6 @@ internal sealed class CommandRouter : IDisposable
     private readonly LeaderDiscovery _discovery;
     private readonly Proposer _proposer;
     private readonly ClusterNetwork _network;
-    private readonly CommandConnector _connect;
     private readonly NodeAddress _self;
     private readonly StallTracker _stalls;
     private readonly SharedTimeout _deadlines;
@@ -37,13 +36,12 @@ internal sealed class CommandRouter : IDisposable
         LeaderDiscovery discovery,
         Proposer proposer,
         ClusterNetwork network,
-        CommandConnector connect,
         NodeAddress self,
         StallTracker stalls,
         IHostApplicationLifetime node,
         TimeProvider time)
     {
-        (_raft, _discovery, _proposer, _network, _connect, _self, _time) = (raft, discovery, proposer, network, connect, self, time);
+        (_raft, _discovery, _proposer, _network, _self, _time) = (raft, discovery, proposer, network, self, time);
         _stalls = stalls;
         _deadlines = new SharedTimeout(CommandTimeout, time, node.ApplicationStopping);
 
@@ -134,13 +132,8 @@ internal sealed class CommandRouter : IDisposable
     private CommandStreamClient StreamTo(string leader)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        return _streams.TryGetValue(leader, out CommandStreamClient? known) && !known.IsClosed ? known : _streams[leader] = Open(leader);
+        return _streams.TryGetValue(leader, out CommandStreamClient? known) && !known.IsClosed ? known : _streams[leader] = new(_network.ClientOf(leader));
     }
-
-    /// <summary>A plain connection is faster, but does not notice a leader that is frozen. So it is only for voters, which hear
-    /// of the next leader from raft.</summary>
-    private CommandStreamClient Open(string leader) =>
-        new(_network.ClientOf(leader), _raft.Leader is null ? null : token => _connect(leader, token));
 }
 
 /// <summary>No majority of the cluster answered in time.</summary>

@@ -6,10 +6,6 @@ using JobNode.Transport;
 
 namespace JobNode.Forwarding;
 
-/// <summary>Opens a plain connection to the leader at this cluster address, for commands.</summary>
-/// <returns>Null if it cannot be reached, or is of a version that only takes them by gRPC.</returns>
-internal delegate Task<FramedConnection?> CommandConnector(string leader, CancellationToken token);
-
 /// <summary>Sends commands to a leader on another node, in batches. The answers arrive in the same order.</summary>
 internal sealed class CommandStreamClient : IDisposable
 {
@@ -21,10 +17,7 @@ internal sealed class CommandStreamClient : IDisposable
     private readonly TaskCompletionSource _established = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _closed = new();
 
-    /// <param name="leader">Gets the commands by gRPC, unless there is a plain connection.</param>
-    /// <param name="connect">See <see cref="CommandConnector"/>.</param>
-    public CommandStreamClient(Nodes.NodesClient leader, Func<CancellationToken, Task<FramedConnection?>>? connect = null) =>
-        _ = RunAsync(leader, connect?.Invoke(_closed.Token));
+    public CommandStreamClient(Nodes.NodesClient leader) => _ = RunAsync(leader);
 
     public bool IsClosed => _closed.IsCancellationRequested;
 
@@ -53,21 +46,17 @@ internal sealed class CommandStreamClient : IDisposable
         return await waiter.Task.WaitAsync(token);
     }
 
-    private async Task RunAsync(Nodes.NodesClient leader, Task<FramedConnection?>? connecting)
+    private async Task RunAsync(Nodes.NodesClient leader)
     {
         try
         {
-            using FramedConnection? line = connecting is null ? null : await connecting;
-            if (line is null)
-            {
-                using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _closed.Token);
-                await ExchangeAsync(call.RequestStream, call.ResponseStream);
-            }
-            else
-            {
-                var plain = new PlainStream<Proposals, Outcomes>(line, Outcomes.Parser);
-                await ExchangeAsync(plain, plain);
-            }
+            using AsyncDuplexStreamingCall<Proposals, Outcomes> call = leader.Propose(cancellationToken: _closed.Token);
+            Task[] both = [WriteAsync(call.RequestStream), ReadAsync(call.ResponseStream)];
+            await Task.WhenAny(both);
+            await _closed.CancelAsync();
+
+            // Whatever the cause, the remaining callers get a LeaderLostException.
+            await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         finally
         {
@@ -77,16 +66,6 @@ internal sealed class CommandStreamClient : IDisposable
             await FailAsync(_inFlight.Reader, mayBeLogged: true);
             await FailAsync(_queued.Reader, mayBeLogged: false);
         }
-    }
-
-    private async Task ExchangeAsync(IAsyncStreamWriter<Proposals> proposals, IAsyncStreamReader<Outcomes> replies)
-    {
-        Task[] both = [WriteAsync(proposals), ReadAsync(replies)];
-        await Task.WhenAny(both);
-        await _closed.CancelAsync();
-
-        // Whatever the reason, the remaining callers get an exception.
-        await Task.WhenAll(both).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task WriteAsync(IAsyncStreamWriter<Proposals> stream)

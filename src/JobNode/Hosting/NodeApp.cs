@@ -103,8 +103,7 @@ internal static class NodeApp
             .AddSingleton(services => CreateNetwork(services, options))
             .AddSingleton(hooks ?? new NetworkHooks(calls => calls, (_, plain) => plain))
             .AddSingleton<PeerDialer>()
-            .AddSingleton<EntryConnector>(services => services.GetRequiredService<PeerDialer>().ConnectForEntries)
-            .AddSingleton<CommandConnector>(services => services.GetRequiredService<PeerDialer>().ConnectForCommandsAsync)
+            .AddSingleton<EntryConnector>(services => services.GetRequiredService<PeerDialer>().Connect)
             .AddSingleton<IConnectionListenerFactory, PeerListener>()
             .AddSingleton<IHttpMessageHandlerFactory>(services => services.GetRequiredService<ClusterNetwork>());
         AddCluster(builder, options, directory, self);
@@ -348,7 +347,6 @@ internal static class NodeApp
             .AddSingleton<JobWaiters>()
             .AddSingleton<LeaderProxy>()
             .AddSingleton<StatusView>()
-            .AddHosted<CallScheduling>()
             .AddHosted<EventLog>()
             .AddHosted<EventHistorySync>()
             .AddOpenApi(ApiDescription.Configure);

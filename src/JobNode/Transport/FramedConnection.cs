@@ -40,21 +40,6 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
         }
     }
 
-    /// <inheritdoc cref="Send"/>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    public async ValueTask SendAsync(IMessage message, CancellationToken token)
-    {
-        Memory<byte> bytes = Frame(message);
-        try
-        {
-            await connection.WriteAsync(bytes, token);
-        }
-        catch (Exception error) when (error is not (IOException or OperationCanceledException))
-        {
-            throw Closed(error);
-        }
-    }
-
     /// <exception cref="IOException">The connection has ended, or this is not such a message.</exception>
     public T Receive<T>(MessageParser<T> parser, int maxBytes = MaxMessageBytes)
         where T : IMessage<T>
@@ -74,23 +59,6 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
             return parser.ParseFrom(message);
         }
         catch (Exception error) when (error is not IOException)
-        {
-            throw Closed(error);
-        }
-    }
-
-    /// <inheritdoc cref="Receive"/>
-    public async ValueTask<T> ReceiveAsync<T>(MessageParser<T> parser, int maxBytes, CancellationToken token)
-        where T : IMessage<T>
-    {
-        try
-        {
-            await Incoming.ReadExactlyAsync(_receiveBuffer, 0, LengthBytes, token);
-            Memory<byte> message = GetReceiveBuffer(maxBytes);
-            await Incoming.ReadExactlyAsync(message, token);
-            return parser.ParseFrom(message.Span);
-        }
-        catch (Exception error) when (error is not (IOException or OperationCanceledException))
         {
             throw Closed(error);
         }

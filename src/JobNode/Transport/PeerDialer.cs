@@ -15,26 +15,9 @@ internal sealed class PeerDialer(
     Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook addresses, RaftLog log, NetworkHooks hooks)
 {
     /// <inheritdoc cref="EntryConnector"/>
-    public FramedConnection ConnectForEntries(string voter, CancellationToken token) =>
-        Connect(addresses.Find(voter) ?? throw new IOException($"The address of voter {voter} is unknown."), voter, token);
-
-    /// <inheritdoc cref="CommandConnector"/>
-    public async Task<FramedConnection?> ConnectForCommandsAsync(string leader, CancellationToken token)
+    public FramedConnection Connect(string voter, CancellationToken token)
     {
-        try
-        {
-            // It may block for a second, which no thread of the pool should do.
-            return await DedicatedThread.RunAsync(() => Connect(leader, PeerListener.Leader, token));
-        }
-        catch (IOException)
-        {
-            return null;
-        }
-    }
-
-    private FramedConnection Connect(string address, string receiver, CancellationToken token)
-    {
-        Uri uri = network.UriOf(address);
+        Uri uri = network.UriOf(addresses.Find(voter) ?? throw new IOException($"The address of voter {voter} is unknown."));
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         try
         {
@@ -54,13 +37,7 @@ internal sealed class PeerDialer(
             }
 
             var framed = new FramedConnection(hooks.Framed(uri.Port, peers.Watch(uri, connection)));
-            framed.Send(new PeerHello { Receiver = receiver, ClusterId = log.ClusterId, JoinToken = joinToken });
-            if (receiver == PeerListener.Leader)
-            {
-                using CancellationTokenRegistration silence = timeout.Token.Register(framed.Dispose);
-                framed.Receive(Outcomes.Parser, maxBytes: 0);
-            }
-
+            framed.Send(new PeerHello { Receiver = voter, ClusterId = log.ClusterId, JoinToken = joinToken });
             return framed;
         }
         catch (Exception error) when (

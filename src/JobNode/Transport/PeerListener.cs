@@ -23,18 +23,12 @@ internal sealed partial class PeerListener(
     JoinToken joinToken,
     ClusterJoiner joiner,
     RaftLog log,
-    RaftNode leadership,
-    Proposer proposer,
-    TimeProvider time,
     IHostApplicationLifetime node,
     ILogger<PeerListener> logger)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector
 {
     /// <summary>The first byte. HTTP/2 begins with a letter, and TLS with 22.</summary>
     public const byte Preface = 0;
-
-    /// <summary>The receiver of commands. Version 0.8.0 takes it for the name of a voter, and ends the connection.</summary>
-    public const string Leader = "leader";
 
     /// <summary>One for each other voter, and some whose end has not been noticed yet.</summary>
     private const int MaxConnections = 16;
@@ -106,9 +100,8 @@ internal sealed partial class PeerListener(
             : null;
         using var framed = new FramedConnection((Stream?)tls ?? connection, log.Progress);
         PeerHello hello = framed.Receive(PeerHello.Parser, MaxHelloBytes);
-        bool isForCommands = hello.Receiver == Leader;
         if (!joinToken.IsValid(hello.JoinToken)
-            || !joiner.Accepts(isForCommands ? joiner.Name : hello.Receiver, hello.ClusterId))
+            || !joiner.Accepts(hello.Receiver, hello.ClusterId))
         {
             return;
         }
@@ -117,31 +110,11 @@ internal sealed partial class PeerListener(
         using ITimer? tokenCheck = joinToken.AbortWhenRevoked(hello.JoinToken, socket.Dispose);
         using ITimer? certificateCheck = certificates.AbortWhenRevoked(tls?.RemoteCertificate, socket.Dispose);
         using CancellationTokenRegistration stop = node.ApplicationStopping.Register(socket.Dispose);
-        if (isForCommands)
-        {
-            AnswerCommandsAsync(framed).GetAwaiter().GetResult();
-            return;
-        }
 
         // This thread reads, stores and answers, because each change of threads takes time.
         while (true)
         {
             framed.Send(new AppendReply { MatchIndex = log.HandleAppend(framed.Receive(AppendRequest.Parser)) });
-        }
-    }
-
-    private async Task AnswerCommandsAsync(FramedConnection framed)
-    {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(leadership.LeadershipToken, node.ApplicationStopping);
-        var stream = new PlainStream<Outcomes, Proposals>(framed, Proposals.Parser, ClusterNetwork.MaxRequestBytes);
-        await stream.WriteAsync(new Outcomes(), CancellationToken.None);
-        try
-        {
-            await CommandStreamServer.ServeAsync(proposer.ProposeAsync, stream, stream, time, ended);
-        }
-        catch (Exception end) when (end is LeaderLostException or OperationCanceledException)
-        {
-            // The other voter sends its commands to the next leader.
         }
     }
 

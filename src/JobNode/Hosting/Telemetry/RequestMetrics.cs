@@ -11,9 +11,6 @@ internal static class RequestMetrics
 {
     private static readonly ConcurrentDictionary<(string Route, string Method, int Code), StrongBox<long>> Requests = new();
 
-    /// <summary>How many calls this process has answered.</summary>
-    public static long Answered => Requests.Sum(requests => requests.Value.Value);
-
     public static void AddTo(Meter meter)
     {
         meter.CreateObservableCounter(
