@@ -45,15 +45,6 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_repeated_key_finds_a_new_result_although_the_node_has_just_started_and_heard_nothing_yet()
-    {
-        Assert.Empty(await PullAsync("batch=restart", key: "r"));
-        string id = await node.EnqueueAsync("r", "iterations=1&batch=restart");
-        node.Cluster.Get<ClusterMonitor>(0).Report = null;
-        Assert.Equal(id, Assert.Single(await PullAsync("batch=restart", key: "r")).Id);
-    }
-
-    [Fact]
     public async Task A_call_whose_client_had_gone_before_it_was_read_takes_no_result()
     {
         const int Cork = 3;

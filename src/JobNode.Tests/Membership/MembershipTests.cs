@@ -66,8 +66,8 @@ public sealed class MembershipTests
     }
 
     [Theory]
-    [InlineData("0.5")]
     [InlineData("0.6")]
+    [InlineData("0.7")]
     public async Task A_node_that_is_about_to_become_a_voter_already_votes_for_the_others(string leaderVersion)
     {
         await using ClusterUnderTest cluster = FirstAndJoiners(4);
@@ -80,7 +80,7 @@ public sealed class MembershipTests
             "the node has heard of all voters");
         Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
 
-        if (leaderVersion == "0.5")
+        if (leaderVersion == "0.6")
         {
             string name = cluster.Get<DataDirectory>(worker).VoterName!.Authority;
             await new LegacyAdmission(name, log.ClusterId)
@@ -194,10 +194,6 @@ public sealed class MembershipTests
             NodeAt(name), i >= voters - silent && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
         string[] voterNames = [.. names[..voters].Select(name => $"node-{name}")];
         Assert.Equal(changed, VoterReconciler.Plan(voterNames, [], known, "node-a", TimeSpan.FromMinutes(5))?.Node.Address);
-
-        // An older build could lead more than three voters, but would lose jobs.
-        known[1].Member.CountsCopies = false;
-        Assert.False(VoterReconciler.Plan(voterNames[..3], [], known, "node-a", TimeSpan.FromMinutes(5)) is { RemovalReason: null });
     }
 
     [Fact]
@@ -342,7 +338,7 @@ public sealed class MembershipTests
     }
 
     private static Member NodeAt(string address) =>
-        new() { Address = address, Id = address, CountsCopies = true, VoterName = VoterName.Of(address).ToString() };
+        new() { Address = address, Id = address, VoterName = VoterName.Of(address).ToString() };
 
     /// <summary>Waits until all nodes but one are voters.</summary>
     /// <returns>The other one.</returns>

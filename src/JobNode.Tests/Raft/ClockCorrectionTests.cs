@@ -59,12 +59,7 @@ public sealed class ClockCorrectionTests
     {
         var clock = new FakeTimeProvider(now);
         var correction = new ClockCorrection(
-            cluster.Get<IRaftCluster>(0),
-            cluster.JobsOf(0),
-            cluster.Get<Proposer>(0),
-            cluster.Get<ClusterMonitor>(0),
-            clock,
-            NullLogger<ClockCorrection>.Instance);
+            cluster.JobsOf(0), cluster.Get<Proposer>(0), clock, NullLogger<ClockCorrection>.Instance);
         using var end = new CancellationTokenSource();
         _ = correction.RunAsync(end.Token);
         await ClusterUnderTest.UntilAsync(

@@ -154,31 +154,6 @@ public sealed class LogProtocolTests
         }
     }
 
-    [Fact]
-    public async Task Long_names_are_cut_until_all_nodes_are_known_to_understand_them()
-    {
-        await using var cluster = new ClusterUnderTest(3);
-        cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
-        await cluster.StartAsync();
-        await cluster.WaitForLeaderAsync();
-        string name = string.Concat(Enumerable.Repeat("e\u0301", 100));
-        Assert.Equal(new string('é', 63), (await EnqueueAsync()).Name);
-
-        cluster.Network.BrokenPath = null;
-        JobView job = await EnqueueAsync();
-        await ClusterUnderTest.UntilAsync(
-            async () => (job = await EnqueueAsync()).Name == new string('é', 100), () => $"the whole name, not {job.Name}");
-        Assert.NotEmpty((await cluster.Http.GetAsync(cluster.Api(0, $"/jobs?batch={name}"))).Read(ApiJson.Default.JobPage).Jobs);
-
-        async Task<JobView> EnqueueAsync()
-        {
-            using HttpResponseMessage sent = await cluster.Http.PutAsync(
-                cluster.Api(0, $"/enqueue?iterations=3&name={name}&batch={name}"), new StringContent("x"));
-            string id = sent.Read(ApiJson.Default.EnqueuedJob).Id;
-            return (await cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{id}"))).Read(ApiJson.Default.JobView);
-        }
-    }
-
     /// <param name="nodes">The protocols of voters, or of another node after its name.</param>
     private static Report ReportOf(string nodes) => new()
     {

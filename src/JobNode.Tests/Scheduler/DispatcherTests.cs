@@ -427,7 +427,6 @@ public sealed class DispatcherTests
             Lanes = lanes,
             FullRate = 1_000_000 * (isOneCore ? 1 : lanes),
             ChainRate = 1_000_000,
-            Protocol = 1,
         })
         {
             IsLocal = isLocal,

@@ -47,7 +47,6 @@ internal sealed class SimulatedCluster
             Lanes = lanes,
             ChainRate = chainRate,
             FullRate = fullRate,
-            Protocol = 1,
         });
         _nodes.Add(new SimulatedNode(worker));
         Dispatcher.Join(worker, [], FindPending);

@@ -53,7 +53,6 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                 Lanes = threads * (uint)(1 << _random.Next(5)),
                 ChainRate = 1_000_000,
                 FullRate = 1_000_000 * threads,
-                Protocol = (uint)_random.Next(2),
             });
         }
 

@@ -9,23 +9,7 @@ internal static class ProtocolGate
     /// <summary>Long enough for all nodes to report to a new leader.</summary>
     private static readonly TimeSpan ProtocolTimeout = TimeSpan.FromSeconds(3);
 
-    /// <summary>Long enough for an election, even after a power failure of all nodes.</summary>
-    private static readonly TimeSpan FirstReportTimeout = TimeSpan.FromSeconds(10);
-
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
-
-    /// <summary>Waits for the first report after a start. Only that says what the voters understand. Without it, a long name
-    /// would be cut, and a repeated key would find nothing although there is a result.</summary>
-    public static async Task WaitForReportAsync(this ClusterMonitor monitor, HttpContext http)
-    {
-        for (long? startedAt = null; monitor.Report is null; await Task.Delay(PollInterval, http.Time, http.RequestAborted))
-        {
-            if (http.Time.GetElapsedTime(startedAt ??= http.Time.GetTimestamp()) >= FirstReportTimeout)
-            {
-                return;
-            }
-        }
-    }
 
     /// <exception cref="ProblemException">A voter does not understand this addition (<see cref="LogProtocol"/>).</exception>
     public static async Task RequireAsync(this ClusterMonitor monitor, uint feature, HttpContext http)

@@ -134,7 +134,7 @@ internal sealed partial class NodeHealth(
         IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
         LogIndex = log.LastIndex,
         WriteSeconds = stalls.WriteLatency.TotalSeconds,
-        CountsCopies = true,
+        CountsCopies = true, // Without it, leaders up to 0.10 keep at most three voters.
         VoterName = directory.VoterName!.ToString(),
         Failure = lifetime.Failure ?? "",
         Warnings = { Warnings },

@@ -99,17 +99,6 @@ internal sealed partial class ClusterJoiner(
         return null;
     }
 
-    /// <summary>Lets a leader of an older version give this node a vote.</summary>
-    public void AdaptTo(Member leader)
-    {
-        if (leader.VoterName.Length == 0 && AwaitsAdmission && !options.ComputeOnly && !directory.NamesNewVoterByAddress)
-        {
-            directory.NamesNewVoterByAddress = true;
-            lifetime.Restart($"{leader.Address} runs an older version, which knows voters by their addresses", archiveLog: false);
-            lifetime.Failure = null;
-        }
-    }
-
     /// <summary>Whether this node may answer a raft message. It may be for a voter that was at this address before. Data of
     /// different clusters must not mix either, although the log entries may have the same numbers.</summary>
     /// <param name="name">The voter that the message is for; empty if the sender is of version 0.3 or older.</param>

@@ -65,14 +65,9 @@ internal sealed partial class VoterReconciler(
     {
         NodeInfo? Find(string name) => nodes.FirstOrDefault(node => VoterName.Of(node.Member) == name);
 
-        // Nodes of version 0.3 cannot find voters that are not named by their address, so they get no vote until they are
-        // upgraded. Nor do nodes that may not understand all that is in the log. Those of 0.2 must not lead more than three,
-        // because they count copies wrongly (VoterLog).
         Member[] known = [.. voters.Select(Find).OfType<NodeInfo>().Select(voter => voter.Member)];
-        NodeInfo[] eligible = [.. nodes.Where(
-            node => node.IsEligibleVoter && node.Member.VoterName.Length > 0 && LogProtocol.MayJoin(node.Member, known))];
-        bool mayBeFive = eligible.Length >= RaftSettings.MaxVoters
-            && voters.All(voter => Find(voter) is { Member.CountsCopies: true });
+        NodeInfo[] eligible = [.. nodes.Where(node => node.IsEligibleVoter && LogProtocol.MayJoin(node.Member, known))];
+        int target = eligible.Length >= RaftSettings.MaxVoters ? RaftSettings.MaxVoters : RaftSettings.BootstrapVoters;
         NodeInfo? candidate = eligible
             .Where(node => !voters.Contains(VoterName.Of(node.Member)))
             .OrderBy(node => (failures?.GetValueOrDefault(node.Member.Id) ?? 0) / AttemptsPerTurn)
@@ -107,9 +102,7 @@ internal sealed partial class VoterReconciler(
             }
         }
 
-        return voters.Count < (mayBeFive ? RaftSettings.MaxVoters : RaftSettings.BootstrapVoters) && candidate is not null
-            ? new Change(candidate.Member, RemovalReason: null)
-            : null;
+        return voters.Count < target && candidate is not null ? new Change(candidate.Member, RemovalReason: null) : null;
     }
 
     private Change? Plan(IEnumerable<IRaftClusterMember> voters) => Plan(

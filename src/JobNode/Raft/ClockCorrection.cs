@@ -12,7 +12,7 @@ namespace JobNode.Raft;
 /// That time never goes back by itself: until the calendar caught up, jobs would get wrong times, and none would be forgotten.
 /// </summary>
 internal sealed partial class ClockCorrection(
-    IRaftCluster raft, ReplicatedJobs jobs, Proposer proposer, ClusterMonitor monitor, TimeProvider time, ILogger<ClockCorrection> logger)
+    ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger)
 {
     /// <summary>More than the clocks of healthy nodes differ.</summary>
     private static readonly TimeSpan MinSkew = TimeSpan.FromMinutes(1);
@@ -27,7 +27,7 @@ internal sealed partial class ClockCorrection(
         {
             var latest = DateTimeOffset.FromUnixTimeMilliseconds(jobs.Read(tables => tables.LastTimeMs));
             bool isAhead = latest - time.GetUtcNow() > MinSkew;
-            if (wasAhead && isAhead && AllKnowTheCommand())
+            if (wasAhead && isAhead)
             {
                 await EndLeasesAsync(leading);
                 await proposer.ProposeAsync([new Command { TurnBack = true }], leading);
@@ -54,10 +54,6 @@ internal sealed partial class ClockCorrection(
         }
         while (jobs.Read(tables => tables.Pulls.NextExpiry?.ExpiryMs <= tables.LastTimeMs));
     }
-
-    /// <summary>Voters up to version 0.3 could not apply it. They have no name.</summary>
-    private bool AllKnowTheCommand() => raft.Members.All(voter => monitor.Nodes.Any(
-        node => VoterName.Of(node.Member) == VoterName.Of(voter) && node.Member.VoterName.Length > 0));
 
     [LoggerMessage(1, LogLevel.Warning, "A clock was wrong, and jobs had times up to {Latest:u}. They were corrected.",
         EventName = "LogTurnedBack")]

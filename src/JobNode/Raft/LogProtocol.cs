@@ -19,14 +19,8 @@ namespace JobNode.Raft;
 /// </remarks>
 internal static class LogProtocol
 {
-    /// <summary>Names of more than <see cref="Limits.MaxLegacyNameBytes"/>.</summary>
-    public const uint LongNames = 2;
-
-    /// <summary>Pull.again.</summary>
-    public const uint RepeatedPulls = 2;
-
-    /// <summary>Keys without their quotation marks, which counted before.</summary>
-    public const uint PlainKeys = 2;
+    /// <summary>The protocol of version 0.6, the oldest that may run in one cluster with this version.</summary>
+    public const uint Oldest = 3;
 
     public const uint LeasesAndProofs = 3;
 

@@ -152,7 +152,7 @@ internal static class Assignment
     public static void Revoke(DispatchedJob job, long tick)
     {
         WorkerState worker = job.Worker!;
-        if (worker.Revoke(job) && worker.Member.Protocol > 0)
+        if (worker.Revoke(job))
         {
             job.MarkRevoked(worker, tick);
         }

@@ -258,7 +258,7 @@ internal sealed partial class DispatchLoop(
             Report summary = _report.Summarize();
             foreach (Session session in sessions.Connected)
             {
-                session.Worker.Outbox.Report = session.Worker.Member.Protocol == 0 ? _report : summary;
+                session.Worker.Outbox.Report = summary;
             }
         }
     }

@@ -118,9 +118,6 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>This node's name if it votes, which never changes. Null until <see cref="ResolveVoterName"/> is called.</summary>
     public Uri? VoterName { get; private set; }
 
-    /// <summary>Whether the leader is of version 0.3 or older, which does not know other names than addresses.</summary>
-    public bool NamesNewVoterByAddress { get; set; }
-
     private static ReadOnlySpan<byte> ChecksumMarker => "sum:"u8;
 
     /// <summary>The list of voters with its checksum, or null if it has none, because an older build wrote it.</summary>
@@ -185,9 +182,7 @@ internal sealed class DataDirectory : IDisposable
         }
 
         // If the disk has changed the name, this node finds out that it is not one of the voters, and rejoins.
-        VoterName = Uri.TryCreate(name, UriKind.Absolute, out Uri? known) ? known
-            : NamesNewVoterByAddress ? address
-            : Storage.VoterName.Of(NodeId);
+        VoterName = Uri.TryCreate(name, UriKind.Absolute, out Uri? known) ? known : Storage.VoterName.Of(NodeId);
     }
 
     /// <summary>Notes that there is a journal. Version 0.2 had its log in this place, and does not start with a file there. It

@@ -209,10 +209,6 @@ internal sealed partial class WorkerService(
                 (_lostLeader, _failure, _lastReportAt) = (null, null, time.GetTimestamp());
                 discovery.OnReport(leader);
                 LearnVoters([.. report.Members.Where(member => member.IsVoter)]);
-                if (report.Members.FirstOrDefault(member => member.IsLeader) is { } member)
-                {
-                    joiner.AdaptTo(member);
-                }
             }
         }
     }

@@ -20,15 +20,6 @@ internal sealed class Enqueuer(CommandRouter router, ClusterMonitor monitor, Nod
         var id = JobId.Create(time.GetUtcNow());
         job.Id = id.ToBytes();
         job.BatchKey = Query.BatchKey(job.Batch).ToBytes();
-        job.Key = LegacySpellings.CompatibleKey(monitor, job.Key, job.OldKeys);
-        (string name, string batch) =
-            (Query.Truncate(job.Name, Limits.MaxLegacyNameBytes), Query.Truncate(job.Batch, Limits.MaxLegacyNameBytes));
-        if (name != job.Name || batch != job.Batch)
-        {
-            await monitor.WaitForReportAsync(http);
-            (job.Name, job.Batch) = monitor.Allows(LogProtocol.LongNames) ? (job.Name, job.Batch) : (name, batch);
-        }
-
         if (job.HasProof)
         {
             await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);

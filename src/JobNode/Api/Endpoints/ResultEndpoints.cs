@@ -61,12 +61,6 @@ internal static class ResultEndpoints
         }
 
         UInt128 clientKey = Query.ParseKey(key, "pull");
-        if (clientKey != 0)
-        {
-            await monitor.WaitForReportAsync(http);
-            _ = monitor.Report ?? throw new NoQuorumException(mayHaveCommitted: false);
-        }
-
         var pull = new Pull
         {
             Key = clientKey.ToBytes(),
@@ -75,7 +69,7 @@ internal static class ResultEndpoints
             BatchKey = batches[^1].ToBytes(),
             Client = Caller.Of(http).ToClientName(),
         };
-        LegacySpellings.AddTo(pull, key, batch, monitor);
+        LegacySpellings.AddTo(pull, key, batch);
         var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
             : Query.Unquote(key)!.StartsWith(PullOperation.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
             : PullKeyKind.Reusable);
@@ -85,11 +79,6 @@ internal static class ResultEndpoints
             pull.Key = clientKey == 0 ? NewKey().ToBytes() : pull.Key;
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
-            if ((command.Pull ?? command.Lease.Pull).Again != 0 && !monitor.Allows(LogProtocol.RepeatedPulls))
-            {
-                return ToResponse(new Outcome());
-            }
-
             http.ThrowIfDisconnected();
             Outcome outcome = await router.SendAsync(command, http.RequestAborted);
             switch (call.Handle(outcome))

@@ -1,4 +1,4 @@
-// Needed for jobs and pulls that versions 0.1 to 0.5 have stored, and while a voter has version 0.2 to 0.4.
+// Needed for jobs and pulls that versions 0.1 to 0.5 have stored.
 using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
@@ -13,7 +13,7 @@ namespace JobNode.Api.Legacy;
 internal static class LegacySpellings
 {
     /// <summary>What earlier versions may have made of this key, beginning with the way in which it is written: up to 0.4,
-    /// quotation marks counted. Leaders of version 0.5 only look at the last one.</summary>
+    /// quotation marks counted.</summary>
     /// <inheritdoc cref="Query.ParseKey"/>
     public static ByteString[] KeyVariants(string? text, string scope, int part = 0)
     {
@@ -41,20 +41,13 @@ internal static class LegacySpellings
         return name == stored || !NameVariants(name, name).Contains(Query.BatchKey(stored)) ? stored : name;
     }
 
-    public static void AddTo(Pull pull, string? key, string? batch, ClusterMonitor monitor)
+    public static void AddTo(Pull pull, string? key, string? batch)
     {
-        ByteString[] keys = KeyVariants(key, "pull");
-        pull.Key = CompatibleKey(monitor, pull.Key, keys);
-
         // Version 0.5 made a second pull if the name of the batch was not in its usual form.
         pull.OldKeys.Add(Query.NormalizeName(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
-        pull.OldKeys.Add(keys);
+        pull.OldKeys.Add(KeyVariants(key, "pull"));
         pull.OldBatchKeys.Add(BatchKeys(batch)[..^1].Select(old => old.ToBytes()));
     }
-
-    /// <summary>The key in the form that all voters know.</summary>
-    public static ByteString CompatibleKey(ClusterMonitor monitor, ByteString key, IReadOnlyList<ByteString> old) =>
-        old.Count == 0 || monitor.Allows(LogProtocol.PlainKeys) ? key : old[0];
 
     private static UInt128[] NameVariants(string name, string original)
     {

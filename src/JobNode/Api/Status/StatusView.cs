@@ -34,7 +34,7 @@ internal sealed class StatusView(
     };
 
     /// <summary>Sums over all nodes, as the leader last reported them, or null if it never has.</summary>
-    public Totals? Totals => monitor.Report is { } report ? TotalsOf(report) : null;
+    public Totals? Totals => monitor.Report?.Totals;
 
     /// <summary>Includes all nodes, for which it asks the leader.</summary>
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
@@ -47,7 +47,7 @@ internal sealed class StatusView(
     {
         Member me = health.Describe();
         Report cluster = report ?? new Report { SecondsLeft = -1 };
-        Totals totals = TotalsOf(cluster);
+        Totals totals = cluster.Totals ?? new Totals();
         string? leader = discovery.Current;
         bool isCurrent = report is not null && leader is not null && !discovery.IsUnreachable(leader) && worker.NotReadyReason is null;
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
@@ -154,9 +154,6 @@ internal sealed class StatusView(
         ? (int)Math.Max(1, Math.Ceiling(nodes.Alive * Math.Min(
             iterations / nodes.FullRate / target.TotalSeconds, (double)jobs / nodes.Threads)))
         : 1;
-
-    /// <summary>Leaders of earlier versions send all nodes instead of the totals.</summary>
-    private static Totals TotalsOf(Report report) => report.Totals ?? report.Members.Sum();
 
     /// <summary>Whether this node cannot commit. If its leader cannot, it need not wait for commands of its own to find out.
     /// </summary>
