@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Net.Http.Json;
 using JobNode.Api;
-using JobNode.Membership;
 
 namespace JobNode.Bench;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using JobNode.Hashing;
-using JobNode.Membership;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using JobNode.Api;
-using JobNode.Membership;
 
 namespace JobNode.Bench;
 

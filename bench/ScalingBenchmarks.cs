@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using JobNode.Api;
-using JobNode.Membership;
 using JobNode.Settings;
 
 namespace JobNode.Bench;

@@ -5,7 +5,6 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Transport;

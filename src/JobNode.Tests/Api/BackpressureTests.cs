@@ -1,5 +1,4 @@
 using System.Net;
-using JobNode.Membership;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;

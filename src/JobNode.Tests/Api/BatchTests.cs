@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Hashing;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Api;
 

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
-using JobNode.Jobs;
 using JobNode.Settings;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

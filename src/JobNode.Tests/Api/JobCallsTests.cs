@@ -5,7 +5,6 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;

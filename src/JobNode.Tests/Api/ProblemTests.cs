@@ -1,10 +1,9 @@
 using System.Reflection;
 using System.Text;
 using JobNode.Api;
-using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Hosting;
-using JobNode.Transport;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -16,7 +15,7 @@ public sealed class ProblemTests
     public async Task A_problem_is_json_with_a_stable_type_readable_quotes_and_a_line_feed()
     {
         var http = new DefaultHttpContext();
-        http.Response.Headers[ClusterNetwork.NodeHeader] = "a:5000";
+        http.Response.Headers[ClusterHeaders.Node] = "a:5000";
         http.Response.Body = new MemoryStream();
         await Problems.TopInvalid("\"top\" is 0").ExecuteAsync(http);
 

@@ -3,7 +3,6 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Jobs;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Api;
 

@@ -6,7 +6,6 @@ using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Tests.Jobs;
-using JobNode.Transport;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
@@ -26,7 +25,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     {
         _discovery = node.Cluster.Get<LeaderDiscovery>(0);
         var clock = new EntryClock(new DebouncedClock(_time));
-        _waiters = new ResultWaiters(_jobs, _discovery, node.Cluster.Get<ClusterNetwork>(0), clock, _time);
+        _waiters = new ResultWaiters(_jobs, node.Cluster.Get<LeaderClient>(0), clock, _time);
     }
 
     [Fact]

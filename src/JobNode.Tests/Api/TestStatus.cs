@@ -1,5 +1,4 @@
 using JobNode.Api;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Api;
 

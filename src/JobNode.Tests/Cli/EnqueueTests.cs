@@ -1,5 +1,4 @@
 using System.Text.Json;
-using JobNode.Membership;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;

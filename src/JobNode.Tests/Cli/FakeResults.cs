@@ -1,5 +1,4 @@
 using System.Text.Json;
-using JobNode.Jobs;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Time.Testing;

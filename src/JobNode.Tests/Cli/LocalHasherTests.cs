@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using JobNode.Cli;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Cli;
 

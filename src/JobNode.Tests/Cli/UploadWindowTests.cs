@@ -1,5 +1,4 @@
 using JobNode.Cli;
-using JobNode.Membership;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;

@@ -87,7 +87,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         string[] wanted = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
         await UntilAsync(
-            () => nodes.All(node => Get<ClusterJoiner>(node).Voters.SequenceEqual(wanted)),
+            () => nodes.All(node => Get<ClusterJoiner>(node).VoterAddresses.SequenceEqual(wanted)),
             () => $"the voters are {string.Join(", ", wanted)}\n{Describe()}");
     }
 
@@ -228,8 +228,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         var log = Get<RaftLog>(node);
         return $"{_options[node].ClusterListen}: follows {Get<LeaderDiscovery>(node).Current} in term "
             + $"{log.Term}; log {log.LastIndex}, committed "
-            + $"{log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<ClusterJoiner>(node).Voters)}"
-            + $"{(Get<ClusterJoiner>(node).AwaitsAdmission ? ", awaits admission" : "")}; "
+            + $"{log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<ClusterJoiner>(node).VoterAddresses)}"
+            + $"{(Get<VoterSet>(node).IsEmpty ? ", awaits admission" : "")}; "
             + $"{string.Join(' ', Get<NodeHealth>(node).Warnings)} {log.Failure} "
             + NodeHost.FindFailure(NodeAt(node).App.Services);
     }

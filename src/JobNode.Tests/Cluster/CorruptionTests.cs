@@ -183,7 +183,7 @@ public sealed class CorruptionTests : IDisposable
         File.WriteAllBytes(folder.SavedVoters, written);
         folder.VerifyVoters();
         folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-        folder.PersistVoters();
+        folder.WriteVoters(written);
         folder.VerifyVoters();
         byte[] list = File.ReadAllBytes(folder.SavedVoters);
         for (int bit = 0; bit < 8 * written.Length; bit++)

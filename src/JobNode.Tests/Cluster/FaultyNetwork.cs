@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using JobNode.Hosting;
-using JobNode.Membership;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Cluster;
 

@@ -136,7 +136,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         // If that took seconds, the leader has taken the new node for the silent voter without its disk, and replaced it.
         await cluster.UntilWellAsync();
-        await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).Voters.Contains($"{old}") ? 3 : 1, 2);
+        await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).VoterAddresses.Contains($"{old}") ? 3 : 1, 2);
     }
 
     [Fact]

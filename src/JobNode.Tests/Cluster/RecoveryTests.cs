@@ -35,7 +35,7 @@ public sealed class RecoveryTests : IDisposable
 
         await Task.WhenAll(cluster.StartAsync(3), cluster.StartAsync(4));
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).Voters.Count == 5) == 4, "two more nodes vote");
+            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).VoterAddresses.Count == 5) == 4, "two more nodes vote");
         await cluster.StopAsync(leader);
         await cluster.EnqueueAsync(3);
         _mayEnd.Set();

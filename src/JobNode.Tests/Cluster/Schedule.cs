@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using JobNode.Api;
-using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
 
@@ -215,7 +214,7 @@ internal sealed class Schedule : IAsyncDisposable
         {
             if (IsHeads())
             {
-                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<ClusterJoiner>(node).AwaitsAdmission, "it is admitted");
+                await ClusterUnderTest.UntilAsync(() => !_cluster.Get<VoterSet>(node).IsEmpty, "it is admitted");
             }
 
             await Task.Delay(_random.Next(1 << _random.Next(10)));
@@ -252,8 +251,8 @@ internal sealed class Schedule : IAsyncDisposable
         await _cluster.UntilVotersAsync([.. _cluster.Running]);
         await ClusterUnderTest.UntilAsync(
             () => Task.FromResult(_cluster.Running.All(node =>
-                _cluster.Get<ClusterJoiner>(node).IsVoter
-                && _cluster.Get<RaftLog>(node).Voters.Order().SequenceEqual(_cluster.Get<RaftLog>(0).Voters.Order()))),
+                _cluster.Get<VoterSet>(node).IsVoter
+                && _cluster.Get<VoterSet>(node).Names.Order().SequenceEqual(_cluster.Get<VoterSet>(0).Names.Order()))),
             () => $"all nodes vote\n{_cluster.Describe()}");
     }
 

@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Api.Endpoints;
-using JobNode.Membership;
 using JobNode.Tests.Api;
 
 namespace JobNode.Tests.Cluster;

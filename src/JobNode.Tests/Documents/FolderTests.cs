@@ -5,34 +5,57 @@ namespace JobNode.Tests.Documents;
 
 public sealed partial class FolderTests
 {
-    /// <summary>As in ARCHITECTURE.md. Each folder may use those before it.</summary>
-    private static readonly string[] Folders = ["Jobs", "Hashing", "Settings", "Cluster", "Work", "Api", "Cli", "Hosting"];
+    /// <summary>The order in ARCHITECTURE.md. A folder may only depend on those before it.</summary>
+    private static readonly string[] Folders =
+    [
+        "Protocol", "Jobs", "Hashing", "Settings", "Runtime", "Storage", "Security", "Transport", "Raft", "Forwarding",
+        "Membership", "Health", "Scheduler", "Worker", "Api", "Cli", "Hosting",
+    ];
+
+    private static readonly string Root = Repository.PathOf("src/JobNode");
 
     [Fact]
-    public void Folders_use_only_those_below_them()
-    {
-        string root = Repository.PathOf("src/JobNode");
-        string[] wrong = [.. Folders.SelectMany((folder, i) => FilesIn(folder)
-            .SelectMany(file => Uses().Matches(File.ReadAllText(file))
-                .Where(use => Array.IndexOf(Folders, use.Groups["folder"].Value) > i)
-                .Select(use => $"{Path.GetRelativePath(root, file)} uses {use.Groups["folder"].Value}")))];
+    public void Folders_depend_only_on_earlier_ones() => Assert.Equal(
+        "",
+        string.Join('\n', Folders.SelectMany((folder, i) => FilesIn(folder).SelectMany(file => Usings().Matches(Read(file))
+            .Where(use => Array.IndexOf(Folders, use.Groups["folder"].Value) > i)
+            .Select(use => $"{file} uses {use.Groups["folder"].Value}")))));
 
-        Assert.Empty(wrong);
-        Assert.Equal(Folders.Append("Protocol").Order(), Directory.GetDirectories(root).Select(Path.GetFileName)
-            .Where(folder => folder is not ("bin" or "obj" or "Properties")).Order());
+    [Fact]
+    public void ARCHITECTURE_has_a_section_for_every_folder()
+    {
+        Assert.Equal(
+            Folders.Order(),
+            Directory.GetDirectories(Root).Select(Path.GetFileName).Except(["bin", "obj", "Properties"]).Order());
+        Assert.Equal(
+            Folders,
+            File.ReadLines(Repository.PathOf("ARCHITECTURE.md")).Where(line => line.StartsWith("### ", StringComparison.Ordinal))
+                .Select(line => line[4..]).Intersect(Folders));
     }
 
+    /// <summary>The three files in Storage only implement or read DotNext's log entries.</summary>
     [Fact]
-    public void Files_for_earlier_versions_begin_with_what_they_are_needed_for()
+    public void DotNext_is_used_from_one_folder() => Assert.Equal(
+        ["Storage/JournalEntry.cs", "Storage/Legacy/LegacyLog.cs", "Storage/SnapshotFile.cs"],
+        Folders.SelectMany(FilesIn)
+            .Where(file => !file.StartsWith("Raft/DotNext/", StringComparison.Ordinal) && Read(file).Contains("using DotNext.Net"))
+            .Order(StringComparer.Ordinal));
+
+    [Fact]
+    public void Legacy_files_say_which_versions_need_them()
     {
-        string[] files = [.. Folders.SelectMany(FilesIn).Where(file => file.Contains("/Earlier/"))];
+        string[] files = [.. Folders.SelectMany(FilesIn).Where(file => file.Contains("/Legacy/"))];
+
         Assert.NotEmpty(files);
-        Assert.All(files, file => Assert.Matches(@"^// Needed for .*\b0\.\d", File.ReadLines(file).First()));
+        Assert.All(files, file => Assert.Matches(@"^// Needed for .*\b0\.\d", Read(file)));
     }
 
-    private static string[] FilesIn(string folder) =>
-        Directory.GetFiles(Repository.PathOf($"src/JobNode/{folder}"), "*.cs", SearchOption.AllDirectories);
+    private static IEnumerable<string> FilesIn(string folder) =>
+        Directory.GetFiles(Path.Combine(Root, folder), "*.cs", SearchOption.AllDirectories)
+            .Select(path => Path.GetRelativePath(Root, path));
+
+    private static string Read(string file) => File.ReadAllText(Path.Combine(Root, file));
 
     [GeneratedRegex(@"^using JobNode\.(?<folder>\w+)[\w.]*;", RegexOptions.Multiline)]
-    private static partial Regex Uses();
+    private static partial Regex Usings();
 }

@@ -1,5 +1,4 @@
 using JobNode.Forwarding;
-using JobNode.Membership;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Forwarding;

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using JobNode.Hashing;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Hashing;
 

@@ -1,5 +1,4 @@
 using JobNode.Hashing;
-using JobNode.Membership;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

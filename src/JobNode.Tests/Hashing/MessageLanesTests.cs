@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Hashing;
-using JobNode.Membership;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using JobNode.Api.Status;
-using JobNode.Membership;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Api;

@@ -1,5 +1,4 @@
 using JobNode.Chaos.Checking;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Histories;
 

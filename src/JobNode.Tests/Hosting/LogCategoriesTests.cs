@@ -1,6 +1,5 @@
 using System.Reflection;
 using System.Text.RegularExpressions;
-using JobNode.Hosting;
 using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
 using JobNode.Settings;

@@ -1,6 +1,5 @@
 using System.Buffers;
 using JobNode.Hosting;
-using JobNode.Membership;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Hosting;

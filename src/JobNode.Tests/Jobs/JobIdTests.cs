@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 
 namespace JobNode.Tests.Jobs;
 

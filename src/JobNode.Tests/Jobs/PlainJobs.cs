@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;

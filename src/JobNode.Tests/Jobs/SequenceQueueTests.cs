@@ -1,4 +1,3 @@
-using JobNode.Jobs;
 using JobNode.Jobs.Collections;
 
 namespace JobNode.Tests.Jobs;

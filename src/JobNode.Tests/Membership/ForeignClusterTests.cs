@@ -1,10 +1,10 @@
 using Grpc.Core;
+using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Scheduler;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Transport;
@@ -38,7 +38,7 @@ public sealed class ForeignClusterTests
             "it has found the other cluster");
 
         Assert.False(cluster.Get<NodeLifetime>(1).WillArchiveLog);
-        Assert.False(cluster.Get<ClusterIdentity>(1).MayFollow);
+        Assert.False(cluster.Get<LeaderDiscovery>(1).MayFollow);
         await AssertRefusedAsync(cluster, from: 1, to: 0);
     }
 
@@ -63,7 +63,7 @@ public sealed class ForeignClusterTests
 
         await AssertRefusedAsync(cluster, from: 1, to: 0);
         Assert.NotNull(await cluster.Get<ClusterJoiner>(1).AdmitAsync(cluster.Get<RaftLog>(0).ClusterId, [], CancellationToken.None));
-        Assert.DoesNotContain(cluster.Get<SchedulerService>(0).Report?.Members ?? [], member => !member.IsVoter);
+        Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).ReadFullReport()?.Members ?? [], member => !member.IsVoter);
     }
 
     [Fact]
@@ -79,7 +79,8 @@ public sealed class ForeignClusterTests
         Assert.Equal((true, false), Judge(new() { VoterName = cluster.Get<DataDirectory>(0).VoterName!.ToString() }));
         Assert.Equal((false, false), Judge(new() { VoterName = "http://node-b/" }));
 
-        (bool IsOwn, bool IsForeign) Judge(GreetReply node) => (identity.IsOwn(node), identity.IsForeign(node));
+        (bool IsOwn, bool IsForeign) Judge(GreetReply node) =>
+            (cluster.Get<LeaderDiscovery>(0).IsOwn(node), identity.IsForeign(node));
     }
 
     private static async Task AssertRefusedAsync(ClusterUnderTest cluster, int from, int to)

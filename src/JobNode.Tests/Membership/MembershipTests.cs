@@ -5,6 +5,7 @@ using JobNode.Membership;
 using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -75,26 +76,26 @@ public sealed class MembershipTests
         int worker = await WaitForWorkerAsync(cluster);
         int leader = await cluster.WaitForLeaderAsync();
         RaftLog log = cluster.Get<RaftLog>(leader);
+        VoterSet voters = cluster.Get<VoterSet>(leader);
         await ClusterUnderTest.UntilAsync(
-            () => log.Voters.Count == 3 && cluster.Get<ClusterMonitor>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
+            () => voters.Count == 3 && cluster.Get<ClusterMonitor>(worker).Report?.Members.Count(member => member.IsVoter) == 3,
             "the node has heard of all voters");
         Assert.Empty(cluster.Get<IRaftCluster>(worker).Members);
 
         if (leaderVersion == "0.6")
         {
             string name = cluster.Get<DataDirectory>(worker).VoterName!.Authority;
-            await new LegacyAdmission(name, log.ClusterId)
-                .WaitAsync(cluster.Get<ClusterMonitor>(leader), TimeProvider.System, default);
+            await LegacyAdmission.SendAsync(cluster.Get<ClusterMonitor>(leader), name, log.ClusterId, TimeProvider.System, default);
         }
         else
         {
             Assert.Null(await cluster.Get<ClusterJoiner>(worker).AdmitAsync(
-                log.ClusterId, log.Voters.Select(voter => $"http://{voter}/"), default));
+                log.ClusterId, voters.Uris.Select(voter => voter.ToString()), default));
         }
 
         // Raft refuses to vote for others.
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<IRaftCluster>(worker).Members.Select(VoterName.Of).Order().SequenceEqual(log.Voters.Order()),
+            () => cluster.Get<IRaftCluster>(worker).Members.Select(MemberNames.NameOf).Order().SequenceEqual(voters.Names.Order()),
             "the node knows the voters");
     }
 
@@ -141,7 +142,7 @@ public sealed class MembershipTests
 
         // Long enough for an election.
         await Task.Delay(2000);
-        Assert.True(cluster.Get<ClusterJoiner>(2).AwaitsAdmission);
+        Assert.True(cluster.Get<VoterSet>(2).IsEmpty);
         ClusterStatus status = await cluster.StatusAsync(0);
         Assert.Equal(("noQuorum", "Stopped"), (status.Node.State, status.Verdict.Headline));
         Assert.Contains("a node without its data runs there now", status.Verdict.ToString(), StringComparison.Ordinal);
@@ -346,7 +347,7 @@ public sealed class MembershipTests
     {
         int[] workers = [];
         await ClusterUnderTest.UntilAsync(
-            () => (workers = [.. cluster.Running.Where(node => !cluster.Get<ClusterJoiner>(node).IsVoter)]).Length == 1,
+            () => (workers = [.. cluster.Running.Where(node => !cluster.Get<VoterSet>(node).IsVoter)]).Length == 1,
             "all but one are voters");
         return workers[0];
     }

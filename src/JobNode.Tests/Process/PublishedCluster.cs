@@ -3,7 +3,6 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Text.RegularExpressions;
 using JobNode.Api;
-using JobNode.Membership;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 

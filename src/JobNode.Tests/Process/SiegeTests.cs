@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
-using JobNode.Jobs;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 using Xunit.Abstractions;

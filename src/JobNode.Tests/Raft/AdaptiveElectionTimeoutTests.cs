@@ -1,8 +1,8 @@
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Health;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Tests.Cluster;
-using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
@@ -15,12 +15,11 @@ public sealed class AdaptiveElectionTimeoutTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        var pace = cluster.Get<AdaptiveElectionTimeout>(0);
-        await pace.StopAsync(default);
+        await cluster.Get<Watchdog>(0).StopAsync(default);
         Assert.InRange(ElectionMs(), RaftSettings.MinElectionMs, RaftSettings.MaxElectionMs);
         FollowFor(TimeSpan.FromMilliseconds(500));
         Assert.InRange(ElectionMs(), 2000, 4000);
-        Assert.Equal(4000, cluster.Get<ClusterNetwork>(0).MaxElectionMs);
+        Assert.Equal(4000, cluster.Get<AdaptiveElectionTimeout>(0).MaxMs);
         FollowFor(TimeSpan.FromMilliseconds(1));
         Assert.InRange(ElectionMs(), RaftSettings.MinElectionMs, RaftSettings.MaxElectionMs);
 
@@ -30,7 +29,7 @@ public sealed class AdaptiveElectionTimeoutTests
         {
             for (int step = 0; step < 10; step++)
             {
-                pace.Adapt(write);
+                cluster.Get<RaftNode>(0).AdaptElectionTimeout(write);
             }
         }
     }

@@ -1,6 +1,4 @@
-using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;

@@ -11,7 +11,7 @@ public sealed class CommitTrackerTests
 
     public CommitTrackerTests()
     {
-        _commitment = new CommitTracker(_entries) { Voters = ["a", "b", "c", "d", "e"] };
+        _commitment = new CommitTracker(_entries);
         _commitment.Open(snapshotIndex: 0, commitIndex: 0);
     }
 
@@ -91,7 +91,8 @@ public sealed class CommitTrackerTests
 
     private void Count(long term, params (string Voter, long Index)[] stored)
     {
-        _commitment.CountQuorum(term, "a", (_, voter) => stored.FirstOrDefault(other => other.Voter == voter).Index);
+        _commitment.CountQuorum(
+            term, ["a", "b", "c", "d", "e"], "a", (_, voter) => stored.FirstOrDefault(other => other.Voter == voter).Index);
         _commitment.Advance(syncedOffset: long.MaxValue);
     }
 }

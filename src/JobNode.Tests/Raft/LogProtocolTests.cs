@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net;
-using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -93,7 +92,7 @@ public sealed class LogProtocolTests
         async Task UntilProtocolsAreSavedAsync(int node)
         {
             await ClusterUnderTest.UntilAsync(
-                () => cluster.Get<RaftLog>(node).Voters.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
+                () => cluster.Get<VoterSet>(node).Names.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
                 "the protocols are known");
 
             // It runs after all earlier writes.

@@ -7,6 +7,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
@@ -20,9 +21,10 @@ internal sealed class LogUnderTest : IAsyncDisposable
     {
         (Folder, EntriesPerSnapshot) = (new DataDirectory(folder), entriesPerSnapshot);
         Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
-        Log = new RaftLog(Folder, bytesPerFile);
+        Voters = new VoterSet(Folder);
+        Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, TimeProvider.System);
         _applier = new LogApplier(Log, Jobs, new EntryClock(new DebouncedClock(TimeProvider.System)), TimeProvider.System);
-        _raft = new LogAdapter(Folder, Jobs, Log, _applier);
+        _raft = new LogAdapter(Folder, Jobs, Log, _applier, Voters);
     }
 
     public DataDirectory Folder { get; }
@@ -32,6 +34,8 @@ internal sealed class LogUnderTest : IAsyncDisposable
     public ReplicatedJobs Jobs { get; }
 
     public RaftLog Log { get; }
+
+    public VoterSet Voters { get; }
 
     /// <summary>Why a snapshot could not be written, or null.</summary>
     public Exception? SnapshotFailure { get; private set; }

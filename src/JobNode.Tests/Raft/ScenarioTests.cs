@@ -220,7 +220,7 @@ public sealed class ScenarioTests : IDisposable
                 () => (log.Jobs.Snapshot?.Index ?? 0) >= inSnapshot, $"there is a snapshot up to entry {inSnapshot}");
             if (log.Log.FindConfiguration(log.Log.AppliedIndex) is { } change)
             {
-                log.Log.Voters = [.. change.Content.ToArray().Select(voter => _voters.NameOf(voter))];
+                log.Voters.Replace(change.Content.ToArray().Select(voter => _voters.Logs[voter].Folder.VoterName!));
             }
         }
     }

@@ -3,6 +3,7 @@ using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Transport;
@@ -69,14 +70,14 @@ public sealed class SlowLinkTests
         var time = new FakeTimeProvider();
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
         using var voter = new Voter(() => counts ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
-        using var network = new ClusterNetwork(
-            "http", () => voter, cluster.Get<NodeAddress>(0), cluster.Get<RaftLog>(0), cluster.Get<AddressBook>(0), time);
+        using var network = new ClusterNetwork(() => voter, cluster.Get<NodeAddress>(0), cluster.Get<AddressBook>(0), time);
+        var watcher = new TransferWatcher(network, new AdaptiveElectionTimeout(), time);
 
         // The voter answers at once, so everything happens on the thread that advances the clock.
         await Task.Run(async () =>
         {
-            Task<bool> watch = network.WatchAsync(
-                cluster.Get<ClusterJoiner>(0).Name, new TaskCompletionSource().Task, bytes, CancellationToken.None);
+            Task<bool> watch = watcher.WatchAsync(
+                cluster.Get<VoterSet>(0).Self, new TaskCompletionSource().Task, bytes, CancellationToken.None);
             for (int second = 0; second < 1_000 && !watch.IsCompleted; second++)
             {
                 time.Advance(TimeSpan.FromSeconds(1));

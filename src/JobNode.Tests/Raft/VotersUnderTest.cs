@@ -22,8 +22,7 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
             await voters.AddAsync();
         }
 
-        string[] names = [.. Enumerable.Range(0, count).Select(voters.NameOf)];
-        voters.Logs.ForEach(log => log.Log.Voters = names);
+        voters.Logs.ForEach(log => log.Voters.Replace(voters.Logs.Select(voter => voter.Folder.VoterName!)));
         return voters;
     }
 

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Tests.Jobs;

@@ -1,5 +1,3 @@
-using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;

@@ -3,11 +3,11 @@ using System.Security.Cryptography;
 using System.Text;
 using Grpc.Core;
 using JobNode.Api;
-using JobNode.Health;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Storage;
 using JobNode.Tests.Api;
@@ -87,7 +87,7 @@ public sealed class SchedulerServiceTests
         int leader = await cluster.WaitForLeaderAsync();
         string address = cluster.OptionsOf(leader).ClusterListen.ToString();
 
-        cluster.Get<NodeHealth>(leader).IsDraining = true;
+        cluster.Get<NodeLifetime>(leader).IsDraining = true;
         await cluster.Get<LeadershipTransfer>(leader).StandByAsync();
         await cluster.Get<WorkerService>(leader).LeaveAsync(TimeSpan.FromSeconds(30));
         await cluster.StopAsync(leader);

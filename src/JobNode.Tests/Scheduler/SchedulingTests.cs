@@ -1,4 +1,3 @@
-using JobNode.Membership;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 

@@ -11,7 +11,7 @@ namespace JobNode.Tests.Scheduler;
 /// </summary>
 internal sealed class SimulatedNode(WorkerState worker)
 {
-    private static readonly double _slice = LocalRunQueue.Slice.TotalSeconds;
+    private static readonly double _slice = SchedulingPolicy.LaneSlice.TotalSeconds;
 
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Queue<Chain> _waiting = new();

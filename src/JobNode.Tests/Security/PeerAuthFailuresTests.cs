@@ -102,11 +102,10 @@ public sealed class PeerAuthFailuresTests : IDisposable
         (Certificates certificates, JoinToken token) = KeysOf(options);
         var peers = new PeerAuthenticator(token, certificates, TimeProvider.System);
         return new ClusterNetwork(
-            options.ClusterTls is null ? "http" : "https",
             () => _authFailures.CreateHandler(peers.CreateHandler(calls => calls)),
-            new NodeAddress("", "", "", []),
-            log: null!,
-            addresses: null!);
+            new NodeAddress("", "", "", []) { Scheme = options.ClusterTls is null ? "http" : "https" },
+            addresses: null!,
+            TimeProvider.System);
     }
 
     private (Certificates, JoinToken) KeysOf(NodeOptions options) => (

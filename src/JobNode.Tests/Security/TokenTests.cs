@@ -232,7 +232,7 @@ public sealed class TokenTests : IDisposable
         http.Request.Headers.Authorization = "Bearer the-token-of-the-shop";
         var options = new NodeOptions { DataDirectory = "", ApiTokenFile = file is null ? null : _file };
 
-        await new ApiTokens(options, new ClusterMonitor(), _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
+        await new ApiTokens(options, () => [], _time, _log.For<ApiTokens>()).CheckAsync(http, _ => Task.CompletedTask);
 
         Assert.Equal(name, Caller.Of(http).Name);
     }
@@ -258,8 +258,8 @@ public sealed class TokenTests : IDisposable
         }
 
         var options = new NodeOptions { DataDirectory = "", JoinTokenFile = hasJoinToken ? "token" : null };
-        var monitor = new ClusterMonitor { Nodes = [new NodeInfo(new Member { Address = node }, TimeSpan.Zero)] };
-        var tokens = new ApiTokens(options, monitor, _time, _log.For<ApiTokens>());
+        NodeInfo[] nodes = [new NodeInfo(new Member { Address = node }, TimeSpan.Zero)];
+        var tokens = new ApiTokens(options, () => nodes, _time, _log.For<ApiTokens>());
         await tokens.CheckAsync(http, _ => Task.CompletedTask);
         Assert.Equal(expected, http.Response.StatusCode);
     }
@@ -373,7 +373,7 @@ public sealed class TokenTests : IDisposable
 
     private Task<WebApplication> StartAsync(NodeOptions options) => LocalServer.StartAsync(app =>
     {
-        var tokens = new ApiTokens(options, new ClusterMonitor(), _time, _log.For<ApiTokens>());
+        var tokens = new ApiTokens(options, () => [], _time, _log.For<ApiTokens>());
         app.Use(tokens.CheckAsync);
         tokens.MapCaller(app);
         app.Use(new JoinToken(options, _authFailures, _time, _log.For<JoinToken>()).CheckAsync);

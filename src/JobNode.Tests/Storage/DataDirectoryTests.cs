@@ -73,9 +73,9 @@ public sealed class DataDirectoryTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
-        (string id, string voters) = (cluster.Get<DataDirectory>(2).NodeId, cluster.Get<DataDirectory>(2).Voters);
+        string id = cluster.Get<DataDirectory>(2).NodeId;
         await cluster.StopAsync(2);
-        File.WriteAllBytes(voters, new byte[bytes]);
+        File.WriteAllBytes(Path.Combine(cluster.OptionsOf(2).DataDirectory, "voters.working"), new byte[bytes]);
 
         await cluster.StartAsync(2);
 

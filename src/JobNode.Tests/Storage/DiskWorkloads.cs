@@ -1,3 +1,4 @@
+using System.Text;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -6,6 +7,7 @@ using JobNode.Api.Status;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
+using JobNode.Storage.Legacy;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
@@ -195,9 +197,7 @@ internal static class DiskWorkloads
             folder.WriteLogMarker();
             Note("log");
 
-            // As DotNext does for a lone voter.
-            File.WriteAllText(folder.Voters, $"the only voter is {VoterName.Of(folder.NodeId)}");
-            folder.Sync();
+            folder.WriteVoters(Encoding.UTF8.GetBytes($"the only voter is {VoterName.Of(folder.NodeId)}"));
             Note("voters");
 
             var history = new EventHistory(folder, TimeProvider.System, NullLogger<EventHistory>.Instance);
@@ -209,7 +209,7 @@ internal static class DiskWorkloads
             }
 
             // DotNext has begun to overwrite its list.
-            File.WriteAllText(folder.Voters, "");
+            File.WriteAllText(VoterStorage.CreateWorkingCopy(folder), "");
             return Task.CompletedTask;
 
             void Note(string name) => _files[name] = File.ReadAllBytes(Path.Combine(folder.Root, name));
@@ -223,7 +223,7 @@ internal static class DiskWorkloads
             Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(folder.Root, file.Key))));
             if (_files.ContainsKey("voters"))
             {
-                Assert.Equal($"the only voter is {VoterName.Of(folder.NodeId)}", File.ReadAllText(folder.Voters));
+                Assert.Equal($"the only voter is {VoterName.Of(folder.NodeId)}", File.ReadAllText(VoterStorage.CreateWorkingCopy(folder)));
             }
 
             return Task.CompletedTask;
@@ -332,7 +332,7 @@ internal static class DiskWorkloads
         public override async Task PrepareAsync(string root)
         {
             using var data = new DataDirectory(NodeIn(root));
-            await using var old = new WriteAheadLog(LogAdapter.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
+            await using var old = new WriteAheadLog(LegacyLog.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
             await old.InitializeAsync();
             await ((IPersistentState)old).AppendAsync(
                 new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(LogUnderTest.EntryOf(1), 3)]), 1, skipCommitted: true);

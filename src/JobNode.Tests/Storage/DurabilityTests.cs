@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
@@ -74,13 +75,12 @@ public sealed partial class DurabilityTests
         await cluster.UntilVotersAsync([.. cluster.Running]);
         await cluster.EnqueueAsync(0);
         int leader = await cluster.WaitForLeaderAsync();
-        byte[] voters = await File.ReadAllBytesAsync(cluster.Get<DataDirectory>(leader).Voters);
+        byte[] voters = await File.ReadAllBytesAsync(Path.Combine(cluster.OptionsOf(leader).DataDirectory, "voters.working"));
 
         await cluster.CrashAsync([.. cluster.Running]);
 
         await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory);
-        left.Folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-        Assert.Equal(voters, await File.ReadAllBytesAsync(left.Folder.Voters));
+        Assert.Equal(voters, await File.ReadAllBytesAsync(VoterStorage.CreateWorkingCopy(left.Folder)));
     }
 
     [Fact]

@@ -1,8 +1,8 @@
 using System.Security.Cryptography;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Scheduler;
 using JobNode.Tests.Jobs;
 using JobNode.Worker;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -16,7 +16,7 @@ public sealed class LocalRunQueueTests
     private const ulong Endless = 1UL << 50;
 
     private static readonly ChainKernel Kernel = ChainKernel.Create("avx2");
-    private static readonly int SliceTurns = (int)LocalRunQueue.Slice.TotalMilliseconds;
+    private static readonly int SliceTurns = (int)SchedulingPolicy.LaneSlice.TotalMilliseconds;
 
     private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];
 

@@ -14,7 +14,8 @@ namespace JobNode.Api;
 /// page of another site, but calls with the scope admin must come from this machine. The file can also give scopes to callers
 /// without a token, and then the same is true of web pages.
 /// </summary>
-internal sealed class ApiTokens(NodeOptions options, ClusterMonitor monitor, TimeProvider time, ILogger<ApiTokens> logger)
+internal sealed class ApiTokens(
+    NodeOptions options, Func<IEnumerable<NodeInfo>> listNodes, TimeProvider time, ILogger<ApiTokens> logger)
 {
     private const string Bearer = "Bearer ";
 
@@ -115,7 +116,7 @@ internal sealed class ApiTokens(NodeOptions options, ClusterMonitor monitor, Tim
     /// <summary>Whether a node of this cluster has this address. Only the leader knows.</summary>
     private async Task<bool> IsNodeAddressAsync(IPAddress? remote)
     {
-        foreach (NodeInfo node in monitor.Nodes)
+        foreach (NodeInfo node in listNodes())
         {
             try
             {

@@ -1,13 +1,19 @@
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Runtime;
 using JobNode.Settings;
 
 namespace JobNode.Api;
 
 /// <summary>Refuses new jobs while the cluster has no room for them, before reading their bodies.</summary>
 internal sealed class Backpressure(
-    NodeOptions options, ClusterJoiner joiner, NodeHealth health, ClusterMonitor monitor, TimeProvider time)
+    NodeOptions options,
+    NodeLifetime lifetime,
+    ClusterJoiner joiner,
+    NodeHealth health,
+    ClusterMonitor monitor,
+    TimeProvider time)
 {
     /// <summary>The timestamp of one second after the last single job.</summary>
     private long _singleJobsUntil = long.MinValue;
@@ -32,7 +38,7 @@ internal sealed class Backpressure(
     /// <summary>Returns the answer to new jobs, or null if they are accepted.</summary>
     public Problem? FindRejection()
     {
-        if (health.IsDraining)
+        if (lifetime.IsDraining)
         {
             return Problems.Stopping();
         }

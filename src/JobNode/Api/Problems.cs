@@ -2,8 +2,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using JobNode.Jobs;
-using JobNode.Storage;
-using JobNode.Transport;
+using JobNode.Protocol;
 
 namespace JobNode.Api;
 
@@ -35,12 +34,12 @@ internal sealed class Problem(string name, int status, string title, string deta
     /// <summary>The body, on one line.</summary>
     public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
         new ProblemView(
-            $"/problems/{name}", title, status, detail, response.Headers[ClusterNetwork.NodeHeader].ToString()),
+            $"/problems/{name}", title, status, detail, response.Headers[ClusterHeaders.Node].ToString()),
         Json.ProblemView);
 
     public async Task ExecuteAsync(HttpContext httpContext)
     {
-        LogMetrics.Refused.AddOrUpdate(name, 1, (_, count) => count + 1);
+        RequestMetrics.Rejected.AddOrUpdate(name, 1, (_, count) => count + 1);
         HttpResponse response = httpContext.Response;
         byte[] body = Encoding.UTF8.GetBytes(ToJson(response) + "\n");
         response.StatusCode = status;

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Hashing;
-using JobNode.Membership;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

@@ -5,8 +5,6 @@ using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Runtime.InteropServices;
 using JobNode.Cli.Legacy;
-using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

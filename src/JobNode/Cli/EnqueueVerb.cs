@@ -8,7 +8,6 @@ using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Settings;
 using Spectre.Console;
 

@@ -1,5 +1,3 @@
-using JobNode.Jobs;
-using JobNode.Membership;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 

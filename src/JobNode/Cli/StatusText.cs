@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Jobs;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;

@@ -2,7 +2,6 @@ using System.Threading.Channels;
 using Grpc.Core;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Transport;
 
 namespace JobNode.Forwarding;
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using DotNext.Net.Cluster.Consensus.Raft;
 using Grpc.Core;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -14,8 +13,10 @@ namespace JobNode.Forwarding;
 /// <summary>Finds the leader. Voters know it from raft, and other nodes ask them. It is never that of another
 /// cluster.</summary>
 internal sealed class LeaderDiscovery(
-    IRaftCluster raft,
-    RaftNode leadership,
+    RaftNode raft,
+    RaftLog log,
+    VoterSet voters,
+    ReplicatedJobs jobs,
     ClusterNetwork network,
     AddressBook addresses,
     DataDirectory directory,
@@ -27,9 +28,6 @@ internal sealed class LeaderDiscovery(
     TimeProvider time,
     IHostApplicationLifetime node)
 {
-    /// <summary>Raft sends messages all the time, and waits for an answer as long as two elections take.</summary>
-    private const int QuorumTimeoutElections = 4;
-
     /// <summary>Raft reports a dead leader until the next election, so it is ignored for this long, while others are
     /// asked.</summary>
     private static readonly TimeSpan SuspicionTime = TimeSpan.FromMilliseconds(200);
@@ -42,6 +40,7 @@ internal sealed class LeaderDiscovery(
     private readonly Lock _lock = new();
     private volatile string? _discovered;
     private volatile string? _suspected;
+    private volatile bool _hasReport;
     private long _suspectedAt;
     private Task<string>? _search;
 
@@ -51,8 +50,8 @@ internal sealed class LeaderDiscovery(
         get
         {
             // While raft waits for a hung disk, it handles no messages, and would name the same leader for ever.
-            string? leader = raft.Leader is { } known && (known.IsRemote ? !stalls.IsDiskHung : HasQuorum)
-                ? addresses.Find(VoterName.Of(known))
+            string? leader = raft.Leader is { } known && (known == voters.Self ? raft.HasQuorum : !stalls.IsDiskHung)
+                ? addresses.Find(known)
                 : _discovered;
             return leader == _suspected && time.GetElapsedTime(Interlocked.Read(ref _suspectedAt)) < SuspicionTime ? null : leader;
         }
@@ -60,10 +59,19 @@ internal sealed class LeaderDiscovery(
 
     public bool IsSelf => Current == self.Cluster;
 
-    /// <summary>Whether this node can still lead if raft names it as the leader. Raft does so until the next election, and does
-    /// not look for a majority while it sends a snapshot.</summary>
-    private bool HasQuorum => !leadership.LeadershipToken.IsCancellationRequested
-        && network.HearsMajority(TimeSpan.FromMilliseconds(QuorumTimeoutElections * network.MaxElectionMs));
+    /// <summary>Whether another node can be this one's leader. Not so for a sole voter, nor for a restored or recovered node,
+    /// which is about to become one. While the log is loading, only the address book can tell.</summary>
+    public bool MayFollow => !log.IsOpen ? addresses.IsVoter(voters.Self)
+        : voters.IsEmpty ? jobs.Snapshot is not { Term: 0 }
+        : !voters.IsSoleVoter;
+
+    /// <summary>Whether this node may still join any cluster that its <c>--peers</c> lead to.</summary>
+    private bool IsUnbound => log.IsOpen && identity.Id.Length == 0 && voters.IsEmpty && !_hasReport;
+
+    /// <summary>Whether a node is known to belong to this cluster. Some are known neither to be that nor to be foreign.</summary>
+    public bool IsOwn(GreetReply peer) => identity.Id.Length > 0 && ClusterIdentity.IdOf(peer) is { Length: > 0 } id
+        ? id == identity.Id
+        : addresses.IsVoter(VoterName.Of(peer.VoterName, peer.Address));
 
     /// <summary>Whether the node did not answer when it was last called.</summary>
     public bool IsUnreachable(string address) => _unreachable.ContainsKey(address);
@@ -71,6 +79,7 @@ internal sealed class LeaderDiscovery(
     /// <summary>Call this with each report of the leader.</summary>
     public void OnReport(string leader)
     {
+        _hasReport = true;
         _unreachable.TryRemove(leader, out _);
         if (stalls.IsDiskHung && leader != self.Cluster)
         {
@@ -114,7 +123,7 @@ internal sealed class LeaderDiscovery(
                 return leader;
             }
 
-            if ((probedAt is null || time.GetElapsedTime(probedAt.Value) > ProbeInterval) && identity.MayFollow)
+            if ((probedAt is null || time.GetElapsedTime(probedAt.Value) > ProbeInterval) && MayFollow)
             {
                 // Does not wait for the answers, because one may take a second, and raft may know the leader earlier.
                 probedAt = time.GetTimestamp();
@@ -139,8 +148,8 @@ internal sealed class LeaderDiscovery(
                 continue;
             }
 
-            hasOwnReplied |= identity.IsOwn(reply);
-            if (identity.IsOwn(reply) || !knowsVoters)
+            hasOwnReplied |= IsOwn(reply);
+            if (IsOwn(reply) || !knowsVoters)
             {
                 if (await TryFollowAsync(reply, token))
                 {
@@ -153,7 +162,7 @@ internal sealed class LeaderDiscovery(
             }
         }
 
-        foreach (GreetReply reply in unverified.Where(_ => !hasOwnReplied && identity.IsUnbound))
+        foreach (GreetReply reply in unverified.Where(_ => !hasOwnReplied && IsUnbound))
         {
             await TryFollowAsync(reply, token);
         }
@@ -171,7 +180,18 @@ internal sealed class LeaderDiscovery(
         // alone may name the leader of the cluster that it should join.
         GreetReply? leader = source.Leader == source.Address ? source : await GreetAsync(source.Leader, token);
         GreetReply? witness = leader ?? (source.IsAlone || Current is not null ? null : source);
-        if (witness?.Leader != source.Leader || !identity.MayFollow || !identity.Adopt(witness))
+        if (witness?.Leader != source.Leader || !MayFollow)
+        {
+            return false;
+        }
+
+        // Until the log is open, it may hold another cluster ID.
+        if (log.IsOpen)
+        {
+            identity.Adopt(witness);
+        }
+
+        if (identity.IsForeign(witness))
         {
             return false;
         }
@@ -217,8 +237,8 @@ internal sealed class LeaderDiscovery(
 
     private IEnumerable<string> OtherAddresses()
     {
-        string[] voters = [.. addresses.VoterAddresses.Where(address => address != self.Cluster)];
-        bool isCutOff = Current is null && voters.All(IsUnreachable);
-        return voters.Union(self.Peers.Where(peer => peer != self.Cluster && (isCutOff || !addresses.IsRetired(peer))));
+        string[] known = [.. addresses.VoterAddresses.Where(address => address != self.Cluster)];
+        bool isCutOff = Current is null && known.All(IsUnreachable);
+        return known.Union(self.Peers.Where(peer => peer != self.Cluster && (isCutOff || !addresses.IsRetired(peer))));
     }
 }

@@ -1,4 +1,3 @@
-using System.Reflection;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -18,7 +17,8 @@ internal sealed partial class NodeHealth(
     ReplicatedJobs jobs,
     ClusterJoiner joiner,
     PeerAuthFailures authFailures,
-    WarningSource findExpiry,
+    VoterSet voters,
+    Certificates certificates,
     DataDirectory directory,
     NodeAddress self,
     NodeOptions options,
@@ -46,19 +46,7 @@ internal sealed partial class NodeHealth(
     private readonly long _maxMemory =
         options.MaxMemoryBytes ?? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 5 * 4;
 
-    /// <summary>A disk that needs longer for a write is slow.</summary>
-    public static TimeSpan SlowWriteLatency { get; } = TimeSpan.FromMilliseconds(100);
-
-    public static string Version { get; } = typeof(NodeHealth).Assembly
-        .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion.Split('+')[0];
-
     public int Threads { get; } = options.Threads ?? Environment.ProcessorCount;
-
-    /// <summary>Whether this node is handing over its work and about to stop.</summary>
-    public bool IsDraining { get; set; }
-
-    /// <summary>Whether this node wants to give up its vote.</summary>
-    public bool IsLeaving { get; set; }
 
     /// <summary>Whether the disk has less free space than <c>--min-free-disk</c>.</summary>
     public bool IsDiskLow { get; private set; }
@@ -90,24 +78,24 @@ internal sealed partial class NodeHealth(
             stalls.CannotCommit && discovery.Current is not null ? CannotCommit : null,
             !IsDiskLow ? null
                 : $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. Free some space: "
-                    + (joiner.IsVoter ? "new jobs are refused while most voters are short of it."
+                    + (voters.IsVoter ? "new jobs are refused while most voters are short of it."
                         : "this node cannot replace a voter until then."),
 
             // With a number that changes each second, it would never persist, and so not reach the log.
             !IsDiskSlow ? null
                 : $"The disk of {directory.Root} needs more than "
-                    + $"{Math.Floor(stalls.WriteLatency / SlowWriteLatency) * SlowWriteLatency.TotalMilliseconds} ms for a write, and new jobs "
+                    + $"{Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds} ms for a write, and new jobs "
                     + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
             !IsMemoryLow ? null
                 : $"jobnode is using more than {_maxMemory >> 20} MiB of memory, so "
-                    + (joiner.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
+                    + (voters.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
                         : "this node refuses new jobs. Send them to another one, or use a larger machine."),
             !IsCpuLow ? null
                 : "Other programs leave jobnode little CPU time, so jobs are slow here, or go to other nodes. Stop those "
                     + "programs, or give jobnode cores of its own.",
             _legacyDataWarning,
         }.OfType<string>(),
-        .. findExpiry(),
+        .. certificates.Warnings,
     ];
 
     /// <summary>Without the memory that new jobs take first: what the collector holds but cannot return to the system, and free
@@ -122,13 +110,13 @@ internal sealed partial class NodeHealth(
         Address = self.Cluster,
         ApiAddress = self.Api,
         Zone = options.Zone,
-        Version = Version,
+        Version = BuildInfo.Version,
         Threads = (uint)Threads,
         ComputeOnly = options.ComputeOnly,
-        IsVoter = joiner.IsVoter,
-        AwaitsAdmission = joiner.AwaitsAdmission,
-        Draining = IsDraining,
-        IsLeaving = IsLeaving,
+        IsVoter = voters.IsVoter,
+        AwaitsAdmission = voters.IsEmpty,
+        Draining = lifetime.IsDraining,
+        IsLeaving = lifetime.IsLeaving,
         DiskLow = IsDiskLow,
         MemoryLow = IsMemoryLow,
         IsStalled = stalls.CannotCommit || stalls.IsDiskHung,
@@ -139,7 +127,7 @@ internal sealed partial class NodeHealth(
         Failure = lifetime.Failure ?? "",
         Warnings = { Warnings },
         AuthFailures = { authFailures.Current },
-        StateDigests = { joiner.IsVoter ? jobs.RecentDigests() : [] },
+        StateDigests = { voters.IsVoter ? jobs.RecentDigests() : [] },
     };
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -168,7 +156,7 @@ internal sealed partial class NodeHealth(
                 measuring = DedicatedThread.RunAsync(MeasureFreeSpace);
             }
 
-            slowSamples = joiner.IsVoter && stalls.WriteLatency > SlowWriteLatency ? slowSamples + 1 : 0;
+            slowSamples = voters.IsVoter && stalls.WriteLatency > Journal.SlowWriteLatency ? slowSamples + 1 : 0;
             IsDiskSlow = slowSamples >= SamplesBeforeSlow;
             TimeSpan used = Environment.CpuUsage.TotalTime - cpuTime;
             cpuTime += used;
@@ -197,6 +185,3 @@ internal sealed partial class NodeHealth(
     [LoggerMessage(1, LogLevel.Warning, "{Warning}", EventName = "LogWarning")]
     private static partial void LogWarning(ILogger logger, string warning);
 }
-
-/// <summary>Says which of this node's certificates expire soon, and what to do.</summary>
-internal delegate IEnumerable<string> WarningSource();

@@ -1,8 +1,8 @@
-using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Storage;
 
 namespace JobNode.Health;
@@ -13,7 +13,8 @@ namespace JobNode.Health;
 /// </summary>
 /// <remarks>Stalls are counted in ticks, so that a process that was suspended does not blame its disk or its leader.</remarks>
 internal sealed partial class Watchdog(
-    IRaftCluster raft,
+    RaftNode raft,
+    VoterSet voters,
     RaftLog log,
     StallTracker stalls,
     CommandRouter router,
@@ -42,6 +43,7 @@ internal sealed partial class Watchdog(
             if (log is { IsOpen: true, Failure: null })
             {
                 await WatchDiskAsync();
+                AdaptElectionTimeout();
                 await WatchCommandsAsync(stoppingToken);
                 await WatchLeadershipAsync();
             }
@@ -52,7 +54,7 @@ internal sealed partial class Watchdog(
     {
         // The log's write time grows as long as a write is running, be it of entries or of a vote.
         TimeSpan writeLatency = log.WriteLatency;
-        bool isGrowing = writeLatency > _lastWriteLatency && writeLatency > NodeHealth.SlowWriteLatency;
+        bool isGrowing = writeLatency > _lastWriteLatency && writeLatency > Journal.SlowWriteLatency;
         _lastWriteLatency = writeLatency;
         stalls.WriteLatency = isGrowing ? stalls.WriteLatency : writeLatency;
         stalls.DiskStall = isGrowing || !_syncing.IsCompleted ? stalls.DiskStall + TickInterval : TimeSpan.Zero;
@@ -61,6 +63,14 @@ internal sealed partial class Watchdog(
             await _syncing;
             _syncing = SyncAsync();
         }
+    }
+
+    /// <summary>Follows the slowest disk of the voters. On an idle cluster, the probes keep the latencies current.</summary>
+    private void AdaptElectionTimeout()
+    {
+        double slowest = monitor.Report?.Members.Where(member => !member.IsUnreachable)
+            .Max(member => (double?)member.WriteSeconds) ?? 0;
+        raft.AdaptElectionTimeout(TimeSpan.FromSeconds(Math.Max(slowest, stalls.WriteLatency.TotalSeconds)));
     }
 
     private async Task WatchCommandsAsync(CancellationToken token)
@@ -93,7 +103,7 @@ internal sealed partial class Watchdog(
         string? reason = stalls.IsDiskHung ? "its disk does not complete writes"
             : _applyStall >= stalls.Timeout ? "it does not execute the commands that are waiting"
             : null;
-        if (reason is not null && raft.Leader is { IsRemote: false } && log.Voters.Count > 1 && _steppingDown.IsCompleted)
+        if (reason is not null && raft.Leader == voters.Self && voters.Count > 1 && _steppingDown.IsCompleted)
         {
             await _steppingDown;
             LogSteppingDown(logger, reason);

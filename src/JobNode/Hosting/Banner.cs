@@ -1,5 +1,6 @@
 using JobNode.Hashing;
 using JobNode.Health;
+using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Transport;
 
@@ -21,7 +22,7 @@ internal static class Banner
         string[] others = [.. self.Peers.Where(peer => peer != self.Cluster)];
         int threads = node.GetRequiredService<NodeHealth>().Threads;
         string text = $"""
-            jobnode {NodeHealth.Version} is running
+            jobnode {BuildInfo.Version} is running
 
               page and API  {scheme}://{self.Api}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}

@@ -11,24 +11,20 @@ namespace JobNode.Hosting;
 /// Keeps one client from using up all connections to a port: an address may have a quarter of them. A connection above the
 /// limit is accepted for a few seconds, to check the node's health or to get an error that says what to do.
 /// </summary>
-internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logger)
+internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<ConnectionLimits> logger)
 {
     private const int MaxOverflow = 64;
     private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
     private static readonly object OverflowKey = new();
 
     private readonly int _max = max ?? (int)Math.Min(4096, ProcessEnvironment.LimitOf("Max open files") / 3);
-    private readonly RejectionLog _rejections = new(logger);
+    private readonly RejectionLog _rejections = new(logger, time);
     private readonly Lock _lock = new();
     private readonly Dictionary<IPAddress, int> _byAddress = [];
     private readonly List<ConnectionContext> _overflow = [];
     private int _count;
 
-    public void UseOn(ListenOptions port)
-    {
-        var time = port.ApplicationServices.GetRequiredService<TimeProvider>();
-        port.Use(next => connection => ServeAsync(connection, next, time));
-    }
+    public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
 
     /// <summary>Middleware: a connection above the limit serves a single call, and only health checks.</summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
@@ -44,7 +40,7 @@ internal sealed class ConnectionLimits(int? max, ILogger<ConnectionLimits> logge
             : Problems.TooManyConnections().ExecuteAsync(http);
     }
 
-    private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next, TimeProvider time)
+    private async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         IPAddress address = (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
         bool isOverflow = false;

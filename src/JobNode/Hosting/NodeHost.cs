@@ -1,8 +1,8 @@
 using DotNext.IO.Log;
 using JobNode.Forwarding;
 using JobNode.Hashing;
-using JobNode.Health;
 using JobNode.Membership;
+using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -168,20 +168,20 @@ internal static partial class NodeHost
         var time = node.GetRequiredService<TimeProvider>();
         long startedAt = time.GetTimestamp();
         using var timeout = new CancellationTokenSource(DrainTimeout, time);
-        var health = node.GetRequiredService<NodeHealth>();
-        var joiner = node.GetRequiredService<ClusterJoiner>();
+        var lifetime = node.GetRequiredService<NodeLifetime>();
+        var voters = node.GetRequiredService<VoterSet>();
         var discovery = node.GetRequiredService<LeaderDiscovery>();
         var worker = node.GetRequiredService<WorkerService>();
         var monitor = node.GetRequiredService<ClusterMonitor>();
-        health.IsDraining = true;
-        if (joiner is { IsVoter: true, Voters.Count: > 1 })
+        lifetime.IsDraining = true;
+        if (voters is { IsVoter: true, Count: > 1 })
         {
             await node.GetRequiredService<LeadershipTransfer>().StandByAsync();
             await WaitAsync(() => discovery.Current is not null && !discovery.IsSelf, time, timeout.Token);
 
             // With two voters, the other one can continue only as the sole voter.
-            health.IsLeaving |= joiner.Voters.Count == 2;
-            if (health.IsLeaving)
+            lifetime.IsLeaving |= voters.Count == 2;
+            if (lifetime.IsLeaving)
             {
                 string self = node.GetRequiredService<NodeAddress>().Cluster;
                 await WaitAsync(

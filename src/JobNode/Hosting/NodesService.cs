@@ -17,6 +17,7 @@ internal sealed class NodesService(
     RaftNode leadership,
     Proposer proposer,
     ClusterJoiner joiner,
+    ClusterMonitor monitor,
     SchedulerService scheduler,
     LeadershipTransfer transfer,
     EventHistory history,
@@ -67,7 +68,7 @@ internal sealed class NodesService(
     }
 
     public override Task<Report> ReadReport(ReportRequest request, ServerCallContext context) => Task.FromResult(
-        scheduler.Report ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
+        monitor.ReadFullReport() ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
 
     public override Task<EventHistoryData> ShareLogbook(EventHistoryData request, ServerCallContext context)
     {

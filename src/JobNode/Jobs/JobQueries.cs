@@ -1,4 +1,3 @@
-using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

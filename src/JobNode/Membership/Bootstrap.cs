@@ -1,4 +1,3 @@
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Security;

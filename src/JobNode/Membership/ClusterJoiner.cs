@@ -1,13 +1,11 @@
-using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using JobNode.Forwarding;
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
-using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Membership;
 
@@ -17,7 +15,8 @@ namespace JobNode.Membership;
 /// in its cluster, wherever it and the others are now.
 /// </summary>
 internal sealed partial class ClusterJoiner(
-    IClusterConfigurationStorage<UriEndPoint> voters,
+    VoterSet voters,
+    VoterStorage voterStorage,
     RaftLog log,
     ReplicatedJobs jobs,
     LeaderDiscovery discovery,
@@ -37,9 +36,6 @@ internal sealed partial class ClusterJoiner(
     /// <summary>Only while a cluster is being formed: after a blackout, hundreds of workers may ask the same voters.</summary>
     private static readonly TimeSpan BootstrapPollInterval = TimeSpan.FromMilliseconds(100);
 
-    private volatile IReadOnlyList<string> _voters = [];
-    private volatile bool _isAdmitted;
-
     /// <summary>Whether this node, if it ran alone, has asked its peers. Until then, it may be about to give up its cluster, and
     /// no worker should be bound to that.</summary>
     private volatile bool _hasProbedPeers = self.Peers.All(peer => peer == self.Cluster);
@@ -55,23 +51,13 @@ internal sealed partial class ClusterJoiner(
         "This node is still reading its jobs from disk, which takes a minute for ten million.";
 
     /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
-    public IReadOnlyList<string> Voters => [.. _voters.Select(addresses.AddressOf).Order()];
-
-    public bool IsVoter => _voters.Contains(Name);
+    public IReadOnlyList<string> VoterAddresses => [.. voters.Names.Select(addresses.AddressOf).Order()];
 
     /// <summary>Whether another node was heard at the address of a voter.</summary>
-    public bool IsReplaced(string voter) => _voters.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
-
-    /// <summary>
-    /// An empty node takes no part in raft until the leader admits it. It may be a voter that lost its disk, and with it the
-    /// memory of its votes and acknowledgements.
-    /// </summary>
-    public bool AwaitsAdmission => _voters.Count == 0 && !_isAdmitted;
-
-    public string Name => directory.VoterName!.Authority;
+    public bool IsReplaced(string voter) => voters.Names.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
 
     /// <summary>Whether <c>jobnode restore</c> or <c>recover</c> made the directory, and this node has not run since.</summary>
-    private bool IsRestored => _voters.Count == 0 && jobs.Snapshot is { Term: 0 };
+    private bool IsRestored => voters.IsEmpty && jobs.Snapshot is { Term: 0 };
 
     /// <summary>Lets this node take part in raft, because it is about to become a voter. The log may not contain the others yet,
     /// and raft refuses to vote for strangers. If the leader stepped down right after it gave this node a vote, they might need
@@ -89,26 +75,28 @@ internal sealed partial class ClusterJoiner(
             return "it belongs to another cluster";
         }
 
-        if (AwaitsAdmission)
+        if (voters.IsEmpty)
         {
             log.SetClusterId(clusterId);
-            await SaveVotersAsync(others.Select(name => new Uri(name)), token);
-            _isAdmitted = true;
+            await voterStorage.SeedAsync(others.Select(name => new Uri(name)), token);
         }
 
         return null;
     }
 
-    /// <summary>Whether this node may answer a raft message. It may be for a voter that was at this address before. Data of
-    /// different clusters must not mix either, although the log entries may have the same numbers.</summary>
-    /// <param name="name">The voter that the message is for; empty if the sender is of version 0.3 or older.</param>
-    /// <param name="clusterId">The cluster that the sender belongs to; empty if unknown.</param>
-    public bool Accepts(string name, string clusterId) =>
-        log.IsOpen
-        && !AwaitsAdmission
-        && !(IsVoter && _voters.Count == 1)
-        && (name.Length == 0 ? Name == self.Cluster : Name == name)
-        && (clusterId.Length == 0 || log.ClusterId.Length == 0 || clusterId == log.ClusterId);
+    /// <summary>Handles a leader's notice that this voter was removed: archives the log, and restarts as a new node. Up to
+    /// version 0.9, a leader of another cluster sends that notice, too, so its cluster is verified first.</summary>
+    public async Task RejoinAsync(string leader, CancellationToken token)
+    {
+        if (discovery.MayFollow && await discovery.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
+        {
+            lifetime.Restart("the cluster removed this voter while it was away, so it rejoins as a new one", archiveLog: true);
+        }
+
+        async Task<bool> IsOwnAsync(GreetReply node) => discovery.IsOwn(node)
+            || (!identity.IsForeign(node) && (await Task.WhenAll(discovery.GreetOthers(token)))
+                .Any(other => other?.Leader == leader && discovery.IsOwn(other)));
+    }
 
     public async Task<GreetReply> HandleGreetAsync(GreetRequest request)
     {
@@ -120,7 +108,7 @@ internal sealed partial class ClusterJoiner(
             addresses.Learn(name, request.Address);
         }
 
-        bool isAlone = IsVoter && _voters.Count == 1;
+        bool isAlone = voters.IsSoleVoter;
         string? leader = isAlone && !_hasProbedPeers ? null : _leaderToJoin ?? discovery.Current;
         return new GreetReply
         {
@@ -130,24 +118,13 @@ internal sealed partial class ClusterJoiner(
             Peers = { self.Peers },
             BootstrapPeers = { bootstrap.Peers },
             BootstrapIds = { directory.BootstrapIds },
-            IsMember = _voters.Count > 0 || !log.IsOpen || IsRestored,
+            IsMember = !voters.IsEmpty || !log.IsOpen || IsRestored,
             IsAlone = isAlone,
             ClusterId = identity.Id,
             Leader = leader == request.Address ? "" : leader ?? "",
             NotReadyReason = NotReadyReason ?? "",
             Duplicate = duplicate ?? "",
         };
-    }
-
-    public override async Task StartAsync(CancellationToken cancellationToken)
-    {
-        voters.ConfigurationChanged += (configuration, _) =>
-        {
-            NoteVoters(configuration);
-            return ValueTask.CompletedTask;
-        };
-        NoteVoters(await voters.LoadConfigurationAsync(cancellationToken));
-        await base.StartAsync(cancellationToken);
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -172,7 +149,7 @@ internal sealed partial class ClusterJoiner(
 
     private async Task JoinAsync(string[] others, CancellationToken token)
     {
-        if (others.Length == 0 || _voters.Count > 1)
+        if (others.Length == 0 || voters.Count > 1)
         {
             return;
         }
@@ -182,7 +159,7 @@ internal sealed partial class ClusterJoiner(
             await BootstrapAsync([directory.NodeId], token);
         }
 
-        if (IsVoter)
+        if (voters.IsVoter)
         {
             await JoinFromSingleNodeAsync(others, token);
         }
@@ -215,7 +192,7 @@ internal sealed partial class ClusterJoiner(
     {
         for (; ; await Task.Delay(PollInterval, time, token))
         {
-            if (discovery.Current is not null || !IsVoter || _voters.Count == 1)
+            if (discovery.Current is not null || !voters.IsVoter || voters.Count == 1)
             {
                 NotReadyReason = null;
                 continue;
@@ -223,12 +200,12 @@ internal sealed partial class ClusterJoiner(
 
             GreetReply[] replies = [.. (await Task.WhenAll(discovery.GreetOthers(token))).OfType<GreetReply>()
                 .DistinctBy(reply => reply.Node)];
-            int quorum = (_voters.Count / 2) + 1;
+            int quorum = (voters.Count / 2) + 1;
             int empty = replies.Count(reply => !reply.IsMember && reply.Leader.Length == 0);
-            bool isLost = empty > 0 && _voters.Count - empty < quorum
-                && replies.Count(reply => _voters.Contains(VoterName.Of(reply.VoterName, reply.Address))) + 1 < quorum;
+            bool isLost = empty > 0 && voters.Count - empty < quorum
+                && replies.Count(reply => voters.Contains(VoterName.Of(reply.VoterName, reply.Address))) + 1 < quorum;
             NotReadyReason = !isLost ? null
-                : $"{empty} of {_voters.Count} voters came back without their data, so the cluster cannot go on by itself. This "
+                : $"{empty} of {voters.Count} voters came back without their data, so the cluster cannot go on by itself. This "
                     + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
                     + $"{directory.Root}', and start it again. The others will then join it.";
         }
@@ -244,7 +221,7 @@ internal sealed partial class ClusterJoiner(
         }
 
         // Others may join this node. But if they hold jobs as well, somebody must decide which jobs to keep.
-        for (; _voters.Count == 1; await Task.Delay(PollInterval, time, token))
+        for (; voters.Count == 1; await Task.Delay(PollInterval, time, token))
         {
             GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
             _leaderToJoin = replies.Where(reply => !ShouldJoinThis(reply)).Select(reply => reply.Leader)
@@ -320,26 +297,13 @@ internal sealed partial class ClusterJoiner(
         // The sync must not block a pool thread.
         await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
         log.SetClusterId(ids[0]);
-        await SaveVotersAsync(ids.Select(VoterName.Of), token);
+        await voterStorage.SeedAsync(ids.Select(VoterName.Of), token);
         NotReadyReason = null;
-        LogFormed(logger, string.Join(", ", Voters));
-    }
-
-    private async Task SaveVotersAsync(IEnumerable<Uri> names, CancellationToken token)
-    {
-        IClusterConfiguration<UriEndPoint> known = await voters.LoadConfigurationAsync(token);
-        await voters.SaveConfigurationAsync(
-            names.Aggregate(known, (list, name) => list.Add(new UriEndPoint(name))), configurationVersion: 0, token);
+        LogFormed(logger, string.Join(", ", VoterAddresses));
     }
 
     private Task<GreetReply?[]> GreetAsync(string[] others, CancellationToken token) =>
         Task.WhenAll(others.Select(other => discovery.GreetAsync(other, token)));
-
-    private void NoteVoters(IClusterConfiguration<UriEndPoint> configuration)
-    {
-        _voters = [.. configuration.Members.Select(member => member.Uri.Authority).Order()];
-        addresses.LearnVoters(_voters);
-    }
 
     [LoggerMessage(1, LogLevel.Information, "Formed a cluster of {Voters}", EventName = "LogFormed")]
     private static partial void LogFormed(ILogger logger, string voters);

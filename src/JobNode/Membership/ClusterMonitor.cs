@@ -1,39 +1,228 @@
-using JobNode.Health;
-using JobNode.Membership.Legacy;
+using Grpc.Core;
+using JobNode.Forwarding;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Security;
+using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>What this node knows about the nodes of its cluster.</summary>
-internal sealed class ClusterMonitor
+/// <summary>
+/// Owns node liveness and the cluster report. The leader tracks heartbeats (<see cref="LivenessTracker"/>), and once a second
+/// builds a report, publishes it locally and sends it to the other nodes. A published report is never modified.
+/// </summary>
+internal sealed partial class ClusterMonitor(
+    RaftNode raft,
+    RaftLog log,
+    VoterSet voters,
+    ReplicatedJobs jobs,
+    LeaderClient leader,
+    LeaderDiscovery discovery,
+    AddressBook addresses,
+    PeerAuthFailures authFailures,
+    NodeAddress self,
+    NodeLifetime lifetime,
+    TimeProvider time,
+    ILogger<ClusterMonitor> logger) : ILeaderService
 {
-    /// <summary>The leader's last report about the cluster, or null if there was none yet. It may lack workers.</summary>
-    public volatile Report? Report;
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FetchTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>On the leader, all nodes that it has heard from, including silent voters; otherwise empty.</summary>
-    public volatile IReadOnlyCollection<NodeInfo> Nodes = [];
+    private readonly RejectionLog _rejections = new(logger, time);
 
-    /// <summary>On the leader, the name of the node that is about to get a vote, or null.</summary>
-    public volatile string? Admitted;
+    /// <summary>Null unless this node leads.</summary>
+    private volatile LivenessTracker? _tracker;
 
-    public volatile LegacyAdmission? OldAdmission;
+    /// <summary>On the leader, the last report with all nodes; otherwise null.</summary>
+    private volatile Report? _fullReport;
 
-    /// <summary>Whether commands may contain an addition, according to the leader.</summary>
-    /// <param name="feature">See <see cref="LogProtocol"/>.</param>
-    public bool Allows(uint feature) => Report?.Totals?.Protocol >= feature;
-}
+    private volatile Report? _report;
+    private long _reportAt = time.GetTimestamp();
 
-/// <summary>What the leader knows about a node: its last report, and the time since then.</summary>
-internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat)
-{
-    /// <summary>Whether several reports are missing.</summary>
-    public bool IsUnreachable => SinceHeartbeat > TimeSpan.FromSeconds(3);
+    /// <summary>The workers in the last full report that this node has seen.</summary>
+    private volatile IReadOnlyList<Member> _workers = [];
 
-    /// <summary>Whether it would slow down or stop the cluster as its leader.</summary>
-    public bool HasUnhealthyDisk =>
-        Member.DiskLow || Member.IsStalled || Member.WriteSeconds > NodeHealth.SlowWriteLatency.TotalSeconds;
+    private IWorkload? _workload;
+    private string _diverged = "";
 
-    public bool IsEligibleVoter =>
-        !IsUnreachable && Member is { ComputeOnly: false, IsLeaving: false, Draining: false, DiskLow: false };
+    /// <summary>The leader's last report, or null before the first. It lists only the voters, so that the cost per node does not
+    /// grow with the cluster.</summary>
+    public Report? Report => _report;
+
+    /// <summary>The time since the last report, or since the start.</summary>
+    public TimeSpan SinceReport => time.GetElapsedTime(Volatile.Read(ref _reportAt));
+
+    /// <summary>On the leader, all nodes, including unreachable ones; otherwise empty.</summary>
+    public IReadOnlyCollection<NodeInfo> Nodes =>
+        [.. _tracker?.Sessions.Select(session => new NodeInfo(session.Member, session.SinceHeartbeat)) ?? []];
+
+    public void ReportOn(IWorkload workload) => _workload = workload;
+
+    /// <summary>On the leader: opens the session of a node.</summary>
+    /// <returns>Null if the node is a voter that the cluster has removed.</returns>
+    /// <exception cref="RpcException">This node is not the leader, or the other one is too old.</exception>
+    public async Task<NodeSession?> ConnectAsync(Member node, CancellationToken token)
+    {
+        if (LogProtocol.FindIncompatibility(node) is { } reason)
+        {
+            _rejections.Write(node.Address, reason);
+            authFailures.Record(node.IsVoter ? node.Address : new Uri($"http://{node.Address}/").DnsSafeHost, reason);
+            throw new RpcException(new Status(StatusCode.PermissionDenied, $"The leader rejects this node: {reason}"));
+        }
+
+        // A deposed leader must not turn away a voter that it does not know yet.
+        if (node.IsVoter && !await raft.ReadBarrierAsync(token))
+        {
+            throw NotLeader();
+        }
+
+        return node.IsVoter && !voters.Contains(VoterName.Of(node)) ? null : _tracker?.Connect(node) ?? throw NotLeader();
+    }
+
+    /// <summary>On the leader: sends a message to a node, if it is connected.</summary>
+    public void Send(string name, FromLeader message) => _tracker?.Find(name)?.Send(message);
+
+    /// <summary>On the leader: forgets a node that will not come back, unless it is connected.</summary>
+    public void Forget(string name) => _tracker?.Forget(name);
+
+    /// <summary>Handles a report from the leader at this cluster address.</summary>
+    public void OnReport(string address, Report report)
+    {
+        if (report.Members.FirstOrDefault(member => member.IsLeader) is { } sender
+            && LogProtocol.FindIncompatibility(sender) is { } reason)
+        {
+            lifetime.Fail($"This node cannot follow the leader {address}: {reason}");
+            return;
+        }
+
+        voters.SetProtocol(report.Totals?.Protocol ?? 0);
+        _report = report;
+        Volatile.Write(ref _reportAt, time.GetTimestamp());
+        discovery.OnReport(address);
+
+        Member[] reported = [.. report.Members.Where(member => member.IsVoter)];
+        foreach (Member voter in reported.Where(voter => !voter.IsUnreachable))
+        {
+            addresses.Learn(VoterName.Of(voter), voter.Address);
+        }
+
+        addresses.LearnVoters([.. reported.Select(VoterName.Of).Order(StringComparer.Ordinal)]);
+        addresses.LearnProtocols(reported);
+    }
+
+    /// <summary>On the leader: returns the last report with all nodes, and with current job counts, because clients expect
+    /// <c>GET /status</c> to reflect their own writes. Null on other nodes.</summary>
+    public Report? ReadFullReport()
+    {
+        if (_fullReport is not { } last)
+        {
+            return null;
+        }
+
+        Report report = jobs.Read(last.WithCurrentCounts);
+        _workload?.AddEstimates(report);
+        return report;
+    }
+
+    /// <summary>Gets the full report from the leader. If that fails, returns the last report with the last known workers.
+    /// </summary>
+    public async Task<Report?> FetchFullReportAsync(CancellationToken token)
+    {
+        Report? full = leader.IsSelf ? ReadFullReport() : await leader.TryCallAsync(
+            (rpc, abort) => rpc.ReadReportAsync(new ReportRequest(), cancellationToken: abort), FetchTimeout, token);
+        if (full is not null)
+        {
+            _workers = [.. full.Members.Where(member => !member.IsVoter)];
+            return full;
+        }
+
+        return Report is not { } last ? null : new Report(last)
+        {
+            Members = { _workers.ExceptBy(last.Members.Select(member => member.Address), member => member.Address) },
+        };
+    }
+
+    public async Task RunAsync(CancellationToken leading)
+    {
+        using var tracker = new LivenessTracker(raft, log, voters, discovery, addresses, time);
+        using var timer = new PeriodicTimer(ReportInterval, time);
+        tracker.ExpectVoters(Report);
+        _tracker = tracker;
+        try
+        {
+            do
+            {
+                Report full = _fullReport = await BuildReportAsync(tracker, leading);
+                Publish(tracker, full.Summarize());
+            }
+            while (await timer.WaitForNextTickAsync(leading));
+        }
+        finally
+        {
+            (_tracker, _fullReport) = (null, null);
+        }
+    }
+
+    private static RpcException NotLeader() => new(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
+
+    /// <summary>A node gets reports once it has connected. That includes the leader, which until then knows only a placeholder
+    /// for itself.</summary>
+    private void Publish(LivenessTracker tracker, Report report)
+    {
+        foreach (NodeSession session in tracker.Sessions.Where(session => session.IsConnected))
+        {
+            if (session.Name == voters.Self)
+            {
+                OnReport(self.Cluster, report);
+            }
+            else
+            {
+                session.Send(new FromLeader { Report = report });
+            }
+        }
+    }
+
+    private async Task<Report> BuildReportAsync(LivenessTracker tracker, CancellationToken token)
+    {
+        AssignedWork? work = _workload is null ? null : await _workload.ReadAssignedAsync(token);
+        var report = new Report { Members = { tracker.Describe() } };
+        (Dictionary<string, string> quarantined, uint required) = jobs.Read(tables =>
+        {
+            report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0));
+            report.IterationsLeft = Math.Max(0, (double)tables.Pending.IterationsLeft - (work?.UnsavedIterations ?? 0));
+            return (tables.Quarantined.ToDictionary(node => node.Node, node => node.Reason), LogProtocol.RequiredBy(tables));
+        });
+        _workload?.AddEstimates(report);
+        foreach (Member member in report.Members)
+        {
+            member.JobsHeld = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
+            member.Quarantine = quarantined.GetValueOrDefault(member.Id, "");
+        }
+
+        CheckDigests(report);
+        report.Totals = report.Members.ToTotals();
+        LogProtocol.Negotiate(report, voters.Learner, required);
+        return report;
+    }
+
+    private void CheckDigests(Report report)
+    {
+        DigestCheck.Compare(report.Members);
+        string diverged = string.Join(
+            ", ", report.Members.Where(member => member.Divergence.Length > 0).Select(member => member.Address));
+        if (diverged.Length > 0 && diverged != _diverged)
+        {
+            LogDifference(logger, diverged);
+        }
+
+        _diverged = diverged;
+    }
+
+    [LoggerMessage(3, LogLevel.Error,
+        "The data of {Addresses} differs from that of other voters. 'jobnode status' says what to do.",
+        EventName = "LogDifference")]
+    private static partial void LogDifference(ILogger logger, string addresses);
 }

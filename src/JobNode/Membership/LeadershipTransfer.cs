@@ -1,10 +1,8 @@
-using DotNext.Net.Cluster;
-using DotNext.Net.Cluster.Consensus.Raft.Extensions;
 using Grpc.Core;
-using JobNode.Health;
 using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
-using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Membership;
@@ -14,12 +12,13 @@ namespace JobNode.Membership;
 /// follows and votes, but does not stand for election.
 /// </summary>
 internal sealed class LeadershipTransfer(
-    IStandbyModeSupport raft,
+    RaftNode raft,
+    VoterSet voters,
     ClusterNetwork network,
     AddressBook addresses,
     ClusterMonitor monitor,
     NodeAddress self,
-    NodeHealth condition,
+    NodeLifetime lifetime,
     TimeProvider time,
     IHostApplicationLifetime node)
 {
@@ -40,7 +39,7 @@ internal sealed class LeadershipTransfer(
     {
         await StepDownAsync(excluded);
         await _standby;
-        return raft.Leader is { IsRemote: true } next ? addresses.AddressOf(VoterName.Of(next)) : null;
+        return raft.Leader is { } next && next != voters.Self ? addresses.AddressOf(next) : null;
     }
 
     /// <summary>As <see cref="TransferAsync"/>, but does not wait for the next leader.</summary>
@@ -72,17 +71,11 @@ internal sealed class LeadershipTransfer(
     /// standby.</summary>
     private async Task StandByAsync(TimeSpan duration)
     {
-        IClusterMember? last = raft.Leader;
+        string? last = raft.Leader;
         using var timeout = new TimeoutTokenSource(duration, time, node.ApplicationStopping);
         try
         {
-            if (last is { IsRemote: false })
-            {
-                // Otherwise, raft would name this node as the leader until there is another one.
-                await raft.ResignAsync(timeout.Token);
-            }
-
-            await raft.EnableStandbyModeAsync(timeout.Token);
+            await raft.EnterStandbyAsync(timeout.Token);
             _standby = EndStandbyAsync(last, duration);
         }
         catch (OperationCanceledException)
@@ -91,7 +84,7 @@ internal sealed class LeadershipTransfer(
         }
     }
 
-    private async Task EndStandbyAsync(IClusterMember? last, TimeSpan duration)
+    private async Task EndStandbyAsync(string? last, TimeSpan duration)
     {
         long started = time.GetTimestamp();
         while ((raft.Leader is not { } leader || leader == last) && time.GetElapsedTime(started) < duration)
@@ -99,9 +92,9 @@ internal sealed class LeadershipTransfer(
             await Task.Delay(PollInterval, time, node.ApplicationStopping);
         }
 
-        if (!condition.IsDraining)
+        if (!lifetime.IsDraining)
         {
-            await raft.RevertToNormalModeAsync(node.ApplicationStopping);
+            await raft.LeaveStandbyAsync(node.ApplicationStopping);
         }
     }
 

@@ -1,146 +1,135 @@
 using System.Collections.Concurrent;
-using System.Threading.Channels;
-using DotNext.Net.Cluster;
-using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Forwarding;
 using JobNode.Protocol;
-using JobNode.Scheduler;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>The connections of the nodes to this leader. All threads may read them, and note what a node says about itself.
-/// Everything else is up to the <see cref="DispatchLoop"/>.</summary>
-internal sealed class LivenessTracker(IRaftCluster raft, LeaderDiscovery discovery, AddressBook addresses, TimeProvider time)
+/// <summary>The leader's failure detector for one term: the latest session of every node.</summary>
+internal sealed class LivenessTracker(
+    RaftNode raft, RaftLog log, VoterSet voters, LeaderDiscovery discovery, AddressBook addresses, TimeProvider time)
+    : IDisposable
 {
-    private const int ReportsToCatchUp = 5;
+    /// <summary>A voter lags only if it lacks entries that are this many reports old. Newer ones may be in flight.</summary>
+    private const int LagToleranceReports = 5;
 
-    private static readonly TimeSpan ForgetWorkersAfter = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan WorkerTtl = TimeSpan.FromMinutes(1);
 
-    /// <summary>If only its connection broke, a worker rejoins before this time.</summary>
-    private static readonly TimeSpan WorkerSilence = TimeSpan.FromMilliseconds(600);
+    /// <summary>A worker that has only lost its connection reconnects within this time.</summary>
+    private static readonly TimeSpan WorkerGracePeriod = TimeSpan.FromMilliseconds(600);
 
-    /// <summary>Raft reports lost voters at once. This is for voters that answer raft messages but do not join.</summary>
-    private static readonly TimeSpan VoterSilence = TimeSpan.FromSeconds(3);
+    /// <summary>Raft detects a dead voter at once. This covers one that replies to raft but opens no session.</summary>
+    private static readonly TimeSpan VoterGracePeriod = TimeSpan.FromSeconds(3);
 
-    /// <summary>By <see cref="VoterName"/>, which workers have, too.</summary>
-    private readonly ConcurrentDictionary<string, Session> _sessions = new();
+    /// <summary>By <see cref="NodeSession.Name"/>.</summary>
+    private readonly ConcurrentDictionary<string, NodeSession> _sessions = new();
 
-    /// <summary>The last index of the log at the time of each recent report.</summary>
+    /// <summary>Serializes <see cref="Connect"/> and <see cref="Dispose"/>.</summary>
+    private readonly Lock _lock = new();
+
+    /// <summary>The last log index at the time of each recent report.</summary>
     private readonly Queue<long> _lastIndexes = new();
 
-    public IEnumerable<Session> Connected => _sessions.Values.Where(session => session.IsConnected);
+    private bool _isDisposed;
 
-    /// <summary>All nodes, including silent voters.</summary>
-    public IReadOnlyCollection<NodeInfo> Nodes =>
-        [.. _sessions.Values.Select(session => new NodeInfo(session.Worker.Member, time.GetElapsedTime(session.HeardAt)))];
+    public IEnumerable<NodeSession> Sessions => _sessions.Values;
 
-    /// <summary>Expects the voters to join within moments. Until then, uses what the previous leader reported.</summary>
+    /// <summary>Seeds the table with the voters, from the previous leader's last report if there is one.</summary>
     public void ExpectVoters(Report? last)
     {
-        foreach ((string name, IRaftClusterMember voter) in Voters)
+        foreach (Uri voter in voters.Uris)
         {
+            string name = voter.Authority;
             Member member = last?.Members.FirstOrDefault(member => VoterName.Of(member) == name)
-                ?? new Member
-                {
-                    Address = addresses.AddressOf(name),
-                    VoterName = VoterName.UriOf(voter).ToString(),
-                    IsVoter = true,
-                };
-            // What others have heard from it may be older than its vote.
+                ?? new Member { Address = addresses.AddressOf(name), VoterName = voter.ToString(), IsVoter = true };
+
+            // The reported heartbeat may predate its promotion.
             var expected = new Member(member) { AwaitsAdmission = false };
             expected.Protocol = expected.Protocol > 0 ? expected.Protocol : addresses.ProtocolOf(name);
-            _sessions[name] = new Session(expected) { HeardAt = time.GetTimestamp() };
+            (_sessions[name] = new NodeSession(expected, addresses, time)).Dispose();
         }
     }
 
-    public Session? Find(string name) => _sessions.GetValueOrDefault(name);
+    public NodeSession? Find(string name) => _sessions.GetValueOrDefault(name);
 
+    /// <summary>Opens a session, and closes the node's previous one.</summary>
+    /// <returns>Null if the term is over.</returns>
+    public NodeSession? Connect(Member member)
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        if (_isDisposed)
+        {
+            return null;
+        }
+
+        var session = new NodeSession(member, addresses, time);
+        session.OnHeartbeat(member);
+        Find(session.Name)?.Dispose();
+        return _sessions[session.Name] = session;
+    }
+
+    /// <summary>Removes a node, unless it is connected.</summary>
     public void Forget(string name)
     {
-        if (Find(name) is { IsConnected: false })
+        if (Find(name) is { IsConnected: false } session)
         {
-            _sessions.TryRemove(name, out _);
+            _sessions.TryRemove(KeyValuePair.Create(name, session));
         }
     }
 
-    public Session Add(Member member)
+    /// <summary>Describes all nodes, and forgets the workers that are gone. Call this once per report.</summary>
+    public List<Member> Describe()
     {
-        bool isLocal = Voters.GetValueOrDefault(VoterName.Of(member)) is { IsRemote: false };
-        var session = new Session(member, isLocal) { IsConnected = true };
-        Hear(session, member);
-        return _sessions[VoterName.Of(member)] = session;
-    }
-
-    public void Hear(Session session, Member? member)
-    {
-        session.HeardAt = time.GetTimestamp();
-        if (member is not null)
-        {
-            session.Worker.Member = member;
-
-            // Every time, because another node may have been thought to be there.
-            addresses.Learn(VoterName.Of(member), member.Address);
-        }
-    }
-
-    public bool IsVoter(string name) => Voters.ContainsKey(name);
-
-    /// <summary>Describes all nodes, and forgets workers that are gone.</summary>
-    /// <param name="quarantined">The reasons, by the ids of the nodes.</param>
-    public List<Member> Describe(Dictionary<string, string> quarantined)
-    {
+        _lastIndexes.Enqueue(log.LastIndex);
+        long expectedIndex = _lastIndexes.Count > LagToleranceReports ? _lastIndexes.Dequeue() : 0;
         var members = new List<Member>();
-        Dictionary<string, IRaftClusterMember> voters = Voters;
-
-        // The latest entries may still be on their way to the others, but those that are seconds old should have arrived.
-        _lastIndexes.Enqueue(raft.AuditTrail.LastEntryIndex);
-        long expected = _lastIndexes.Count > ReportsToCatchUp ? _lastIndexes.Dequeue() : 0;
-        foreach ((string name, Session session) in _sessions)
+        foreach ((string name, NodeSession session) in _sessions)
         {
-            bool isVoter = voters.TryGetValue(name, out IRaftClusterMember? voter);
-            TimeSpan silence = time.GetElapsedTime(session.HeardAt);
-            Member member = session.Worker.Member;
+            (Member member, bool isVoter, bool isSelf) = (session.Member, voters.Contains(name), name == voters.Self);
 
-            // A voter that was removed while it was away can only return as a new node.
-            if (!isVoter && (silence > ForgetWorkersAfter
-                || (!session.IsConnected && member is { Draining: true } or { IsVoter: true })))
+            // A voter that was removed while it was down can only return as a new node.
+            if (!isVoter && !session.IsConnected && (session.SinceHeartbeat > WorkerTtl || member.Draining || member.IsVoter))
             {
-                _sessions.TryRemove(name, out _);
+                Forget(name);
                 continue;
             }
 
             members.Add(new Member(member)
             {
                 IsVoter = isVoter,
-                IsLeader = voter is { IsRemote: false },
-                IsUnreachable = !session.IsConnected
-                    && (silence > VoterSilence
-                        || (member.Failure.Length == 0
-                            && (voter is { Status: ClusterMemberStatus.Unavailable }
-                                || discovery.IsUnreachable(member.Address)
-                                || (!isVoter && silence > WorkerSilence)))),
-                JobsHeld = (uint)session.Worker.Jobs.Count,
-                Quarantine = quarantined.GetValueOrDefault(member.Id, ""),
-                Lag = voter is { IsRemote: true } ? Math.Max(0, expected - member.LogIndex) : 0,
+                IsLeader = isSelf,
+                IsUnreachable = IsUnreachable(session, isVoter),
+                Lag = isVoter && !isSelf ? Math.Max(0, expectedIndex - member.LogIndex) : 0,
             });
         }
 
         return members;
     }
 
-    private Dictionary<string, IRaftClusterMember> Voters => raft.Members.ToDictionary(VoterName.Of);
-}
+    /// <summary>Closes all sessions. The nodes then connect to the next leader.</summary>
+    public void Dispose()
+    {
+        using Lock.Scope scope = _lock.EnterScope();
+        _isDisposed = true;
+        foreach (NodeSession session in Sessions)
+        {
+            session.Dispose();
+        }
+    }
 
-/// <summary>A node's connection to this leader, or its last one.</summary>
-internal sealed class Session(Member member, bool isLocal = false)
-{
-    public WorkerState Worker { get; } = new(member) { IsLocal = isLocal };
+    private bool IsUnreachable(NodeSession session, bool isVoter)
+    {
+        if (session.IsConnected || session.SinceHeartbeat > VoterGracePeriod)
+        {
+            return !session.IsConnected;
+        }
 
-    public Channel<FromLeader> ToWorker { get; } = Channel.CreateUnbounded<FromLeader>();
-
-    public long HeardAt { get; set; }
-
-    public bool IsConnected { get; set; }
+        // A node that reports a failure is restarting in process, and gets the full grace period.
+        return session.Member.Failure.Length == 0
+            && (discovery.IsUnreachable(session.Member.Address)
+                || (isVoter ? raft.IsUnavailable(session.Name) : session.SinceHeartbeat > WorkerGracePeriod));
+    }
 }

@@ -1,6 +1,5 @@
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Scheduler.Eta;
 
 namespace JobNode.Membership;
 
@@ -49,15 +48,7 @@ internal static class ReportExtensions
         report.PausedWork = string.Join("; ", tables.Pauses.All.Select(pause => pause.Name));
     }
 
-    /// <summary>Sets the estimates. The numbers of jobs must be set.</summary>
-    public static void SetEstimates(this Report report, EtaSnapshot? snapshot, TimeSpan now, TimeSpan drainTarget)
-    {
-        bool isIdle = report.Pending + report.Running <= report.Paused;
-        report.SecondsLeft = isIdle ? 0 : snapshot?.OfQueue(now).SecondsToEnd ?? -1;
-        report.IterationsDue = Math.Min(report.IterationsLeft, snapshot?.IterationsWithin(drainTarget) ?? 0);
-    }
-
-    public static Totals Sum(this IReadOnlyCollection<Member> members)
+    public static Totals ToTotals(this IReadOnlyCollection<Member> members)
     {
         Member[] alive = [.. members.Where(member => !member.IsUnreachable)];
         int workers = alive.Count(member => !member.IsVoter);

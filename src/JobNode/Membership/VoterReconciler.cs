@@ -1,10 +1,9 @@
-using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Http;
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -18,7 +17,8 @@ namespace JobNode.Membership;
 /// the next.
 /// </summary>
 internal sealed partial class VoterReconciler(
-    IRaftHttpCluster raft,
+    RaftNode raft,
+    VoterSet voters,
     RaftLog log,
     ClusterNetwork network,
     LeaderDiscovery discovery,
@@ -26,9 +26,8 @@ internal sealed partial class VoterReconciler(
     DataDirectory directory,
     NodeOptions options,
     Proposer proposer,
-    Replicator replicator,
     TimeProvider time,
-    ILogger<VoterReconciler> logger)
+    ILogger<VoterReconciler> logger) : ILeaderService
 {
     /// <summary>After so many failed attempts to give a node a vote, the others get their turn.</summary>
     private const int AttemptsPerTurn = 3;
@@ -105,22 +104,12 @@ internal sealed partial class VoterReconciler(
         return voters.Count < target && candidate is not null ? new Change(candidate.Member, RemovalReason: null) : null;
     }
 
-    private Change? Plan(IEnumerable<IRaftClusterMember> voters) => Plan(
-        [.. voters.Select(VoterName.Of)],
-        [.. directory.BootstrapIds, .. _admitted],
-        monitor.Nodes,
-        directory.VoterName!.Authority,
-        options.ReplaceAfter,
-        _failures);
+    private Change? Plan() => Plan(
+        voters.Names, [.. directory.BootstrapIds, .. _admitted], monitor.Nodes, voters.Self, options.ReplaceAfter, _failures);
 
     private async Task ReconcileAsync(CancellationToken leading)
     {
-        IReadOnlyCollection<IRaftClusterMember> voters = ((IRaftCluster)raft).Members;
-
-        // DotNext begins to use a change some time after it was applied.
-        if (Plan(voters) is not { } change
-            || log.IsChangingVoters
-            || !voters.Select(VoterName.Of).ToHashSet().SetEquals(log.Voters))
+        if (Plan() is not { } change || raft.IsChangingVoters)
         {
             return;
         }
@@ -132,31 +121,31 @@ internal sealed partial class VoterReconciler(
             if (change.RemovalReason is { } reason)
             {
                 LogRemoval(logger, address, reason);
-                await raft.RemoveMemberAsync(VoterName.Find(voters, change.Node)!, leading);
+                await raft.RemoveVoterAsync(VoterName.Of(change.Node), leading);
             }
             else
             {
-                await AddAsync(change.Node, voters, leading);
+                await AddAsync(change.Node, leading);
             }
         }
-        catch (Exception error) when (error is OperationCanceledException or RaftProtocolException or NotLeaderException
-            or LeaderLostException || ClusterNetwork.IsTransportError(error))
+        catch (Exception error) when (error is OperationCanceledException or LeaderLostException
+            || RaftNode.IsRaftError(error) || ClusterNetwork.IsTransportError(error))
         {
             // The next round, or the next leader, will see whether the change took effect.
             LogNotChanged(logger, address, (error as RpcException)?.Status.Detail ?? error.Message);
         }
         finally
         {
-            monitor.Admitted = null;
+            voters.Learner = null;
         }
     }
 
-    private async Task AddAsync(Member node, IEnumerable<IRaftClusterMember> voters, CancellationToken leading)
+    private async Task AddAsync(Member node, CancellationToken leading)
     {
         // The attempt counts as failed until it has succeeded.
         _failures[node.Id] = _failures.GetValueOrDefault(node.Id) + 1;
-        monitor.Admitted = VoterName.Of(node);
-        await AdmitAsync(node, voters, leading);
+        voters.Learner = VoterName.Of(node);
+        await AdmitAsync(node, leading);
 
         // DotNext considers a node caught up only if it has an entry of this leader's term.
         await proposer.ProposeAsync([], leading);
@@ -167,7 +156,7 @@ internal sealed partial class VoterReconciler(
         }
 
         LogNotAdded(logger, node.Address);
-        if (replicator.IsTermBehind)
+        if (raft.IsTermBehind)
         {
             // The node rejects this leader, and DotNext ignores the term of a node without a vote. An election raises ours.
             await raft.ResignAsync(leading);
@@ -178,10 +167,10 @@ internal sealed partial class VoterReconciler(
     private async Task<bool> CatchUpAndAddAsync(Member node, CancellationToken leading)
     {
         using var end = CancellationTokenSource.CreateLinkedTokenSource(leading);
-        Task<bool> adding = raft.AddMemberAsync(new Uri(node.VoterName), end.Token);
+        Task<bool> adding = raft.AddVoterAsync(new Uri(node.VoterName), end.Token);
         while (await Task.WhenAny(adding, Task.Delay(ReconcileInterval, time, CancellationToken.None)) != adding)
         {
-            await (Plan(((IRaftCluster)raft).Members) is { RemovalReason: not null } ? end.CancelAsync() : GreetIfVoterUnreachableAsync());
+            await (Plan() is { RemovalReason: not null } ? end.CancelAsync() : GreetIfVoterUnreachableAsync());
         }
 
         return await adding;
@@ -198,7 +187,7 @@ internal sealed partial class VoterReconciler(
     }
 
     /// <summary>Lets an empty node take part in raft.</summary>
-    private async Task AdmitAsync(Member node, IEnumerable<IRaftClusterMember> voters, CancellationToken token)
+    private async Task AdmitAsync(Member node, CancellationToken token)
     {
         if (!node.AwaitsAdmission)
         {
@@ -208,7 +197,7 @@ internal sealed partial class VoterReconciler(
         var request = new AdmitRequest
         {
             ClusterId = log.ClusterId,
-            Voters = { voters.Select(voter => VoterName.UriOf(voter).ToString()) },
+            Voters = { voters.Uris.Select(voter => voter.ToString()) },
         };
         using var end = new TimeoutTokenSource(AdmissionTimeout, time, token);
         try
@@ -218,7 +207,7 @@ internal sealed partial class VoterReconciler(
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
         {
-            await new LegacyAdmission(VoterName.Of(node), log.ClusterId).WaitAsync(monitor, time, end.Token);
+            await LegacyAdmission.SendAsync(monitor, VoterName.Of(node), log.ClusterId, time, end.Token);
         }
     }
 

@@ -1,9 +1,6 @@
-using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Storage;
 
 namespace JobNode.Raft;
 
@@ -12,7 +9,7 @@ namespace JobNode.Raft;
 /// That time never goes back by itself: until the calendar caught up, jobs would get wrong times, and none would be forgotten.
 /// </summary>
 internal sealed partial class ClockCorrection(
-    ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger)
+    ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger) : ILeaderService
 {
     /// <summary>More than the clocks of healthy nodes differ.</summary>
     private static readonly TimeSpan MinSkew = TimeSpan.FromMinutes(1);

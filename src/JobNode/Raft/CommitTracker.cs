@@ -28,9 +28,6 @@ internal sealed class CommitTracker(LogTail entries)
     /// <summary>The last entry that is in the state.</summary>
     public long AppliedIndex { get; set; }
 
-    /// <summary>The voters, by <see cref="VoterName"/>.</summary>
-    public IReadOnlyList<string> Voters { get; set; } = [];
-
     /// <summary>Begins with what is on disk.</summary>
     /// <param name="snapshotIndex">The last entry in the state.</param>
     /// <param name="commitIndex">The last entry that was surely committed.</param>
@@ -64,20 +61,21 @@ internal sealed class CommitTracker(LogTail entries)
 
     /// <summary>Notes what a majority of the voters has stored.</summary>
     /// <param name="term">The term in which they stored it.</param>
+    /// <param name="voters">Their names.</param>
     /// <param name="self">The name of this voter, the leader of that term.</param>
     /// <param name="matchIndexOf">Returns the last entry of a term that another voter has stored, or 0.</param>
-    public void CountQuorum(long term, string self, Func<long, string, long> matchIndexOf)
+    public void CountQuorum(long term, IReadOnlyList<string> voters, string self, Func<long, string, long> matchIndexOf)
     {
         // While the voters change, DotNext counts. Afterwards, it is certain which ones count.
-        if (_lastConfigurationIndex > AppliedIndex || Voters.Count == 0)
+        if (_lastConfigurationIndex > AppliedIndex || voters.Count == 0)
         {
             return;
         }
 
-        Span<long> matchIndexes = stackalloc long[Voters.Count];
+        Span<long> matchIndexes = stackalloc long[voters.Count];
         for (int i = 0; i < matchIndexes.Length; i++)
         {
-            matchIndexes[i] = Voters[i] == self ? entries.LastIndex : matchIndexOf(term, Voters[i]);
+            matchIndexes[i] = voters[i] == self ? entries.LastIndex : matchIndexOf(term, voters[i]);
         }
 
         matchIndexes.Sort();

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Runtime;
 

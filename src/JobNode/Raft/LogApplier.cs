@@ -1,8 +1,7 @@
 using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Membership;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
-using Microsoft.AspNetCore.Connections;
 using AsyncLock = DotNext.Threading.AsyncLock;
 
 namespace JobNode.Raft;
@@ -14,7 +13,7 @@ internal sealed class LogApplier(
     ReplicatedJobs jobs,
     EntryClock clock,
     TimeProvider time,
-    IClusterConfigurationStorage<UriEndPoint>? voters = null)
+    VoterStorage? voters = null)
     : IAsyncDisposable
 {
     private const int MaxBatchEntries = 1_000;
@@ -38,7 +37,7 @@ internal sealed class LogApplier(
                 {
                     if (entry.IsConfiguration && voters is not null)
                     {
-                        await voters.SaveConfigurationAsync(entry, entry.Index);
+                        await voters.ApplyAsync(entry);
                     }
 
                     jobs.Apply(entry);

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -14,7 +13,7 @@ namespace JobNode.Raft;
 /// </summary>
 /// <remarks>
 /// Whoever adds something to the commands raises <see cref="Current"/>, gives the addition a name here, and asks
-/// <see cref="ClusterMonitor.Allows"/> before proposing it. Fields that only inform people, such as Pull.client, need not wait: earlier
+/// <see cref="VoterSet.Supports"/> before proposing it. Fields that only inform people, such as Pull.client, need not wait: earlier
 /// versions ignore them, because neither outcomes nor the digest depend on them.
 /// </remarks>
 internal static class LogProtocol
@@ -51,6 +50,11 @@ internal static class LogProtocol
     /// <summary>Whether this node understands everything that these voters may have in their logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>
         node.Protocol >= voters.Select(voter => voter.Protocol).Where(protocol => protocol > 0).DefaultIfEmpty().Min();
+
+    /// <summary>Explains why a node is too old to run beside this one; null if it is not.</summary>
+    public static string? FindIncompatibility(Member node) => node.Version.Length == 0 || node.Protocol >= Oldest ? null
+        : $"it runs jobnode {node.Version}, and rolling upgrades only work from 0.6 on. Stop all nodes, upgrade them, and start "
+            + "them again. No data is lost.";
 
     /// <summary>Names a node that does not understand everything that this version does; empty if there is none.</summary>
     public static string FindOutdated(this IEnumerable<Member> members) =>

@@ -1,4 +1,3 @@
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -11,7 +10,7 @@ namespace JobNode.Raft;
 /// <exception cref="IOException">It cannot be reached.</exception>
 internal delegate FramedConnection EntryConnector(string voter, CancellationToken token);
 
-/// <summary>Waits for the answer to a message (<see cref="ClusterNetwork.WatchAsync"/>).</summary>
+/// <summary>Waits for the answer to a message (<see cref="TransferWatcher.WatchAsync"/>).</summary>
 /// <returns>False if the transfer has stalled.</returns>
 internal delegate Task<bool> TransferWatch(string voter, Task answer, long bytes, CancellationToken token);
 

@@ -1,9 +1,7 @@
 using System.Runtime.CompilerServices;
-using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
 using JobNode.Storage;
@@ -15,12 +13,12 @@ namespace JobNode.Raft;
 /// callers need only one message and one write.
 /// </summary>
 internal sealed class Proposer(
-    IRaftCluster raft,
-    RaftNode leadership,
+    RaftNode raft,
     RaftLog log,
+    LogApplier applier,
     Replicator replicator,
     ReplicatedJobs jobs,
-    ClusterMonitor monitor,
+    VoterSet voters,
     EntryClock clock,
     TimeProvider time)
 {
@@ -71,7 +69,7 @@ internal sealed class Proposer(
     {
         // The second look counts: it sees everything that was acknowledged before the call.
         long startedAt = time.GetTimestamp();
-        bool isLeader = await leadership.ReadBarrierAsync(token);
+        bool isLeader = await raft.ReadBarrierAsync(token);
         for (int i = 0; i < pulls.Count; i++)
         {
             PullAge.AddDelay(pulls[i], time.GetElapsedTime(startedAt));
@@ -160,7 +158,7 @@ internal sealed class Proposer(
         try
         {
             long term = raft.Term;
-            CancellationToken leading = leadership.LeadershipToken;
+            CancellationToken leading = raft.LeadershipToken;
             await CatchUpAsync(term);
             Entry entry = jobs.Read(_createEntry ??= CreateEntry);
             byte[] content = entry.ToByteArray();
@@ -177,8 +175,7 @@ internal sealed class Proposer(
             }
             else
             {
-                await raft.ReplicateAsync<BinaryLogEntry>(
-                    new() { Content = content, Term = term, Context = proposed }, leading);
+                await raft.ReplicateAsync(term, content, proposed, leading);
             }
 
             Outcome[] outcomes = await proposed.Task;
@@ -207,11 +204,11 @@ internal sealed class Proposer(
             return;
         }
 
-        CancellationToken leading = leadership.LeadershipToken;
+        CancellationToken leading = raft.LeadershipToken;
         try
         {
             leading.ThrowIfCancellationRequested();
-            await raft.AuditTrail.WaitForApplyAsync(log.LastIndex, leading);
+            await applier.WaitAsync(log.LastIndex, leading);
             Volatile.Write(ref _caughtUpTerm, term);
         }
         catch (Exception error) when (error is OperationCanceledException or LogFailedException)
@@ -232,7 +229,7 @@ internal sealed class Proposer(
             }
         }
 
-        clock.Stamp(entry, tables, mayMoveLeases: monitor.Allows(LogProtocol.TimeJumps));
+        clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
         return entry;
     }
 
@@ -256,10 +253,6 @@ internal sealed class Proposer(
         public IReadOnlyList<Command> Commands => commands;
     }
 }
-
-/// <summary>Gets the outcomes of an entry that this node wrote as the leader, once they are known. The thread that applies the
-/// entry then proposes the next one.</summary>
-internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>;
 
 /// <summary>The leader is gone, or this node is not the leader.</summary>
 internal sealed class LeaderLostException(bool mayBeLogged, Exception? cause = null)

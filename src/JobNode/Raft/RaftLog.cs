@@ -3,6 +3,7 @@ using Google.Protobuf;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Storage;
+using JobNode.Transport;
 
 namespace JobNode.Raft;
 
@@ -11,8 +12,10 @@ namespace JobNode.Raft;
 internal sealed class RaftLog : IDisposable
 {
     private readonly DataDirectory _directory;
+    private readonly VoterSet _voters;
+    private readonly ClusterIdentity _identity;
     private readonly long _segmentBytes;
-    private readonly TimeProvider? _time;
+    private readonly TimeProvider _time;
 
     /// <summary>Guards everything below.</summary>
     private readonly Lock _lock = new();
@@ -25,9 +28,9 @@ internal sealed class RaftLog : IDisposable
     private bool _isInstalling;
     private Exception? _failure;
 
-    public RaftLog(DataDirectory directory, long segmentBytes, TimeProvider? time = null)
+    public RaftLog(DataDirectory directory, VoterSet voters, ClusterIdentity identity, long segmentBytes, TimeProvider time)
     {
-        (_directory, _segmentBytes, _time) = (directory, segmentBytes, time);
+        (_directory, _voters, _identity, _segmentBytes, _time) = (directory, voters, identity, segmentBytes, time);
         _commit = new CommitTracker(_entries);
     }
 
@@ -70,13 +73,6 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>The voters, by <see cref="VoterName"/>.</summary>
-    public IReadOnlyList<string> Voters
-    {
-        get => Locked(static log => log._commit.Voters);
-        set => Locked(_ => _commit.Voters = value);
-    }
-
     private Journal OpenJournal => Failure is { } failure
         ? throw Fail(failure)
         : _journal ?? throw new InvalidOperationException("the log is not open yet");
@@ -90,6 +86,7 @@ internal sealed class RaftLog : IDisposable
     {
         Journal journal = _journal = new Journal(_directory.Journal, _entries.Add, _segmentBytes, mayBeNew: !_directory.HasLog, _time);
         await journal.ClaimAsync(_directory);
+        _identity.SetPersisted(ClusterId);
         (_term, _vote) = (journal.Vote.Term, journal.Vote.Vote.ToArray());
         long start = snapshot?.Index ?? 0;
         _entries.RequireAllAfter(start);
@@ -111,7 +108,11 @@ internal sealed class RaftLog : IDisposable
     }
 
     /// <summary>Notes to which cluster the data belongs, if that is unknown.</summary>
-    public void SetClusterId(string clusterId) => OpenJournal.SetClusterId(clusterId);
+    public void SetClusterId(string clusterId)
+    {
+        OpenJournal.SetClusterId(clusterId);
+        _identity.SetPersisted(ClusterId);
+    }
 
     public bool MayVoteFor(byte[] candidate) => Locked(_ => _vote.Length == 0 || candidate.SequenceEqual(_vote));
 
@@ -273,7 +274,7 @@ internal sealed class RaftLog : IDisposable
             return false;
         }
 
-        _commit.CountQuorum(term, _directory.VoterName!.Authority, matchIndexOf);
+        _commit.CountQuorum(term, _voters.Names, _voters.Self, matchIndexOf);
         return TryCommit();
     }
 

@@ -1,11 +1,10 @@
-using JobNode.Health;
-using JobNode.Transport;
+using JobNode.Raft.DotNext;
 
 namespace JobNode.Raft;
 
-/// <summary>Whether this node's commands get answers and its disk completes writes, as <see cref="Watchdog"/> has observed.
+/// <summary>Whether this node's commands get answers and its disk completes writes, as the watchdog has observed.
 /// </summary>
-internal sealed class StallTracker(ClusterNetwork network)
+internal sealed class StallTracker(AdaptiveElectionTimeout electionTimeout)
 {
     private static readonly TimeSpan MinTimeout = TimeSpan.FromSeconds(3);
 
@@ -29,7 +28,7 @@ internal sealed class StallTracker(ClusterNetwork network)
 
     /// <summary>A stall of this length counts. It grows with the election timeout, and so with the write time of slow
     /// disks.</summary>
-    public TimeSpan Timeout => TimeSpan.FromMilliseconds(Math.Max(MinTimeout.TotalMilliseconds, 2 * network.MaxElectionMs));
+    public TimeSpan Timeout => TimeSpan.FromMilliseconds(Math.Max(MinTimeout.TotalMilliseconds, 2 * electionTimeout.MaxMs));
 
     public bool CannotCommit => CommitStall >= Timeout;
 

@@ -23,6 +23,12 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
     /// <summary>Why the node had to start over moments ago, or null. A failure that persists is logged only once.</summary>
     public string? Failure { get; set; }
 
+    /// <summary>Whether this node is handing over its work before it stops.</summary>
+    public bool IsDraining { get; set; }
+
+    /// <summary>Whether this node asks to be removed from the voters.</summary>
+    public bool IsLeaving { get; set; }
+
     /// <summary>Why this node must not run, or null.</summary>
     public string? FatalError { get; private set; }
 

@@ -4,7 +4,6 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
-using JobNode.Storage;
 
 namespace JobNode.Scheduler;
 
@@ -13,44 +12,16 @@ namespace JobNode.Scheduler;
 /// nobody, least of all the thread that applies the log, ever waits for a decision.
 /// </summary>
 internal sealed partial class DispatchLoop(
-    Dispatcher dispatcher,
-    LivenessTracker sessions,
-    ClusterMonitor monitor,
-    ReplicatedJobs jobs,
-    Proposer proposer,
-    Action<Report> addEstimates,
-    TimeProvider time,
-    ILogger logger)
+    Dispatcher dispatcher, ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger logger)
 {
     private const int CommandsPerProposal = 4_096;
-    private const int TicksPerReport = 10;
 
     private readonly Channel<(Action<Dispatcher> Action, bool CanWait)> _actions =
         Channel.CreateUnbounded<(Action<Dispatcher>, bool)>();
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile Report? _report;
+    private readonly Dictionary<NodeSession, WorkerState> _workers = [];
     private bool _isTick;
-    private int _ticksToReport;
-    private string _differing = "";
-
-    public LivenessTracker Sessions => sessions;
-
-    /// <summary>The last report, with all nodes and the current numbers of jobs, or null if there was none yet.</summary>
-    public Report? Report
-    {
-        get
-        {
-            if (_report is not { } last)
-            {
-                return null;
-            }
-
-            Report report = jobs.Read(last.WithCurrentCounts);
-            addEstimates(report);
-            return report;
-        }
-    }
 
     /// <param name="action">What the loop should do.</param>
     /// <param name="canWait">Whether this gives no reason to assign jobs before the next tick.</param>
@@ -104,12 +75,11 @@ internal sealed partial class DispatchLoop(
         }
         finally
         {
-            monitor.Nodes = [];
             _actions.Writer.Complete();
             _ended.SetResult();
-            foreach (Session session in sessions.Connected)
+            foreach (NodeSession session in _workers.Keys)
             {
-                session.ToWorker.Writer.TryComplete();
+                session.Dispose();
             }
         }
     }
@@ -128,68 +98,65 @@ internal sealed partial class DispatchLoop(
         }
     });
 
-    /// <summary>Adds a worker, which must <see cref="Leave(Session)"/> in the end. So this cannot be cancelled.</summary>
-    public Task<Session> JoinAsync(FromWorker hello) => QueryAsync(
+    /// <summary>Adds a worker, in place of the node's previous session. The caller must call <see cref="Leave"/> in the end, so
+    /// this cannot be canceled.</summary>
+    public Task JoinAsync(NodeSession session, WorkerState worker, FromWorker hello) => QueryAsync(
         dispatcher =>
         {
-            if (sessions.Find(VoterName.Of(hello.Node)) is { } old)
+            if (_workers.Keys.FirstOrDefault(other => other.Name == session.Name) is { } previous)
             {
-                Leave(dispatcher, old);
+                Remove(previous);
             }
 
-            Session session = sessions.Add(hello.Node);
-            session.Worker.IsQuarantined = jobs.Read(
-                tables => tables.Quarantined.Exists(quarantined => quarantined.Node == hello.Node.Id));
-            dispatcher.Join(session.Worker, hello.Held, FindPending);
-            dispatcher.Finish(session.Worker, hello.Finished);
-            return session;
+            _workers.Add(session, worker);
+            worker.IsQuarantined = jobs.Read(tables => tables.Quarantined.Exists(node => node.Node == hello.Node.Id));
+            dispatcher.Join(worker, hello.Held, FindPending);
+            dispatcher.Finish(worker, hello.Finished);
+            return worker;
         },
         CancellationToken.None,
         canWait: false);
 
-    /// <summary>Handles a message. It waits for the loop, so that there is at most one message per worker on the way.</summary>
-    /// <returns>False if the worker must join again.</returns>
-    public async Task<bool> ReceiveAsync(Session session, FromWorker message, CancellationToken token)
+    /// <summary>Handles progress and results. Waits for the loop, which gives backpressure: at most one message per worker is
+    /// queued.</summary>
+    public async Task ReceiveAsync(NodeSession session, FromWorker message, CancellationToken token)
     {
-        sessions.Hear(session, message.Node);
         if (message.Progress.Count + message.Finished.Count > 0 || message.Node is { Draining: true })
         {
+            // Progress outside a heartbeat is the final progress of revoked jobs.
             bool isReturn = message.Node is null;
-            await QueryAsync(
-                dispatcher => Handle(dispatcher, session, message, isReturn),
-                token,
-                canWait: message.Finished.Count == 0 && !isReturn);
-        }
-
-        return session.IsConnected;
-    }
-
-    public void Leave(Session session) => Post(dispatcher => Leave(dispatcher, session));
-
-    private static void Leave(Dispatcher dispatcher, Session session)
-    {
-        if (session.IsConnected)
-        {
-            session.IsConnected = false;
-            session.ToWorker.Writer.TryComplete();
-            dispatcher.Leave(session.Worker);
+            await QueryAsync(_ => Handle(session, message, isReturn), token, canWait: message.Finished.Count == 0 && !isReturn);
         }
     }
 
-    private bool Handle(Dispatcher dispatcher, Session session, FromWorker message, bool isReturn)
+    public void Leave(NodeSession session) => Post(_ => Remove(session));
+
+    private void Remove(NodeSession session)
     {
-        if (session.IsConnected)
+        if (_workers.Remove(session, out WorkerState? worker))
         {
-            dispatcher.Advance(session.Worker, message.Progress, isReturn);
-            dispatcher.Finish(session.Worker, message.Finished);
-            if (message.Node is { Draining: true })
-            {
-                // It is about to stop, so replicate all of its progress.
-                Propose(Dispatcher.TakeCheckpoints(session.Worker, 0));
-            }
+            session.Dispose();
+            dispatcher.Leave(worker);
+        }
+    }
+
+    /// <returns>False if the worker has left.</returns>
+    private bool Handle(NodeSession session, FromWorker message, bool isReturn)
+    {
+        if (!_workers.TryGetValue(session, out WorkerState? worker))
+        {
+            return false;
         }
 
-        return session.IsConnected;
+        dispatcher.Advance(worker, message.Progress, isReturn);
+        dispatcher.Finish(worker, message.Finished);
+        if (message.Node is { Draining: true })
+        {
+            // It is about to stop, so checkpoint all of its progress.
+            Propose(Dispatcher.TakeCheckpoints(worker, 0));
+        }
+
+        return true;
     }
 
     private void Dispatch()
@@ -203,25 +170,20 @@ internal sealed partial class DispatchLoop(
         }
 
         Execute(dispatcher.Decide(rebalance: isTick));
-        if (isTick)
+        foreach ((NodeSession session, WorkerState worker) in _workers)
         {
-            Inform();
-        }
-
-        foreach (Session session in sessions.Connected)
-        {
-            while (session.Worker.TakeOutbox(urgentOnly: !isTick) is { } message)
+            while (worker.TakeOutbox(urgentOnly: !isTick) is { } message)
             {
                 foreach (Job assigned in message.Assigned.Where(job => job.Iterations > SchedulingPolicy.MaxShortIterations))
                 {
                     // It may be a piece to check.
                     if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
                     {
-                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), session.Worker.Member.ApiAddress);
+                        dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), worker.Member.ApiAddress);
                     }
                 }
 
-                session.ToWorker.Writer.TryWrite(message);
+                session.Send(message);
             }
         }
     }
@@ -239,27 +201,6 @@ internal sealed partial class DispatchLoop(
         foreach ((Job Message, WorkerState By)[] results in decisions.Results.Chunk(CommandsPerProposal))
         {
             _ = CommitResultsAsync(results);
-        }
-    }
-
-    /// <summary>Tells all nodes, including this one, about the cluster.</summary>
-    private void Inform()
-    {
-        monitor.Nodes = sessions.Nodes;
-        foreach (Session session in sessions.Connected)
-        {
-            monitor.OldAdmission?.AddTo(session.Worker.Outbox, session.Worker.Member);
-        }
-
-        if (_ticksToReport-- == 0)
-        {
-            _ticksToReport = TicksPerReport - 1;
-            _report = Describe();
-            Report summary = _report.Summarize();
-            foreach (Session session in sessions.Connected)
-            {
-                session.Worker.Outbox.Report = summary;
-            }
         }
     }
 
@@ -314,32 +255,6 @@ internal sealed partial class DispatchLoop(
     private JobRecord? FindPending(JobId id) =>
         jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending } job ? job : null;
 
-    private Report Describe()
-    {
-        var report = new Report();
-        (Dictionary<string, string> quarantined, uint used) = jobs.Read(tables =>
-        {
-            report.SetCounts(tables, (ulong)dispatcher.RunningCount);
-            report.IterationsLeft = (double)tables.Pending.IterationsLeft;
-            return (tables.Quarantined.ToDictionary(known => known.Node, known => known.Reason), LogProtocol.RequiredBy(tables));
-        });
-        report.IterationsLeft = Math.Max(0, report.IterationsLeft - dispatcher.SinceCheckpoints().Sum(job => job.Iterations));
-        addEstimates(report);
-        report.Members.Add(sessions.Describe(quarantined));
-        DigestCheck.Compare(report.Members);
-        string differing = string.Join(", ", report.Members
-            .Where(member => member.Divergence.Length > 0).Select(member => member.Address));
-        if (differing.Length > 0 && differing != _differing)
-        {
-            LogDifference(logger, differing);
-        }
-
-        _differing = differing;
-        report.Totals = report.Members.Sum();
-        LogProtocol.Negotiate(report, monitor.Admitted, used);
-        return report;
-    }
-
     [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and gets no more work. {Reason}",
         EventName = "LogFaulty")]
     private static partial void LogFaulty(ILogger logger, string address, string reason);
@@ -348,9 +263,4 @@ internal sealed partial class DispatchLoop(
         "{Address} has another result for job {Job} than an earlier worker. One is wrong: check it with 'jobnode verify'.",
         EventName = "LogDifferent")]
     private static partial void LogDifferent(ILogger logger, string address, JobId job);
-
-    [LoggerMessage(3, LogLevel.Error,
-        "The data of {Addresses} differs from that of other voters. 'jobnode status' says what to do.",
-        EventName = "LogDifference")]
-    private static partial void LogDifference(ILogger logger, string addresses);
 }

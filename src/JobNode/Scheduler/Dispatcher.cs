@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
@@ -21,8 +20,6 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     public List<WorkerState> Workers { get; } = [];
 
     public AssignmentHistory History { get; } = new();
-
-    public int RunningCount => Workers.Sum(worker => worker.Jobs.Count);
 
     /// <summary>Adds a worker, perhaps with jobs from an earlier leader. It keeps those in which it is ahead.</summary>
     public void Join(WorkerState worker, IEnumerable<Job> held, Func<JobId, JobRecord?> findPending)

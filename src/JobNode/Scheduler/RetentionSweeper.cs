@@ -7,6 +7,7 @@ namespace JobNode.Scheduler;
 
 /// <summary>Lets the cluster forget jobs whose retention is over.</summary>
 internal sealed class RetentionSweeper(ReplicatedJobs jobs, Proposer proposer, NodeOptions options, EntryClock clock, TimeProvider time)
+    : ILeaderService
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 

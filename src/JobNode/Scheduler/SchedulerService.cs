@@ -1,51 +1,43 @@
-using DotNext.Net.Cluster.Consensus.Raft;
 using Grpc.Core;
-using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
+using JobNode.Runtime;
 using JobNode.Scheduler.Eta;
 using JobNode.Settings;
 using JobNode.Storage;
-using JobNode.Transport;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Connects the leader with all workers, and answers questions about running jobs.</summary>
-internal sealed class SchedulerService
+/// <summary>Runs the <see cref="DispatchLoop"/> while this node leads, connects the workers to it, and answers queries about
+/// running jobs.</summary>
+internal sealed class SchedulerService : ILeaderService, IWorkload
 {
-    private readonly RaftNode _leadership;
+    private readonly RaftNode _raft;
+    private readonly VoterSet _voters;
     private readonly ClusterMonitor _monitor;
+    private readonly TimeSpan _drainTarget;
     private readonly TimeProvider _time;
     private readonly Func<DispatchLoop> _createLoop;
 
-    /// <summary>Null while this node is not the leader.</summary>
+    /// <summary>Null unless this node leads.</summary>
     private volatile DispatchLoop? _loop;
 
     public SchedulerService(
-        IRaftCluster raft,
-        RaftNode leadership,
+        RaftNode raft,
+        VoterSet voters,
         ReplicatedJobs jobs,
         Proposer proposer,
-        LeaderDiscovery discovery,
         ClusterMonitor monitor,
-        AddressBook addresses,
         NodeOptions options,
         TimeProvider time,
         ILogger<SchedulerService> logger)
     {
-        (_leadership, _monitor, _time) = (leadership, monitor, time);
-        _createLoop = () => new DispatchLoop(
-            new Dispatcher(options.VerifyShare, Random.Shared),
-            new LivenessTracker(raft, discovery, addresses, time),
-            monitor,
-            jobs,
-            proposer,
-            report => report.SetEstimates(Eta, time.GetElapsedTime(0), options.DrainTarget),
-            time,
-            logger);
+        (_raft, _voters, _monitor, _drainTarget, _time) = (raft, voters, monitor, options.DrainTarget, time);
+        _createLoop = () => new DispatchLoop(new Dispatcher(options.VerifyShare, Random.Shared), jobs, proposer, time, logger);
+        monitor.ReportOn(this);
         jobs.Changed += changes =>
         {
             if (!changes.All(change => change.Kind == JobEventKind.AddedCompleted))
@@ -55,24 +47,18 @@ internal sealed class SchedulerService
         };
     }
 
-    /// <summary>The last report, with all nodes, or null if this node is not the leader.</summary>
-    public Report? Report => _loop?.Report;
-
-    /// <summary>The source of all estimates, which the <see cref="EtaService"/> renews; null if there are none.</summary>
+    /// <summary>The source of all estimates, refreshed by <see cref="EtaService"/>; null if there are none.</summary>
     public EtaSnapshot? Eta { get; set; }
 
-    /// <summary>Lets workers join, and assigns jobs to them, as long as this node leads.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
-        DispatchLoop loop = _createLoop();
-        loop.Sessions.ExpectVoters(_monitor.Report);
-        _loop = loop;
-        await loop.RunAsync(leading);
+        _loop = _createLoop();
+        await _loop.RunAsync(leading);
         _loop = null;
     }
 
-    /// <summary>Lets the dispatcher answer a question.</summary>
-    /// <returns>The default if this node is no longer the leader.</returns>
+    /// <summary>Runs a query on the dispatcher's loop.</summary>
+    /// <returns>The default if this node is not the leader.</returns>
     public async Task<T?> QueryAsync<T>(Func<Dispatcher, T> query, CancellationToken token)
     {
         try
@@ -85,35 +71,39 @@ internal sealed class SchedulerService
         }
     }
 
-    /// <summary>Forgets a node that will not come back, unless it is connected.</summary>
-    /// <param name="name">See <see cref="VoterName"/>.</param>
-    public void Forget(string name)
+    public Task<AssignedWork?> ReadAssignedAsync(CancellationToken token) => QueryAsync(
+        dispatcher => new AssignedWork(
+            dispatcher.Workers.ToDictionary(worker => VoterName.Of(worker.Member), worker => worker.Jobs.Count),
+            dispatcher.SinceCheckpoints().Sum(job => job.Iterations)),
+        token);
+
+    public void AddEstimates(Report report)
     {
-        if (_loop is { } loop)
-        {
-            loop.Post(_ => loop.Sessions.Forget(name));
-        }
+        EtaSnapshot? eta = Eta;
+        bool isIdle = report.Pending + report.Running <= report.Paused;
+        report.SecondsLeft = isIdle ? 0 : eta?.OfQueue(_time.GetElapsedTime(0)).SecondsToEnd ?? -1;
+        report.IterationsDue = Math.Min(report.IterationsLeft, eta?.IterationsWithin(_drainTarget) ?? 0);
     }
 
-    /// <summary>Connects this node's own worker, without the detour over the network.</summary>
+    /// <summary>Connects this node's own worker, bypassing the network.</summary>
     public AsyncDuplexStreamingCall<FromWorker, FromLeader> Connect(CancellationToken token)
     {
         var toLeader = new LocalStream<FromWorker>();
         var toWorker = new LocalStream<FromLeader>();
-        _ = RunAsync();
+        _ = ServeLocalAsync();
         return new(toLeader, toWorker, Task.FromResult(Metadata.Empty), () => Status.DefaultSuccess, () => [], () => { });
 
-        async Task RunAsync()
+        async Task ServeLocalAsync()
         {
-            using var ended = CancellationTokenSource.CreateLinkedTokenSource(token, _leadership.LeadershipToken);
+            using var linked = CancellationTokenSource.CreateLinkedTokenSource(token, _raft.LeadershipToken);
             Exception? failure = null;
             try
             {
-                await ServeAsync(toLeader, toWorker, ended.Token);
+                await ServeAsync(toLeader, toWorker, linked.Token);
             }
             catch (Exception error)
             {
-                // If this node has lost leadership, the stream simply ends.
+                // Losing leadership ends the stream without an error.
                 failure = error is OperationCanceledException ? null : error;
             }
 
@@ -122,13 +112,61 @@ internal sealed class SchedulerService
         }
     }
 
-    /// <summary>Serves a worker until it leaves or falls silent, or this node loses leadership.</summary>
+    /// <summary>Serves a worker until it leaves or times out, or this node loses leadership.</summary>
     public async Task ServeAsync(
         IAsyncStreamReader<FromWorker> fromWorker, IServerStreamWriter<FromLeader> toWorker, CancellationToken token)
     {
-        if (!await fromWorker.MoveNext(token))
+        if (await ReadHelloAsync(fromWorker, token) is not { } hello)
         {
             return;
+        }
+
+        DispatchLoop loop = _loop
+            ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
+        using NodeSession? session = await _monitor.ConnectAsync(hello.Node, token);
+        if (session is null)
+        {
+            await toWorker.WriteAsync(new FromLeader { WasRemoved = true }, token);
+            return;
+        }
+
+        using var timeout = new TimeoutTokenSource(Timeout.InfiniteTimeSpan, _time, token);
+        Task writing = WriteAsync(session, toWorker, timeout.Token);
+        try
+        {
+            var worker = new WorkerState(hello.Node) { IsLocal = session.Name == _voters.Self };
+            await loop.JoinAsync(session, worker, hello);
+            while (session.IsConnected)
+            {
+                timeout.Restart(SchedulingPolicy.WorkerTimeout);
+                if (!await fromWorker.MoveNext(timeout.Token))
+                {
+                    break;
+                }
+
+                session.OnHeartbeat(fromWorker.Current.Node);
+                worker.Member = session.Member;
+                await loop.ReceiveAsync(session, fromWorker.Current, token);
+            }
+        }
+        catch (Exception error) when (error is OperationCanceledException or IOException or LeaderLostException)
+        {
+            // The worker is gone or has timed out, or this node has lost leadership.
+        }
+        finally
+        {
+            loop.Leave(session);
+            session.Dispose();
+            await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Reassembles a worker's first message, which may arrive in chunks.</summary>
+    private static async Task<FromWorker?> ReadHelloAsync(IAsyncStreamReader<FromWorker> fromWorker, CancellationToken token)
+    {
+        if (!await fromWorker.MoveNext(token))
+        {
+            return null;
         }
 
         FromWorker hello = fromWorker.Current;
@@ -139,50 +177,12 @@ internal sealed class SchedulerService
             hello.Finished.Add(last.Finished);
         }
 
-        // An outdated leader must not turn away a voter.
-        bool isLeader = !hello.Node.IsVoter || await _leadership.ReadBarrierAsync(token);
-        DispatchLoop loop = (isLeader ? _loop : null)
-            ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
-        if (hello.Node.IsVoter && !loop.Sessions.IsVoter(VoterName.Of(hello.Node)))
-        {
-            await toWorker.WriteAsync(new FromLeader { WasRemoved = true }, token);
-            return;
-        }
-
-        using var lease = new CancellationTokenSource(Timeout.InfiniteTimeSpan, _time);
-        using var silence = CancellationTokenSource.CreateLinkedTokenSource(token, lease.Token);
-        Session? session = null;
-        Task writing = Task.CompletedTask;
-        try
-        {
-            session = await loop.JoinAsync(hello);
-            writing = WriteAsync(session, toWorker, silence.Token);
-            bool isConnected = true;
-            while (isConnected)
-            {
-                lease.CancelAfter(SchedulingPolicy.WorkerTimeout);
-                isConnected = await fromWorker.MoveNext(silence.Token)
-                    && await loop.ReceiveAsync(session, fromWorker.Current, token);
-            }
-        }
-        catch (Exception error) when (error is OperationCanceledException or IOException or LeaderLostException)
-        {
-            // The worker is gone or silent, or this node has lost leadership.
-        }
-        finally
-        {
-            if (session is not null)
-            {
-                loop.Leave(session);
-            }
-
-            await writing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+        return hello;
     }
 
-    private static async Task WriteAsync(Session session, IServerStreamWriter<FromLeader> toWorker, CancellationToken token)
+    private static async Task WriteAsync(NodeSession session, IServerStreamWriter<FromLeader> toWorker, CancellationToken token)
     {
-        await foreach (FromLeader message in session.ToWorker.Reader.ReadAllAsync(token))
+        await foreach (FromLeader message in session.Outbox.ReadAllAsync(token))
         {
             await toWorker.WriteAsync(message, token);
         }

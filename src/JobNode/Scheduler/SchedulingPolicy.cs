@@ -55,6 +55,9 @@ internal static class SchedulingPolicy
     /// <summary>A starved worker gets no jobs if another is this many times as fast, and until the ratio has halved.</summary>
     public const double StragglerFactor = 10;
 
+    /// <summary>After this long in a lane, a chain makes room for a waiting one.</summary>
+    public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
+
     /// <summary>How often the dispatcher looks for jobs to preempt, move or checkpoint.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 

@@ -149,9 +149,7 @@ internal sealed class WorkerState(Member member)
     public FromLeader? TakeOutbox(bool urgentOnly = false)
     {
         FromLeader message = Outbox;
-        if (_unsent.Count + message.Dropped.Count == 0
-            && (urgentOnly || message.Acked.Count == 0)
-            && message is { Report: null, IsAdmitted: false })
+        if (_unsent.Count + message.Dropped.Count == 0 && (urgentOnly || message.Acked.Count == 0))
         {
             return null;
         }

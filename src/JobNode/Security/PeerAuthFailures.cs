@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Authentication;
-using JobNode.Transport;
+using JobNode.Protocol;
 
 namespace JobNode.Security;
 
@@ -73,7 +73,7 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             try
             {
                 HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
-                bool isFromApi = response.Headers.Contains(ClusterNetwork.NodeHeader);
+                bool isFromApi = response.Headers.Contains(ClusterHeaders.Node);
                 authFailures.Record(node.Authority, response.StatusCode == HttpStatusCode.Forbidden && !isFromApi
                     ? "it has a different join token. Use the same --join-token-file on all nodes."
                     : null);

@@ -3,9 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using JobNode.Hosting;
 using JobNode.Settings;
-using JobNode.Transport;
 
 namespace JobNode.Security;
 
@@ -27,7 +25,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
     private readonly ConcurrentDictionary<(string Host, int Port), Peer> _peers = new();
 
     /// <summary>Creates a handler for calls to other nodes.</summary>
-    /// <param name="wrap">See <see cref="NetworkHooks.Http"/>.</param>
+    /// <param name="wrap">Decorates the socket handler, for tests.</param>
     public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap)
     {
         SocketsHttpHandler sockets = CreateSockets();
@@ -114,12 +112,17 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
 
     private Peer PeerAt(Uri node) => _peers.GetOrAdd((node.Host, node.Port), _ => new Peer());
 
-    private SocketsHttpHandler CreateSockets()
+    /// <summary>The keep-alive pings detect a dead connection within three seconds.</summary>
+    private SocketsHttpHandler CreateSockets() => new()
     {
-        SocketsHttpHandler sockets = ClusterNetwork.CreateHandler();
-        sockets.SslOptions = certificates.ClientOptions ?? sockets.SslOptions;
-        return sockets;
-    }
+        ConnectTimeout = TimeSpan.FromSeconds(1),
+        EnableMultipleHttp2Connections = true,
+        KeepAlivePingDelay = TimeSpan.FromSeconds(1),
+        KeepAlivePingTimeout = TimeSpan.FromSeconds(2),
+        PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
+        UseProxy = false,
+        SslOptions = certificates.ClientOptions ?? new(),
+    };
 
     private async Task<Handshake> HandshakeAsync(Uri node, Peer peer, TokenFile tokens)
     {

@@ -1,22 +1,21 @@
 namespace JobNode.Security;
 
 /// <summary>Logs refused connections, at most once a minute so that a flood cannot fill the log.</summary>
-internal sealed partial class RejectionLog(ILogger logger, TimeProvider? time = null)
+internal sealed partial class RejectionLog(ILogger logger, TimeProvider time)
 {
-    private readonly TimeProvider _time = time ?? TimeProvider.System;
     private long _quietUntil;
     private int _suppressed;
 
     public void Write(object? remote, string reason)
     {
-        long now = _time.GetTimestamp();
+        long now = time.GetTimestamp();
         if (now < Interlocked.Read(ref _quietUntil))
         {
             Interlocked.Increment(ref _suppressed);
             return;
         }
 
-        Interlocked.Exchange(ref _quietUntil, now + (60 * _time.TimestampFrequency));
+        Interlocked.Exchange(ref _quietUntil, now + (60 * time.TimestampFrequency));
         int suppressed = Interlocked.Exchange(ref _suppressed, 0);
         LogRefused(remote, suppressed == 0 ? reason : $"{reason} ({suppressed} more were refused since the last message)");
     }

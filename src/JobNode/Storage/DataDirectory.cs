@@ -1,8 +1,6 @@
 using System.IO.Hashing;
 using DotNext.IO.Log;
-using JobNode.Raft.DotNext;
 using JobNode.Storage.Legacy;
-using JobNode.Transport;
 
 namespace JobNode.Storage;
 
@@ -86,17 +84,10 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Whether there was a journal. If there is none now, the data is damaged.</summary>
     public bool HasLog => File.Exists(LogMarker);
 
-    /// <summary>What DotNext's own log writes, although it is not used (<see cref="LogAdapter"/>).</summary>
-    public string Unused => PathOf("unused");
-
     public string Snapshots => PathOf("snapshots");
 
-    /// <summary>What happened to the cluster (<see cref="Api.Status.EventHistory"/>).</summary>
+    /// <summary>What happened to the cluster.</summary>
     public string EventHistory => PathOf("logbook");
-
-    /// <summary>DotNext's working copy of <see cref="SavedVoters"/>, which a crash may destroy: DotNext ignores failed syncs, and
-    /// overwrites it in place if the directory for temporary files is on another file system.</summary>
-    public string Voters => PathOf("voters.working");
 
     /// <summary>The list of voters in DotNext's format.</summary>
     public string SavedVoters => PathOf("voters");
@@ -108,7 +99,7 @@ internal sealed class DataDirectory : IDisposable
         set => WriteLines("founders", value);
     }
 
-    /// <summary>The names and last known addresses of the voters (<see cref="AddressBook"/>).</summary>
+    /// <summary>The names and last known addresses of the voters.</summary>
     public IReadOnlyList<string> KnownVoters
     {
         get => ReadLines("known-voters");
@@ -123,9 +114,6 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>The list of voters with its checksum, or null if it has none, because an older build wrote it.</summary>
     private byte[]? VotersWithChecksum => ReadBytes(SavedVoters) is { Length: > ChecksumBytes } list
         && list.AsSpan(^ChecksumBytes..).StartsWith(ChecksumMarker) ? list : null;
-
-    /// <summary>The saved list of voters as DotNext wrote it; empty if there is none.</summary>
-    private byte[] VotersWithoutChecksum => VotersWithChecksum?[..^ChecksumBytes] ?? ReadBytes(SavedVoters);
 
     private IEnumerable<string> LogPaths =>
         new[] { Journal, LogMarker, Snapshots, SavedVoters, PathOf("founders"), PathOf("node-id"), PathOf("voter-name") }.Where(Path.Exists);
@@ -161,19 +149,10 @@ internal sealed class DataDirectory : IDisposable
         return archive;
     }
 
-    /// <summary>Prepares a run of raft: finds out this node's name among the voters, and gives DotNext their list.</summary>
+    /// <summary>Determines this node's name among the voters.</summary>
     /// <param name="address">Its current address, as a URI.</param>
     public void ResolveVoterName(Uri address)
     {
-        if (!File.Exists(SavedVoters))
-        {
-            File.Delete(Voters);
-        }
-        else if (!ReadBytes(Voters).SequenceEqual(VotersWithoutChecksum))
-        {
-            File.WriteAllBytes(Voters, VotersWithoutChecksum);
-        }
-
         const string NameFile = "voter-name";
         string? name = ReadLines(NameFile).FirstOrDefault();
         if (name is null && VotersWithChecksum is null && (name = LegacyVoters.FindName(SavedVoters, address)) is not null)
@@ -196,26 +175,21 @@ internal sealed class DataDirectory : IDisposable
     }
 
     /// <summary>Syncs what this node has found or created at its start. The last run may have ended between a change and its
-    /// sync, and DotNext writes the list of a lone voter without an event.</summary>
+    /// sync.</summary>
     public void Sync()
     {
-        if (File.Exists(Voters) && !File.Exists(SavedVoters))
-        {
-            PersistVoters();
-        }
-
         foreach (string directory in new[] { Snapshots, Root }.Where(Directory.Exists))
         {
             DurableFile.SyncDirectory(directory);
         }
     }
 
-    /// <summary>Saves DotNext's list of voters. Adds a checksum, which DotNext ignores.</summary>
-    public void PersistVoters()
-    {
-        byte[] list = File.ReadAllBytes(Voters);
+    /// <summary>Returns the voters in DotNext's format, or null if this node has none.</summary>
+    public byte[]? ReadVoters() => File.Exists(SavedVoters) ? VotersWithChecksum?[..^ChecksumBytes] ?? ReadBytes(SavedVoters) : null;
+
+    /// <summary>Saves the voters with a checksum, which DotNext ignores.</summary>
+    public void WriteVoters(byte[] list) =>
         DurableFile.Write(SavedVoters, stream => stream.Write([.. list, .. ChecksumMarker, .. XxHash3.Hash(list)]));
-    }
 
     /// <exception cref="IntegrityException">The list of voters is damaged.</exception>
     public void VerifyVoters()
@@ -242,7 +216,6 @@ internal sealed class DataDirectory : IDisposable
         string unfinished = PathOf(PendingArchive);
         if (Directory.Exists(unfinished))
         {
-            File.Delete(Voters);
             foreach (string part in LogPaths)
             {
                 Directory.Move(part, Path.Combine(unfinished, Path.GetFileName(part)));

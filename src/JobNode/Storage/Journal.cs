@@ -1,6 +1,5 @@
 using DotNext.IO.Log;
 using Google.Protobuf;
-using JobNode.Health;
 using JobNode.Protocol;
 
 namespace JobNode.Storage;
@@ -85,6 +84,9 @@ internal sealed class Journal : IDisposable
         // Syncs may take seconds. On a thread of the pool, which has few, they would delay heartbeats.
         new Thread(WriteLoop) { IsBackground = true, Name = "journal" }.Start();
     }
+
+    /// <summary>A disk with a higher write latency counts as slow.</summary>
+    public static TimeSpan SlowWriteLatency { get; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Called after each write. It must be quick, because it delays the next one.</summary>
     public Action? OnWritten { get; set; }
@@ -373,7 +375,7 @@ internal sealed class Journal : IDisposable
     /// does not fail, it is there when the journal is opened again. On a slow disk, every entry would wait for it.</summary>
     private void ConfirmLastBlock()
     {
-        if (_writeTicks < NodeHealth.SlowWriteLatency.Ticks)
+        if (_writeTicks < SlowWriteLatency.Ticks)
         {
             using WriteScope running = new(this);
             _segments.Last.WriteTrailer(CommitIndexBlock());
@@ -410,7 +412,7 @@ internal sealed class Journal : IDisposable
 
         // A single write that hung must not lengthen the election timeouts for minutes. A disk that stays slow doubles the mean.
         long ticks = _writes == 1 ? time.Ticks
-            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, NodeHealth.SlowWriteLatency.Ticks / 2));
+            : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, SlowWriteLatency.Ticks / 2));
         Volatile.Write(ref _writeTicks, _writeTicks + ((ticks - _writeTicks) / _writes));
         LogMetrics.WriteMs.Record(time.TotalMilliseconds);
         LogMetrics.Sync.Record(time.TotalSeconds);

@@ -3,7 +3,6 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Protocol;
-using JobNode.Raft;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Storage;
@@ -82,3 +81,7 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
             : throw new IntegrityException($"log entry {index} has changed on the disk");
     }
 }
+
+/// <summary>Gets the outcomes of an entry that this node wrote as the leader, once they are known. The thread that applies the
+/// entry then proposes the next one.</summary>
+internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>;

@@ -1,10 +1,8 @@
-using JobNode.Transport;
-
 namespace JobNode.Storage;
 
 /// <summary>
 /// Counts the steps in which this voter receives and loads long messages. Their sender polls the count, because buffers on the
-/// way hide from it whether a transfer is slow or has stalled (<see cref="ClusterNetwork.WatchAsync"/>).
+/// way hide from it whether a transfer is slow or has stalled.
 /// </summary>
 internal sealed class TransferProgress
 {

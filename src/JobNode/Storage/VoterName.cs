@@ -1,6 +1,4 @@
-using DotNext.Net.Cluster;
 using JobNode.Protocol;
-using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Storage;
 
@@ -16,23 +14,10 @@ internal static class VoterName
     /// <summary>Whether this name contains an id, not an address.</summary>
     public static bool HasId(Uri name) => name.IsDefaultPort && name.Host.StartsWith("node-", StringComparison.Ordinal);
 
-    /// <remarks>Unlike Authority, the host is not a new text each time.</remarks>
-    public static string Of(IClusterMember voter)
-    {
-        Uri name = UriOf(voter);
-        return name.IsDefaultPort ? name.Host : name.Authority;
-    }
-
-    public static Uri UriOf(IClusterMember voter) => ((UriEndPoint)voter.EndPoint).Uri;
-
     /// <summary>Returns the name that a node has, or would have as a voter.</summary>
     public static string Of(Member node) => Of(node.VoterName, node.Address);
 
     /// <param name="name">What the node says: a URI, or nothing up to version 0.3.</param>
     /// <param name="address">Its address.</param>
     public static string Of(string name, string address) => name.Length > 0 ? new Uri(name).Authority : address;
-
-    /// <summary>Returns the URI of a node among the voters, or null if it is not one of them.</summary>
-    public static Uri? Find(IEnumerable<IClusterMember> voters, Member node) =>
-        voters.Select(UriOf).FirstOrDefault(voter => voter.Authority == Of(node));
 }

@@ -1,8 +1,33 @@
+using System.Net;
+using JobNode.Settings;
+
 namespace JobNode.Transport;
 
-/// <summary>The addresses of this node and its peers.</summary>
-/// <param name="Cluster">Its cluster address, host:port.</param>
-/// <param name="Listening">Where it can reach itself, even if its network has changed or lies behind a translation.</param>
-/// <param name="Api">Its API address.</param>
+/// <summary>The addresses of this node and its peers, each as host:port.</summary>
+/// <param name="Cluster">The cluster address that this node advertises.</param>
+/// <param name="Listening">Where this node can reach itself, even behind NAT or after its network has changed.</param>
+/// <param name="Api">The address of its API.</param>
 /// <param name="Peers">The cluster addresses in <c>--peers</c>, sorted.</param>
-internal sealed record NodeAddress(string Cluster, string Listening, string Api, IReadOnlyList<string> Peers);
+internal sealed record NodeAddress(string Cluster, string Listening, string Api, IReadOnlyList<string> Peers)
+{
+    /// <summary>The URI scheme of all cluster ports.</summary>
+    public string Scheme { get; init; } = Uri.UriSchemeHttp;
+
+    public static NodeAddress Of(NodeOptions options)
+    {
+        HostPort cluster = options.Advertise ?? options.ClusterListen;
+        if (cluster.IsWildcard)
+        {
+            cluster = cluster with { Host = LocalAddress.Find(options.Peers) };
+        }
+
+        HostPort listening = options.ClusterListen.IsWildcard
+            ? options.ClusterListen with { Host = IPAddress.Loopback.ToString() }
+            : options.ClusterListen;
+        HostPort api = options.Listen.IsWildcard ? options.Listen with { Host = cluster.Host } : options.Listen;
+        return new NodeAddress($"{cluster}", $"{listening}", $"{api}", [.. options.Peers.Select(peer => $"{peer}").Order()])
+        {
+            Scheme = options.ClusterTls is null ? Uri.UriSchemeHttp : Uri.UriSchemeHttps,
+        };
+    }
+}

@@ -1,10 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
-using JobNode.Forwarding;
-using JobNode.Hosting;
 using JobNode.Protocol;
-using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Security;
 
@@ -12,9 +9,10 @@ namespace JobNode.Transport;
 
 /// <summary>Connects a voter with the <see cref="PeerListener"/> of another one.</summary>
 internal sealed class PeerDialer(
-    Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook addresses, RaftLog log, NetworkHooks hooks)
+    Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook addresses, ClusterIdentity identity, NetworkHooks hooks)
 {
-    /// <inheritdoc cref="EntryConnector"/>
+    /// <summary>Blocks for up to a second.</summary>
+    /// <exception cref="IOException">The voter is unreachable.</exception>
     public FramedConnection Connect(string voter, CancellationToken token)
     {
         Uri uri = network.UriOf(addresses.Find(voter) ?? throw new IOException($"The address of voter {voter} is unknown."));
@@ -37,7 +35,7 @@ internal sealed class PeerDialer(
             }
 
             var framed = new FramedConnection(hooks.Framed(uri.Port, peers.Watch(uri, connection)));
-            framed.Send(new PeerHello { Receiver = voter, ClusterId = log.ClusterId, JoinToken = joinToken });
+            framed.Send(new PeerHello { Receiver = voter, ClusterId = identity.Id, JoinToken = joinToken });
             return framed;
         }
         catch (Exception error) when (

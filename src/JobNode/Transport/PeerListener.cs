@@ -1,11 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using JobNode.Forwarding;
-using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Raft;
-using JobNode.Raft.DotNext;
 using JobNode.Security;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Connections;
@@ -21,8 +17,7 @@ internal sealed partial class PeerListener(
     NodeOptions options,
     Certificates certificates,
     JoinToken joinToken,
-    ClusterJoiner joiner,
-    RaftLog log,
+    IPeerHandler handler,
     IHostApplicationLifetime node,
     ILogger<PeerListener> logger)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector
@@ -98,10 +93,9 @@ internal sealed partial class PeerListener(
         using SslStream? tls = certificates.ServerOptionsFor(socket.RemoteEndPoint) is { } options
             ? Secure(connection, options)
             : null;
-        using var framed = new FramedConnection((Stream?)tls ?? connection, log.Progress);
+        using var framed = new FramedConnection((Stream?)tls ?? connection, handler.Progress);
         PeerHello hello = framed.Receive(PeerHello.Parser, MaxHelloBytes);
-        if (!joinToken.IsValid(hello.JoinToken)
-            || !joiner.Accepts(hello.Receiver, hello.ClusterId))
+        if (!joinToken.IsValid(hello.JoinToken) || !handler.Accepts(hello.Receiver, hello.ClusterId))
         {
             return;
         }
@@ -110,12 +104,7 @@ internal sealed partial class PeerListener(
         using ITimer? tokenCheck = joinToken.AbortWhenRevoked(hello.JoinToken, socket.Dispose);
         using ITimer? certificateCheck = certificates.AbortWhenRevoked(tls?.RemoteCertificate, socket.Dispose);
         using CancellationTokenRegistration stop = node.ApplicationStopping.Register(socket.Dispose);
-
-        // This thread reads, stores and answers, because each change of threads takes time.
-        while (true)
-        {
-            framed.Send(new AppendReply { MatchIndex = log.HandleAppend(framed.Receive(AppendRequest.Parser)) });
-        }
+        handler.Serve(framed);
     }
 
     private static SslStream Secure(NetworkStream connection, SslServerAuthenticationOptions options)

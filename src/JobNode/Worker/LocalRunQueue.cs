@@ -1,7 +1,6 @@
 using System.Threading.Channels;
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 
@@ -13,9 +12,6 @@ namespace JobNode.Worker;
 /// </summary>
 internal class LocalRunQueue(int threads)
 {
-    /// <summary>After this long in a lane, a chain makes room for a waiting one.</summary>
-    public static readonly TimeSpan Slice = TimeSpan.FromMilliseconds(64);
-
     private readonly Lock _lock = new();
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Dictionary<JobId, Job> _unacked = [];
@@ -190,7 +186,7 @@ internal class LocalRunQueue(int threads)
             }
             else if (_waitingCount > lanes.Free)
             {
-                lanes.Release(_waitingCount - lanes.Free, Slice, released);
+                lanes.Release(_waitingCount - lanes.Free, SchedulingPolicy.LaneSlice, released);
             }
 
             foreach (Chain chain in released)

@@ -7,9 +7,7 @@ using JobNode.Membership;
 using JobNode.Membership.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Runtime;
 using JobNode.Scheduler;
-using JobNode.Storage;
 using JobNode.Transport;
 
 namespace JobNode.Worker;
@@ -20,16 +18,12 @@ namespace JobNode.Worker;
 /// </summary>
 internal sealed partial class WorkerService(
     ClusterMonitor monitor,
-    AddressBook addresses,
-    LeaderDiscovery discovery,
-    ClusterNetwork network,
+    LeaderClient leaderClient,
     SchedulerService scheduler,
     HashPool pool,
     ChainKernel kernel,
     NodeHealth health,
     ClusterJoiner joiner,
-    NodeLifetime lifetime,
-    ClusterIdentity identity,
     TimeProvider time,
     ILogger<WorkerService> logger) : BackgroundService
 {
@@ -38,7 +32,6 @@ internal sealed partial class WorkerService(
     /// <summary>Below this share of its speed at start, a node is starved. Hyperthreads alone cost up to half.</summary>
     private const double StarvedFraction = 0.4;
 
-    private static readonly TimeSpan ReconnectDelay = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan FailureTtl = TimeSpan.FromSeconds(2);
 
@@ -46,45 +39,13 @@ internal sealed partial class WorkerService(
     private readonly RateMeter _rates = CreateMeter(kernel, health.Threads);
     private readonly float[] _laneShares = [.. kernel.CreateLanes().RelativeSpeeds];
     private string? _lostLeader;
-    private long _lastReportAt = time.GetTimestamp();
     private (string Reason, long At)? _failure;
-
-    /// <summary>The nodes without a vote, as of the last <see cref="ReadReportAsync"/>.</summary>
-    private volatile IReadOnlyList<Member> _others = [];
 
     /// <summary>Why this node has had no word from the leader for a while, and so computes no new jobs; null if it has.</summary>
     public string? NotReadyReason =>
-        _failure is { } failure && time.GetElapsedTime(_lastReportAt) > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
+        _failure is { } failure && monitor.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
             ? $"This node gets no jobs, because its connection to the leader fails: {failure.Reason}"
             : null;
-
-    /// <summary>Asks the leader for a report with all nodes. If it does not answer, the workers are those of its last
-    /// answer.</summary>
-    public async Task<Report?> ReadReportAsync(CancellationToken token)
-    {
-        if (discovery.Current is { } leader)
-        {
-            using TimeoutTokenSource limit = network.CreateCallTimeout(token);
-            try
-            {
-                Report report = await network.ClientOf(leader).ReadReportAsync(
-                    new ReportRequest(), cancellationToken: limit.Token);
-                _others = [.. report.Members.Where(member => !member.IsVoter)];
-                return report;
-            }
-            catch (RpcException) when (!token.IsCancellationRequested)
-            {
-                // It is busy, or has just lost its leadership.
-            }
-        }
-
-        return monitor.Report is { } last
-            ? new Report(last)
-            {
-                Members = { _others.ExceptBy(last.Members.Select(member => member.Address), member => member.Address) },
-            }
-            : null;
-    }
 
     /// <summary>Reports the final progress of all jobs to the leader, and disconnects. Stop the hash threads first.</summary>
     public async Task LeaveAsync(TimeSpan timeout)
@@ -93,46 +54,8 @@ internal sealed partial class WorkerService(
         await ExecuteTask!.WaitAsync(timeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        while (!stoppingToken.IsCancellationRequested)
-        {
-            string leader = await discovery.FindAsync(stoppingToken);
-            try
-            {
-                await WorkForAsync(leader, stoppingToken);
-
-                // A leader that shuts down must say so to the next one, too, which would otherwise take it for lost.
-                if (_leaving.Task.IsCompleted && discovery.Current == leader)
-                {
-                    return;
-                }
-            }
-            catch (Exception error) when (ClusterNetwork.IsTransportError(error))
-            {
-                string why = error is RpcException rpc ? rpc.Status.Detail : error.Message;
-                _failure = (why, time.GetTimestamp());
-
-                // A node that has just been elected may not know it yet, and one that resigns gives no reason. Neither is logged.
-                if (monitor.Report is not null
-                    && _lostLeader != leader
-                    && error is not RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } }
-                    && !stoppingToken.IsCancellationRequested)
-                {
-                    LogLeaderLost(logger, leader, why);
-                    _lostLeader = leader;
-                }
-            }
-
-            // Raft knows whether this node itself leads.
-            if (!discovery.IsSelf)
-            {
-                discovery.Suspect(leader);
-            }
-
-            await Task.Delay(ReconnectDelay, time, stoppingToken);
-        }
-    }
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        leaderClient.CallAsync(RunSessionAsync, stoppingToken).AsTask();
 
     /// <summary>Splits a message with many jobs, because gRPC refuses messages of more than 4 MB.</summary>
     internal static IEnumerable<FromWorker> Split(FromWorker message)
@@ -165,12 +88,45 @@ internal sealed partial class WorkerService(
         return new RateMeter(lanes.FullIterationsPerSecond * threads, lanes.ChainIterationsPerSecond, Math.Max(1, threads));
     }
 
-    private async Task WorkForAsync(string leader, CancellationToken token)
+    /// <summary>Works for one leader. Returns only once this node has left; otherwise, it continues with the next leader.
+    /// </summary>
+    private async ValueTask<bool> RunSessionAsync(Leader leader, CancellationToken token)
+    {
+        try
+        {
+            await WorkForAsync(leader, token);
+
+            // A leader that shuts down must tell its successor, too, which would otherwise report it as lost.
+            if (_leaving.Task.IsCompleted && leaderClient.Address == leader.Address)
+            {
+                return true;
+            }
+        }
+        catch (Exception error) when (ClusterNetwork.IsTransportError(error))
+        {
+            string reason = error is RpcException rpc ? rpc.Status.Detail : error.Message;
+            _failure = (reason, time.GetTimestamp());
+
+            // A node that has just been elected may not know it yet, and one that resigns gives no reason. Neither is logged.
+            if (monitor.Report is not null
+                && _lostLeader != leader.Address
+                && error is not RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } }
+                && !token.IsCancellationRequested)
+            {
+                LogLeaderLost(logger, leader.Address, reason);
+                _lostLeader = leader.Address;
+            }
+        }
+
+        throw new LeaderLostException(mayBeLogged: false);
+    }
+
+    private async Task WorkForAsync(Leader leader, CancellationToken token)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(token);
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = discovery.IsSelf
+        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = leader.IsSelf
             ? scheduler.Connect(ended.Token)
-            : network.ClientOf(leader).Work(cancellationToken: ended.Token);
+            : leader.Rpc.Work(cancellationToken: ended.Token);
         FromWorker hello = pool.Snapshot();
         hello.Node = Describe();
 
@@ -179,7 +135,7 @@ internal sealed partial class WorkerService(
         await SendAsync(call.RequestStream, writing, hello, token);
         Task[] tasks =
         [
-            ReadAsync(leader, call.ResponseStream, ended.Token),
+            ReadAsync(leader.Address, call.ResponseStream, ended.Token),
             SendFinishedAsync(call.RequestStream, writing, ended.Token),
             SendProgressAsync(call.RequestStream, writing, ended.Token),
         ];
@@ -195,7 +151,7 @@ internal sealed partial class WorkerService(
         {
             if (message.WasRemoved)
             {
-                await RejoinAsync(leader, token);
+                await joiner.RejoinAsync(leader, token);
                 return;
             }
 
@@ -205,37 +161,10 @@ internal sealed partial class WorkerService(
             pool.Add(message.Assigned);
             if (message.Report is { } report)
             {
-                monitor.Report = report;
-                (_lostLeader, _failure, _lastReportAt) = (null, null, time.GetTimestamp());
-                discovery.OnReport(leader);
-                LearnVoters([.. report.Members.Where(member => member.IsVoter)]);
+                monitor.OnReport(leader, report);
+                (_lostLeader, _failure) = (null, null);
             }
         }
-    }
-
-    /// <summary>Sets the log aside, unless the leader is of another cluster. Up to version 0.9, a leader tells every voter that
-    /// it does not know that it was removed.</summary>
-    private async Task RejoinAsync(string leader, CancellationToken token)
-    {
-        if (identity.MayFollow && await discovery.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
-        {
-            lifetime.Restart("the cluster removed this voter while it was away, so it rejoins as a new one", archiveLog: true);
-        }
-
-        async Task<bool> IsOwnAsync(GreetReply node) => identity.IsOwn(node)
-            || (!identity.IsForeign(node) && (await Task.WhenAll(discovery.GreetOthers(token)))
-                .Any(other => other?.Leader == leader && identity.IsOwn(other)));
-    }
-
-    private void LearnVoters(Member[] voters)
-    {
-        foreach (Member voter in voters.Where(voter => !voter.IsUnreachable))
-        {
-            addresses.Learn(VoterName.Of(voter), voter.Address);
-        }
-
-        addresses.LearnVoters([.. voters.Select(VoterName.Of).Order()]);
-        addresses.LearnProtocols(voters);
     }
 
     private async Task SendFinishedAsync(

@@ -4,7 +4,6 @@ using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;

@@ -1,8 +1,8 @@
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
-using JobNode.Raft.DotNext;
 using JobNode.Storage;
+using JobNode.Storage.Legacy;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Raft;
 
@@ -63,7 +63,7 @@ public sealed class LegacyLogTests : IDisposable
         string log = Path.Combine(Folder, "log");
         string torn = Path.Combine(_root, "torn");
         ClusterUnderTest.CopyFolder(log, torn);
-        await using (var old = new WriteAheadLog(LogAdapter.OptionsFor(log), IStateMachine.CreateNoOp()))
+        await using (var old = new WriteAheadLog(LegacyLog.OptionsFor(log), IStateMachine.CreateNoOp()))
         {
             await AppendAsync(old, 8, 9);
             await old.FlushAsync();
@@ -93,7 +93,7 @@ public sealed class LegacyLogTests : IDisposable
     {
         using var data = new DataDirectory(Folder);
         Directory.CreateDirectory(data.Snapshots);
-        await using var old = new WriteAheadLog(LogAdapter.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
+        await using var old = new WriteAheadLog(LegacyLog.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
         await old.InitializeAsync();
         var node = (IPersistentState)old;
         await node.UpdateTermAsync(4, resetLastVote: true);

@@ -1,7 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;
@@ -15,12 +14,12 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
     public static void Map(IEndpointRouteBuilder routes)
     {
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
-        ClusterMonitor monitor = routes.ServiceProvider.GetRequiredService<ClusterMonitor>();
+        ProtocolGate gate = routes.ServiceProvider.GetRequiredService<ProtocolGate>();
         RouteGroupBuilder group = routes.MapGroup("/jobs").RequireScope("enqueue", needsToken: true)
             .AddEndpointFilter(async (context, next) =>
             {
                 // A leader of an earlier version does not know these calls.
-                await monitor.RequireAsync(LogProtocol.BulkChanges, context.HttpContext);
+                await gate.RequireAsync(LogProtocol.BulkChanges, context.HttpContext.RequestAborted);
                 return await next(context);
             })
             .AddEndpointFilter(proxy.RunOnLeaderAsync);

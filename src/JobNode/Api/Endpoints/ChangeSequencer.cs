@@ -1,4 +1,3 @@
-using DotNext.Net.Cluster.Consensus.Raft;
 using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
@@ -17,7 +16,7 @@ namespace JobNode.Api.Endpoints;
 /// <item>The Idempotency-Key of a finished call is logged, as a pull that found nothing. Its copies change nothing.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeSequencer(IRaftCluster raft, RaftNode raftNode, Proposer proposer, ReplicatedJobs jobs)
+internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs)
     : IDisposable
 {
     /// <summary>The header with the fencing token. Nodes up to version 0.9 send none, and are not fenced.</summary>
@@ -31,7 +30,7 @@ internal sealed class ChangeSequencer(IRaftCluster raft, RaftNode raftNode, Prop
     /// <exception cref="LeaderLostException">The call must be repeated at the next leader.</exception>
     public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, Task<IResult>> change)
     {
-        CancellationToken leaderToken = raftNode.LeadershipToken;
+        CancellationToken leaderToken = raft.LeadershipToken;
         UInt128 key = Query.ParseKey(http.Request.Headers[JobEndpoints.KeyHeader], $"change {KeyScope(http.Request)}");
         http.ThrowIfDisconnected();
         if (!TryAdmit(http))

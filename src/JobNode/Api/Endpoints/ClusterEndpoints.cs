@@ -1,15 +1,12 @@
-using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Http;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
-using JobNode.Health;
 using JobNode.Jobs;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
-using JobNode.Scheduler;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -76,7 +73,7 @@ internal static class ClusterEndpoints
     private static JsonResponse Ok(string detail) => new(new Done(detail));
 
     private static JsonResponse Drain(
-        HttpContext http, string? leave, NodeHealth health, NodeAddress self, NodeLifetime lifetime)
+        HttpContext http, string? leave, NodeAddress self, NodeLifetime lifetime)
     {
         bool isLeaving = false;
         if (leave is not null && !InputParser.TryParseBool(leave, out isLeaving))
@@ -84,8 +81,8 @@ internal static class ClusterEndpoints
             throw new ProblemException(Problems.LeaveInvalid($"\"leave\" is '{leave}', but it must be true or false."));
         }
 
-        health.IsLeaving = isLeaving;
-        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(health.IsLeaving ? " for good" : "")}");
+        lifetime.IsLeaving = isLeaving;
+        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " for good" : "")}");
         return Ok($"{self.Api} is handing over its work and will then stop.");
     }
 
@@ -103,7 +100,7 @@ internal static class ClusterEndpoints
     }
 
     private static async Task<IResult> RemoveAsync(
-        HttpContext http, string id, IRaftHttpCluster raft, ClusterMonitor monitor, SchedulerService scheduler, EventLog log)
+        HttpContext http, string id, RaftNode raft, ClusterMonitor monitor, EventLog log)
     {
         NodeInfo? node = monitor.Nodes.FirstOrDefault(node => node.Member.Id == id || node.Member.Address == id);
         if (node is null)
@@ -117,13 +114,8 @@ internal static class ClusterEndpoints
                 $"{node.Member.Address} is running. Stop it with 'jobnode drain --leave --node {node.Member.ApiAddress}'.");
         }
 
-        if (VoterName.Find(((IRaftCluster)raft).Members, node.Member) is { } voter)
-        {
-            await raft.RemoveMemberAsync(voter, http.RequestAborted);
-        }
-
-        scheduler.Forget(VoterName.Of(node.Member));
-
+        await raft.RemoveVoterAsync(VoterName.Of(node.Member), http.RequestAborted);
+        monitor.Forget(VoterName.Of(node.Member));
         log.Add(http, $"removed {node.Member.Address}", node.Member.Id);
         return Ok($"{node.Member.Address} is no longer a member.");
     }

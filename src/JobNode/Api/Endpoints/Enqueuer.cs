@@ -1,9 +1,7 @@
 using System.Runtime.CompilerServices;
-using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
@@ -11,7 +9,7 @@ using JobNode.Settings;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>Sends jobs whose bodies have been hashed to the leader.</summary>
-internal sealed class Enqueuer(CommandRouter router, ClusterMonitor monitor, NodeOptions options, TimeProvider time)
+internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOptions options, TimeProvider time)
 {
     /// <summary>Returns the job's id, or that of the earlier job with the same key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -22,7 +20,7 @@ internal sealed class Enqueuer(CommandRouter router, ClusterMonitor monitor, Nod
         job.BatchKey = Query.BatchKey(job.Batch).ToBytes();
         if (job.HasProof)
         {
-            await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
+            await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         }
 
         Caller caller = Caller.Of(http);

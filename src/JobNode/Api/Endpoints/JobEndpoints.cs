@@ -5,7 +5,6 @@ using JobNode.Api.Status;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;

@@ -3,7 +3,6 @@ using JobNode.Forwarding;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
-using JobNode.Transport;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Endpoints;
@@ -12,8 +11,7 @@ namespace JobNode.Api.Endpoints;
 /// Calls that only the leader can answer, because only it knows the progress of running jobs. Other nodes forward them
 /// unchanged, with the caller's token, to the leader's cluster port.
 /// </summary>
-internal sealed class LeaderProxy(
-    RaftNode raft, LeaderDiscovery discovery, ClusterNetwork network, IHostApplicationLifetime node, TimeProvider time)
+internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHostApplicationLifetime node, TimeProvider time)
 {
     /// <summary>Path of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -28,7 +26,6 @@ internal sealed class LeaderProxy(
     private const int MaxFencedAttempts = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Serves the API on the cluster port, with the same checks.</summary>
     public static void AcceptForwarded(HttpContext http, PathString rest)
@@ -48,50 +45,11 @@ internal sealed class LeaderProxy(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
         HttpContext http = context.HttpContext;
-        long began = time.GetTimestamp();
+        long startedAt = time.GetTimestamp();
         using var timeout = new TimeoutTokenSource(LeaderTimeout, time, http.RequestAborted, node.ApplicationStopping);
         try
         {
-            while (true)
-            {
-                string leader = await discovery.FindAsync(timeout.Token);
-                if (discovery.IsSelf)
-                {
-                    if (await raft.ReadBarrierAsync(timeout.Token))
-                    {
-                        try
-                        {
-                            return await next(context);
-                        }
-                        catch (LeaderLostException)
-                        {
-                            // The next leader finishes it.
-                        }
-                    }
-
-                    await Task.Delay(RetryDelay, time, timeout.Token);
-                    continue;
-                }
-
-                if (Caller.Of(http).IsForwarded)
-                {
-                    return Results.StatusCode(NotLeader);
-                }
-
-                // The call itself may take minutes. A connection that fails takes seconds.
-                long tried = time.GetTimestamp();
-                timeout.Restart(Timeout.InfiniteTimeSpan);
-                if (await TryForwardAsync(http, leader, timeout.Token))
-                {
-                    return Results.Empty;
-                }
-
-                discovery.Suspect(leader);
-                began = time.GetElapsedTime(tried) > LeaderTimeout ? time.GetTimestamp() : began;
-                TimeSpan left = LeaderTimeout - time.GetElapsedTime(began);
-                timeout.Restart(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-                await Task.Delay(RetryDelay, time, timeout.Token);
-            }
+            return await leaderClient.CallAsync(AttemptAsync, timeout.Token);
         }
         catch (Exception error) when (
             !http.Response.HasStarted
@@ -100,11 +58,37 @@ internal sealed class LeaderProxy(
         {
             return node.ApplicationStopping.IsCancellationRequested ? Problems.Stopping() : Problems.NoQuorum();
         }
+
+        async ValueTask<object?> AttemptAsync(Leader leader, CancellationToken token)
+        {
+            if (leader.IsSelf)
+            {
+                return await raft.ReadBarrierAsync(token) ? await next(context) : throw new LeaderLostException(mayBeLogged: false);
+            }
+
+            if (Caller.Of(http).IsForwarded)
+            {
+                return Results.StatusCode(NotLeader);
+            }
+
+            // The request itself may take minutes, so the timeout is suspended. A failed connection shows within seconds.
+            long attemptAt = time.GetTimestamp();
+            timeout.Restart(Timeout.InfiniteTimeSpan);
+            if (await TryForwardAsync(http, leader, token))
+            {
+                return Results.Empty;
+            }
+
+            startedAt = time.GetElapsedTime(attemptAt) > LeaderTimeout ? time.GetTimestamp() : startedAt;
+            TimeSpan remaining = LeaderTimeout - time.GetElapsedTime(startedAt);
+            timeout.Restart(remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero);
+            throw new LeaderLostException(mayBeLogged: true);
+        }
     }
 
     /// <returns>False if the other node is down or is not the leader.</returns>
     private async Task<bool> TryForwardAsync(
-        HttpContext http, string leader, CancellationToken token, string fence = "none", int attempt = 1)
+        HttpContext http, Leader leader, CancellationToken token, string fence = "none", int attempt = 1)
     {
         http.ThrowIfDisconnected();
 
@@ -112,7 +96,7 @@ internal sealed class LeaderProxy(
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         string path = Prefix
             + (target.StartsWith('/') ? target : $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}");
-        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(network.UriOf(leader), path))
+        using var request = new HttpRequestMessage(new HttpMethod(http.Request.Method), new Uri(leader.Uri, path))
         {
             Version = System.Net.HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
@@ -128,7 +112,7 @@ internal sealed class LeaderProxy(
         request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, fence);
         try
         {
-            using HttpResponseMessage response = await network.Http.SendAsync(
+            using HttpResponseMessage response = await leader.Http.SendAsync(
                 request, HttpCompletionOption.ResponseHeadersRead, token);
             if ((int)response.StatusCode == NotLeader)
             {

@@ -4,7 +4,6 @@ using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
@@ -44,7 +43,7 @@ internal static class ResultEndpoints
         string? lease,
         string? wait,
         CommandRouter router,
-        ClusterMonitor monitor,
+        ProtocolGate gate,
         ResultWaiters waiters,
         IHostApplicationLifetime lifetime,
         TimeProvider time)
@@ -57,7 +56,7 @@ internal static class ResultEndpoints
         UInt128[] batches = LegacySpellings.BatchKeys(batch);
         if (leaseMs > 0)
         {
-            await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
+            await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         }
 
         UInt128 clientKey = Query.ParseKey(key, "pull");
@@ -117,7 +116,7 @@ internal static class ResultEndpoints
         HttpContext http,
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         CommandRouter router,
-        ClusterMonitor monitor,
+        ProtocolGate gate,
         NodeOptions options)
     {
         const int MaxBytes = 256 * Limits.MaxJobsPerCommand;
@@ -157,7 +156,7 @@ internal static class ResultEndpoints
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
             Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not the id of a job, {Example}."))));
-        await monitor.RequireAsync(LogProtocol.LeasesAndProofs, http);
+        await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         Outcome outcome = await router.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }

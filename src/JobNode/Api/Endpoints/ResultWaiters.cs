@@ -3,7 +3,7 @@ using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
-using JobNode.Transport;
+using JobNode.Runtime;
 
 namespace JobNode.Api.Endpoints;
 
@@ -21,18 +21,16 @@ internal sealed class ResultWaiters : IDisposable
     /// <summary>The waiting pulls by the key of a batch, or zero for all jobs. A pull may wait for several batches.</summary>
     private readonly Dictionary<UInt128, LinkedList<Waiter>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
-    private readonly LeaderDiscovery _discovery;
-    private readonly ClusterNetwork _network;
+    private readonly LeaderClient _leader;
     private readonly EntryClock _clock;
     private readonly TimeProvider _time;
     private readonly ITimer _timer;
     private long _waiters;
 
-    public ResultWaiters(
-        ReplicatedJobs jobs, LeaderDiscovery discovery, ClusterNetwork network, EntryClock clock, TimeProvider time)
+    public ResultWaiters(ReplicatedJobs jobs, LeaderClient leader, EntryClock clock, TimeProvider time)
     {
-        (_jobs, _discovery, _network, _clock, _time) = (jobs, discovery, network, clock, time);
-        _timer = time.CreateTimer(_ => WakeAll(onlyForResults: discovery.IsSelf), null, Timeout.InfiniteTimeSpan, PollInterval);
+        (_jobs, _leader, _clock, _time) = (jobs, leader, clock, time);
+        _timer = time.CreateTimer(_ => WakeAll(onlyForResults: leader.IsSelf), null, Timeout.InfiniteTimeSpan, PollInterval);
         jobs.Changed += OnChanged;
     }
 
@@ -44,21 +42,27 @@ internal sealed class ResultWaiters : IDisposable
     {
         var request = new ResultsRequest { WaitMs = (uint)timeout.TotalMilliseconds };
         request.BatchKeys.Add(batches.Select(batch => batch.ToBytes()));
+        using var noLeader = new TimeoutTokenSource(timeout, _time, token);
         try
         {
-            string leader = await _discovery.FindAsync(token).AsTask().WaitAsync(timeout, _time, token);
-            await (_discovery.IsSelf
-                ? WaitLocallyAsync(batches, timeout, token)
-                : _network.ClientOf(leader).AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
+            await _leader.CallAsync(WaitAtAsync, noLeader.Token);
         }
-        catch (TimeoutException)
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            // There was no leader. The next call to it will say so.
+            // There was no leader. The caller's next pull reports that.
         }
         catch (RpcException) when (!token.IsCancellationRequested)
         {
-            // It has lost its place, or is of a version that does not know this call.
+            // The leader has stepped down or is unreachable. The caller's next pull finds the next one.
             await Task.Delay(PollInterval, _time, token);
+        }
+
+        async ValueTask<bool> WaitAtAsync(Leader leader, CancellationToken _)
+        {
+            await (leader.IsSelf
+                ? WaitLocallyAsync(batches, timeout, token)
+                : leader.Rpc.AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
+            return true;
         }
     }
 

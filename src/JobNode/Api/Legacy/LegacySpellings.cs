@@ -2,9 +2,7 @@
 using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Protocol;
-using JobNode.Raft;
 
 namespace JobNode.Api.Legacy;
 

@@ -3,7 +3,6 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
-using JobNode.Membership;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;

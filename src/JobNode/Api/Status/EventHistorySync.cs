@@ -1,15 +1,13 @@
 using JobNode.Forwarding;
 using JobNode.Protocol;
-using JobNode.Runtime;
 using JobNode.Storage;
-using JobNode.Transport;
 
 namespace JobNode.Api.Status;
 
 /// <summary>Notes in the logbook how busy the cluster is. Saves what is new there, and exchanges it with the leader, so that any
 /// node can be lost or replaced.</summary>
 internal sealed class EventHistorySync(
-    EventHistory history, BackgroundWriter writer, StatusView view, LeaderDiscovery discovery, ClusterNetwork network, TimeProvider time)
+    EventHistory history, BackgroundWriter writer, StatusView view, LeaderClient leaderClient, TimeProvider time)
     : BackgroundService
 {
     /// <summary>What is older than this is on all nodes, except those that have just started.</summary>
@@ -24,22 +22,13 @@ internal sealed class EventHistorySync(
     /// call has them.</summary>
     public async Task SyncAsync(bool isFull, CancellationToken token)
     {
-        if (discovery.Current is not { } leader || discovery.IsSelf)
-        {
-            return;
-        }
-
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long sinceMs = isFull ? 0 : Math.Max(0, Interlocked.Read(ref _syncedMs) - RecentMs);
-        using var limit = new TimeoutTokenSource(SyncTimeout, time, token);
-        try
+        if (await leaderClient.TryCallAsync(
+            (rpc, abort) => rpc.ShareLogbookAsync(history.Read(sinceMs), cancellationToken: abort), SyncTimeout, token) is { } data)
         {
-            history.Add(await network.ClientOf(leader).ShareLogbookAsync(history.Read(sinceMs), cancellationToken: limit.Token));
+            history.Add(data);
             Interlocked.Exchange(ref _syncedMs, nowMs);
-        }
-        catch (Exception error) when (ClusterNetwork.IsTransportError(error) && !token.IsCancellationRequested)
-        {
-            // It is busy, or has just been lost.
         }
     }
 
@@ -75,9 +64,9 @@ internal sealed class EventHistorySync(
                     minute.Rate += (status.IterationsPerSecondNow - minute.Rate) / ++samples;
                 }
 
-                if (history.Version != saved || discovery.Current != leader)
+                if (history.Version != saved || leaderClient.Address != leader)
                 {
-                    (saved, leader) = (history.Version, discovery.Current);
+                    (saved, leader) = (history.Version, leaderClient.Address);
                     await SyncAsync(isFull: false, stoppingToken);
                     writer.Post(history, history.Save);
                 }

@@ -1,5 +1,5 @@
-using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Transport;
 
 namespace JobNode.Api.Status;
@@ -32,7 +32,7 @@ internal enum EventKind
 /// <summary>Logs each event once, at every node, and notes it in the logbook.</summary>
 internal sealed partial class EventLog(
     StatusView view,
-    ClusterJoiner joiner,
+    VoterSet voters,
     EventHistory history,
     NodeAddress self,
     TimeProvider time,
@@ -53,7 +53,7 @@ internal sealed partial class EventLog(
         for (bool wasVoter = false; ; await Task.Delay(PollInterval, time, stoppingToken))
         {
             // Workers only watch the voters. Otherwise, what a node costs would grow with their number.
-            bool isVoter = joiner.IsVoter;
+            bool isVoter = voters.IsVoter;
             if (isVoter != wasVoter)
             {
                 (wasVoter, changes) = (isVoter, new StatusChanges());

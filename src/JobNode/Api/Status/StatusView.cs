@@ -1,5 +1,4 @@
 using System.Net;
-using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Health;
@@ -7,13 +6,14 @@ using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
+using JobNode.Transport;
 using JobNode.Worker;
 
 namespace JobNode.Api.Status;
 
 /// <summary>Combines the current state of this node with the leader's last report about the cluster.</summary>
 internal sealed class StatusView(
-    IRaftCluster raft,
+    VoterSet voters,
     LeaderDiscovery discovery,
     RaftLog log,
     ReplicatedJobs jobs,
@@ -38,7 +38,7 @@ internal sealed class StatusView(
 
     /// <summary>Includes all nodes, for which it asks the leader.</summary>
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
-        Describe(await worker.ReadReportAsync(token));
+        Describe(await monitor.FetchFullReportAsync(token));
 
     /// <summary>Includes the voters, and perhaps other nodes.</summary>
     public ClusterStatus Describe() => Describe(monitor.Report);
@@ -58,7 +58,7 @@ internal sealed class StatusView(
             || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
         {
             // Without a report of the current leader, a node counts as alive if it answers this one.
-            IEnumerable<Member> unreported = joiner.Voters.Except(nodes.Select(node => node.Address))
+            IEnumerable<Member> unreported = joiner.VoterAddresses.Except(nodes.Select(node => node.Address))
                 .Select(address => new Member
                 {
                     Address = address,
@@ -101,8 +101,8 @@ internal sealed class StatusView(
                 backpressure.FindRejection()?.Detail,
                 IsStalled(leader)),
             leader is null ? null : nodes.Find(node => node.Address == leader)?.ApiAddress ?? leader,
-            raft.AuditTrail.Term,
-            raft.AuditTrail.LastCommittedEntryIndex,
+            log.Term,
+            log.CommitIndex,
             index,
             me.IsVoter ? digest.ToString("x32") : null,
             queue,
@@ -121,7 +121,7 @@ internal sealed class StatusView(
     /// <summary>Counts the jobs and the iterations left. Without word from the leader, a voter knows the jobs on its disk, and
     /// other nodes what they heard last.</summary>
     private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent) =>
-        !isCurrent && joiner.IsVoter && log.IsOpen ? jobs.Read(tables => (
+        !isCurrent && voters.IsVoter && log.IsOpen ? jobs.Read(tables => (
             new QueueStatus(
                 tables.Pending.Count, 0, tables.Completed.Count, tables.Pulled.Count, tables.Cancelled.Count, LastKnown: true),
             (double)tables.Pending.IterationsLeft))
@@ -165,7 +165,7 @@ internal sealed class StatusView(
         me.Draining ? "draining"
         : joiner.NotReadyReason is not null ? "starting"
         : worker.NotReadyReason is not null ? "disconnected"
-        : leader is null ? (joiner.Voters.Count == 0 && monitor.Report is null ? "starting" : "noQuorum")
+        : leader is null ? (voters.IsEmpty && monitor.Report is null ? "starting" : "noQuorum")
         : IsStalled(leader) ? "stalled"
         : me is { DiskLow: true, IsVoter: true } ? "diskLow"
         : me.MemoryLow ? "memoryLow"

@@ -1,4 +1,3 @@
-using JobNode.Membership;
 using JobNode.Settings;
 
 namespace JobNode.Api.Status;

@@ -1,15 +1,14 @@
 using System.Collections;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
-using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Hashing;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;
-using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security;
 using JobNode.Settings;
@@ -59,7 +58,7 @@ internal sealed class NodeMetrics : IDisposable
             int Fails(string prefix) => failure.StartsWith(prefix, StringComparison.Ordinal) ? 1 : 0;
             return (Measurement<int>[])
             [
-                new(health.IsDraining ? 1 : 0, Tag("condition", "draining")),
+                new(node.GetRequiredService<NodeLifetime>().IsDraining ? 1 : 0, Tag("condition", "draining")),
                 new(health.IsDiskLow ? 1 : 0, Tag("condition", "disk_low")),
                 new(Fails(NodeLifetime.LogFailed), Tag("condition", "disk_blocked")),
                 new(Fails(NodeLifetime.SnapshotFailed), Tag("condition", "snapshot_failed")),
@@ -74,7 +73,7 @@ internal sealed class NodeMetrics : IDisposable
                     new DateTimeOffset(port.End!.Value).ToUnixTimeSeconds(), Tag("port", port.Port))));
         string isa = kernel.Best.Name;
         Gauges("build_info", "The version of this node, and its hash kernel", () => (Measurement<int>[])
-            [new(1, Tag("version", NodeHealth.Version), Tag("isa", isa))]);
+            [new(1, Tag("version", BuildInfo.Version), Tag("isa", isa))]);
         _meter.CreateObservableCounter(
             "jobnode.otlp_dropped",
             () => OtlpHandler.Dropped.Select(signal => new Measurement<long>(signal.Value, Tag("signal", signal.Key))),
@@ -98,12 +97,12 @@ internal sealed class NodeMetrics : IDisposable
                     ? $"http://{variable.Value}"
                     : variable.Value));
 
-    public static void AddTo(IServiceCollection services, string nodeId)
+    public static void AddTelemetry(IServiceCollection services, string nodeId)
     {
         services.AddSingleton<NodeMetrics>();
         IOpenTelemetryBuilder telemetry = services.AddOpenTelemetry()
             .ConfigureResource(node => node
-                .AddService(Name, serviceVersion: NodeHealth.Version, serviceInstanceId: nodeId)
+                .AddService(Name, serviceVersion: BuildInfo.Version, serviceInstanceId: nodeId)
                 .AddAttributes([new("host.name", Environment.MachineName)])
                 // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES count more.
                 .AddEnvironmentVariableDetector())
@@ -145,17 +144,6 @@ internal sealed class NodeMetrics : IDisposable
             http.RequestServices.GetRequiredService<NodeMetrics>();
             return scrape(http);
         };
-    }
-
-    /// <summary>Middleware that keeps a call between nodes out of the traces: raft sends some every second.</summary>
-    public static Task DropTraceAsync(HttpContext http, RequestDelegate next)
-    {
-        if (Activity.Current is { } call)
-        {
-            call.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
-        }
-
-        return next(http);
     }
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
@@ -237,7 +225,7 @@ internal sealed class NodeMetrics : IDisposable
         var jobs = node.GetRequiredService<ReplicatedJobs>();
         var options = node.GetRequiredService<NodeOptions>();
         var proposer = node.GetRequiredService<Proposer>();
-        var raft = node.GetRequiredService<IRaftCluster>();
+        var log = node.GetRequiredService<RaftLog>();
         Gauge("disk_free_bytes", "Free space on the disk of --data-dir", () => health.FreeBytes);
         Gauge<double>("disk_free_wanted_bytes", "With less, the node takes no new jobs", () => options.MinFreeDiskBytes);
         Gauge<double>("log_bytes", "Size of the log on disk", () => new DirectoryInfo(directory.Journal) is { Exists: true } journal
@@ -248,9 +236,9 @@ internal sealed class NodeMetrics : IDisposable
             ? (Measurement<long>[])[new(new DateTimeOffset(snapshot.File.LastWriteTimeUtc).ToUnixTimeSeconds())]
             : []);
         Gauge<double>("proposals_pending", "Commands that wait for the log", () => proposer.QueueLength);
-        Gauge<double>("raft_commit_index", "Last committed log entry", () => raft.AuditTrail.LastCommittedEntryIndex);
+        Gauge<double>("raft_commit_index", "Last committed log entry", () => log.CommitIndex);
         long leaderChanges = 0;
-        raft.LeaderChanged += (_, leader) => leaderChanges += leader is null ? 0 : 1;
+        node.GetRequiredService<RaftNode>().LeaderElected += () => leaderChanges++;
         _meter.CreateObservableCounter(
             "jobnode.leader_changes", () => leaderChanges, description: "How often this node has seen a new leader");
     }

@@ -1,5 +1,4 @@
 using System.Numerics;
-using JobNode.Membership;
 
 namespace JobNode.Jobs.Collections;
 

@@ -1,58 +1,45 @@
 using System.Runtime.CompilerServices;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Health;
-using JobNode.Membership;
-using JobNode.Transport;
 
 namespace JobNode.Raft.DotNext;
 
 /// <summary>
-/// Makes raft's time-outs follow the disks. A voter writes its vote before it answers, so on a slow disk, no election would ever
-/// end within the usual time-outs. While there are no jobs, the probes of <see cref="CommitProbe"/> keep measuring the disks.
+/// Scales the election timeout with disk latency. A voter syncs its vote before it replies, so with the default timeout, no
+/// election would complete on slow disks. DotNext reads its timeouts only at construction, so this writes its private fields.
 /// </summary>
-internal sealed class AdaptiveElectionTimeout(
-    IRaftCluster raft, StallTracker progress, ClusterMonitor monitor, ClusterNetwork network, TimeProvider time) : BackgroundService
+internal sealed class AdaptiveElectionTimeout
 {
     private const int MaxLowerBoundMs = 10_000;
 
     /// <summary>An election must leave time for this many writes.</summary>
     private const int WritesPerElection = 4;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
+    /// <summary>The current upper bound of the randomized election timeout.</summary>
+    public int MaxMs { get; private set; } = RaftSettings.MaxElectionMs;
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    /// <summary>Moves the timeout one step toward the range for this write latency. The heartbeat interval stays the same.
+    /// </summary>
+    public void Adapt(IRaftCluster raft, TimeSpan writeLatency)
     {
-        for (; ; await Task.Delay(Pause, time, stoppingToken))
-        {
-            double slowest = monitor.Report?.Members.Where(member => member is { IsVoter: true, IsUnreachable: false })
-                .Max(member => (double?)member.WriteSeconds) ?? 0;
-            Adapt(TimeSpan.FromSeconds(Math.Max(slowest, progress.WriteLatency.TotalSeconds)));
-        }
-    }
-
-    /// <summary>Moves the time-outs towards those for a disk that needs this long for a write. Heartbeats stay as frequent as
-    /// ever.</summary>
-    internal void Adapt(TimeSpan writeLatency)
-    {
-        ref ElectionTimeout range = ref LibraryFields.Range(raft);
-        int min = (int)Math.Clamp(WritesPerElection * writeLatency.TotalMilliseconds, RaftSettings.MinElectionMs, MaxLowerBoundMs);
+        ref ElectionTimeout range = ref PrivateFields.Range(raft);
+        int min = (int)Math.Clamp(
+            WritesPerElection * writeLatency.TotalMilliseconds, RaftSettings.MinElectionMs, MaxLowerBoundMs);
         int max = min * RaftSettings.MaxElectionMs / RaftSettings.MinElectionMs;
 
-        // The library reads one limit after the other, perhaps in the middle of this. So the new range overlaps with the old one.
+        // DotNext may read the two bounds during this write, so the new range must overlap the old one.
         min = Math.Min(min, range.UpperValue);
         max = Math.Max(max, range.LowerValue);
         range = new ElectionTimeout { LowerValue = min, UpperValue = max };
-        LibraryFields.HeartbeatShare(raft) = RaftSettings.HeartbeatMs / (double)min;
-        network.MaxElectionMs = max;
-        ref int current = ref LibraryFields.Current(raft);
+        PrivateFields.HeartbeatFraction(raft) = RaftSettings.HeartbeatMs / (double)min;
+        MaxMs = max;
+        ref int current = ref PrivateFields.Current(raft);
         if (current < min || current > max)
         {
             current = Random.Shared.Next(min, max);
         }
     }
 
-    /// <summary>DotNext reads its time-outs only once, when it is created.</summary>
-    private static class LibraryFields
+    private static class PrivateFields
     {
         private const string Cluster = "DotNext.Net.Cluster.Consensus.Raft.RaftCluster`1[["
             + "DotNext.Net.Cluster.Consensus.Raft.Http.RaftClusterMember, DotNext.AspNetCore.Cluster]], DotNext.Net.Cluster";
@@ -60,11 +47,11 @@ internal sealed class AdaptiveElectionTimeout(
         [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "electionTimeoutProvider")]
         public static extern ref ElectionTimeout Range([UnsafeAccessorType(Cluster)] object raft);
 
-        /// <summary>The time between heartbeats, as a share of the lower limit.</summary>
+        /// <summary>The heartbeat interval, as a fraction of the lower bound.</summary>
         [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "heartbeatThreshold")]
-        public static extern ref double HeartbeatShare([UnsafeAccessorType(Cluster)] object raft);
+        public static extern ref double HeartbeatFraction([UnsafeAccessorType(Cluster)] object raft);
 
-        /// <summary>This node's own time-out, in milliseconds.</summary>
+        /// <summary>This node's randomized timeout, in milliseconds.</summary>
         [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "electionTimeout")]
         public static extern ref int Current([UnsafeAccessorType(Cluster)] object raft);
     }

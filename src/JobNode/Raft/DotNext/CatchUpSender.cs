@@ -1,5 +1,4 @@
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Membership;
 using JobNode.Runtime;
 using JobNode.Storage;
 

@@ -2,12 +2,10 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Runtime;
 using JobNode.Storage;
 using JobNode.Storage.Legacy;
-using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Raft.DotNext;
 
@@ -21,8 +19,9 @@ internal sealed class LogAdapter(
     ReplicatedJobs jobs,
     RaftLog log,
     LogApplier applier,
-    IClusterConfigurationStorage<UriEndPoint>? voters = null)
-    : WriteAheadLog(OptionsFor(directory.Unused), IStateMachine.CreateNoOp()), IPersistentState
+    VoterSet voters,
+    VoterStorage? voterStorage = null)
+    : WriteAheadLog(LegacyLog.OptionsFor(Path.Combine(directory.Root, "unused")), IStateMachine.CreateNoOp()), IPersistentState
 {
     /// <summary>Decides what the leader's messages carry.</summary>
     public ReplicationRounds? Rounds { get; set; }
@@ -35,17 +34,6 @@ internal sealed class LogAdapter(
 
     bool IAuditTrail.IsLogEntryLengthAlwaysPresented => true;
 
-    /// <summary>The settings of DotNext's own log.</summary>
-    public static Options OptionsFor(string directory) => new()
-    {
-        Location = directory,
-        ChunkSize = 1 << 20,
-        HashAlgorithm = IntegrityHashAlgorithm.Crc32,
-
-        // With mapped memory, a full disk would kill the process (SIGBUS).
-        MemoryManagement = MemoryManagementStrategy.PrivateMemory,
-    };
-
     /// <summary>Reads everything on disk.</summary>
     /// <exception cref="IntegrityException">The log is damaged.</exception>
     /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
@@ -54,6 +42,8 @@ internal sealed class LogAdapter(
     {
         try
         {
+            await (voterStorage?.OpenAsync(token) ?? Task.CompletedTask);
+
             // It may take a minute, and the API already answers.
             await DedicatedThread.RunAsync(() => LegacyLog.ConvertAsync(directory, token)).Unwrap();
             await DedicatedThread.RunAsync(jobs.Load);
@@ -65,18 +55,7 @@ internal sealed class LogAdapter(
             throw new LogFailedException(error);
         }
 
-        if (voters is not null)
-        {
-            voters.ConfigurationChanged += async (configuration, _) =>
-            {
-                await DedicatedThread.RunAsync(directory.PersistVoters);
-                NoteVoters(configuration);
-            };
-            NoteVoters(await voters.LoadConfigurationAsync(token));
-        }
-
-        // A node that joins or has left a cluster of one also knows a single voter, but that is the other node.
-        if (log.Voters is [string only] && only == directory.VoterName!.Authority)
+        if (voters.IsSoleVoter)
         {
             // A lone voter becomes leader without an election, in its old term. Entries that it lost in a crash may still exist
             // on a node that was about to join, so it needs a new term to distinguish new entries from those.
@@ -203,7 +182,4 @@ internal sealed class LogAdapter(
             await applier.WaitAsync(last.Index, token);
         }
     }
-
-    private void NoteVoters(IClusterConfiguration<UriEndPoint> configuration) =>
-        log.Voters = [.. configuration.Members.Select(member => member.Uri.Authority)];
 }

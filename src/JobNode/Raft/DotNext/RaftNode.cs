@@ -1,35 +1,92 @@
+using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.Extensions;
+using DotNext.Net.Cluster.Consensus.Raft.Http;
 using JobNode.Storage;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// Tells whether this node is the leader. Raft answers no message until all that waits for the end of its own tokens has run. So
-/// nothing else may use those, and the token of this class ends on another thread.
-/// </summary>
-internal sealed class RaftNode(IRaftCluster raft)
+/// <summary>The facade over DotNext's raft: elections, leadership and membership changes. No code outside this folder calls the
+/// library's cluster.</summary>
+internal sealed class RaftNode
 {
+    private readonly IRaftHttpCluster _cluster;
+    private readonly IStandbyModeSupport _standby;
+    private readonly RaftLog _log;
+    private readonly VoterSet _voters;
+    private readonly RaftHttpTransport _transport;
+    private readonly AdaptiveElectionTimeout _electionTimeout;
+    private readonly ReplicationRounds _rounds;
+
+    /// <summary>Guards the three fields below.</summary>
     private readonly Lock _lock = new();
     private CancellationToken _libraryToken;
     private CancellationToken _token;
     private Action _cancel = () => { };
 
-    /// <summary>Ends when this node is no longer the leader.</summary>
+    public RaftNode(
+        IRaftHttpCluster cluster,
+        IStandbyModeSupport standby,
+        RaftLog log,
+        VoterSet voters,
+        ReplicatedJobs jobs,
+        RaftHttpTransport transport,
+        AdaptiveElectionTimeout electionTimeout,
+        TimeProvider time)
+    {
+        (_cluster, _standby, _log, _voters) = (cluster, standby, log, voters);
+        (_transport, _electionTimeout) = (transport, electionTimeout);
+
+        // DotNext's cluster is constructed from its log, so the log cannot inject the cluster.
+        ((LogAdapter)cluster.AuditTrail).Rounds = _rounds = new(cluster, log, voters, jobs, electionTimeout, time);
+        cluster.LeaderChanged += (_, leader) =>
+        {
+            if (leader is not null)
+            {
+                LeaderElected?.Invoke();
+            }
+        };
+    }
+
+    /// <summary>Raised when this node learns of a new leader. Handlers run under DotNext's lock and must not block.</summary>
+    public event Action? LeaderElected;
+
+    public long Term => _cluster.Term;
+
+    /// <summary>The leader's <see cref="VoterName"/>, or null. A dead or deposed leader is reported until the next election.
+    /// </summary>
+    public string? Leader => _cluster.Leader is { } leader ? MemberNames.NameOf(leader) : null;
+
+    /// <summary>Whether this node leads and is in contact with a quorum. DotNext does not check the latter while it sends a
+    /// snapshot.</summary>
+    public bool HasQuorum => !LeadershipToken.IsCancellationRequested && _transport.HasQuorumContact;
+
+    /// <summary>Whether a membership change is in progress. DotNext starts to use one some time after it was applied.</summary>
+    public bool IsChangingVoters =>
+        _log.IsChangingVoters || !Members.Select(MemberNames.NameOf).ToHashSet().SetEquals(_voters.Names);
+
+    /// <summary>Whether some node has replied with a higher term. DotNext ignores that if it is not a voter.</summary>
+    public bool IsTermBehind => _rounds.HighestTerm > _log.Term;
+
+    /// <summary>
+    /// Canceled when this node stops leading. DotNext runs the callbacks of its own token under its lock, where they could keep
+    /// this voter out of every election. Those of this token run on the thread pool.
+    /// </summary>
     public CancellationToken LeadershipToken
     {
         get
         {
-            CancellationToken libraryToken = raft.LeadershipToken;
+            CancellationToken libraryToken = _cluster.LeadershipToken;
             lock (_lock)
             {
                 if (libraryToken != _libraryToken)
                 {
-                    // Raft may still be busy with others that it has to tell.
+                    // DotNext may not have reached the previous token's callback yet.
                     _cancel();
-                    var ended = new CancellationTokenSource();
-                    Action end = () => _ = ended.CancelAsync();
-                    (_libraryToken, _token, _cancel) = (libraryToken, ended.Token, end);
-                    libraryToken.UnsafeRegister(_ => end(), null);
+                    var source = new CancellationTokenSource();
+                    Action cancel = () => _ = source.CancelAsync();
+                    (_libraryToken, _token, _cancel) = (libraryToken, source.Token, cancel);
+                    libraryToken.UnsafeRegister(_ => cancel(), null);
                 }
 
                 return _token;
@@ -37,26 +94,43 @@ internal sealed class RaftNode(IRaftCluster raft)
         }
     }
 
-    /// <summary>Waits until this node leads, and has applied all entries of earlier leaders.</summary>
+    private IReadOnlyCollection<IRaftClusterMember> Members => ((IRaftCluster)_cluster).Members;
+
+    /// <summary>Whether a membership change can fail with this exception because of the cluster's state.</summary>
+    public static bool IsRaftError(Exception error) => error is RaftProtocolException or NotLeaderException;
+
+    /// <summary>On the leader: whether the last raft message to this voter failed.</summary>
+    public bool IsUnavailable(string voter) =>
+        Members.Any(member => member.Status == ClusterMemberStatus.Unavailable && MemberNames.NameOf(member) == voter);
+
+    /// <summary>Tells DotNext's replication which entries are already being streamed, so that none is sent twice.</summary>
+    /// <param name="findStream">Returns the stream to a voter in a term, or null.</param>
+    public void CoordinateWith(Func<string, long, PeerReplicator?> findStream) => _rounds.FindStream = findStream;
+
+    /// <inheritdoc cref="AdaptiveElectionTimeout.Adapt"/>
+    public void AdaptElectionTimeout(TimeSpan writeLatency) => _electionTimeout.Adapt(_cluster, writeLatency);
+
+    /// <summary>Waits until this node leads and has applied the entries of all earlier terms.</summary>
+    /// <returns>The <see cref="LeadershipToken"/>.</returns>
     public async Task<CancellationToken> WaitForLeadershipAsync(CancellationToken token)
     {
-        await raft.WaitForLeadershipAsync(token);
+        await _cluster.WaitForLeadershipAsync(token);
         return LeadershipToken;
     }
 
-    /// <summary>Asks the other voters whether this node still leads, and waits until it has applied everything acknowledged so
-    /// far.</summary>
-    /// <remarks>DotNext's own read barrier uses up a processor between the end of leadership and the next election.</remarks>
-    /// <returns>False if it has lost leadership, or its log has failed.</returns>
+    /// <summary>Makes the next read linearizable: confirms leadership with a quorum, and waits until all acknowledged entries are
+    /// applied.</summary>
+    /// <remarks>DotNext's own read barrier spins from the loss of leadership until the next election.</remarks>
+    /// <returns>False if this node has lost leadership, or its log has failed.</returns>
     public async Task<bool> ReadBarrierAsync(CancellationToken token)
     {
         CancellationToken leading = LeadershipToken;
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(leading, token);
         try
         {
-            long last = raft.AuditTrail.LastEntryIndex;
-            await raft.ForceReplicationAsync(linked.Token);
-            await raft.AuditTrail.WaitForApplyAsync(last, linked.Token);
+            long last = _log.LastIndex;
+            await _cluster.ForceReplicationAsync(linked.Token);
+            await _cluster.AuditTrail.WaitForApplyAsync(last, linked.Token);
             return !leading.IsCancellationRequested;
         }
         catch (Exception error) when (
@@ -66,4 +140,34 @@ internal sealed class RaftNode(IRaftCluster raft)
             return false;
         }
     }
+
+    /// <summary>Appends an entry and replicates it through DotNext: the slow path, while no quorum is streaming.</summary>
+    public async Task ReplicateAsync(long term, byte[] content, ProposedEntry proposed, CancellationToken token) =>
+        await _cluster.ReplicateAsync<BinaryLogEntry>(new() { Content = content, Term = term, Context = proposed }, token);
+
+    /// <summary>Lets a node catch up, and commits its promotion.</summary>
+    /// <returns>False if it has not caught up.</returns>
+    public Task<bool> AddVoterAsync(Uri name, CancellationToken token) => _cluster.AddMemberAsync(name, token);
+
+    /// <summary>Does nothing if there is no such voter.</summary>
+    public Task RemoveVoterAsync(string name, CancellationToken token) =>
+        _voters.Uris.FirstOrDefault(voter => voter.Authority == name) is { } uri
+            ? _cluster.RemoveMemberAsync(uri, token)
+            : Task.CompletedTask;
+
+    public async Task ResignAsync(CancellationToken token) => await _cluster.ResignAsync(token);
+
+    /// <summary>A node on standby follows and votes, but does not stand for election.</summary>
+    public async Task EnterStandbyAsync(CancellationToken token)
+    {
+        if (Leader == _voters.Self)
+        {
+            // Otherwise, DotNext reports this node as the leader until there is another one.
+            await _cluster.ResignAsync(token);
+        }
+
+        await _standby.EnableStandbyModeAsync(token);
+    }
+
+    public async Task LeaveStandbyAsync(CancellationToken token) => await _standby.RevertToNormalModeAsync(token);
 }

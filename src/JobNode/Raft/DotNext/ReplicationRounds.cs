@@ -2,9 +2,7 @@ using System.Runtime.CompilerServices;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
-using JobNode.Membership;
 using JobNode.Storage;
-using JobNode.Transport;
 
 namespace JobNode.Raft.DotNext;
 
@@ -16,9 +14,9 @@ namespace JobNode.Raft.DotNext;
 internal sealed class ReplicationRounds(
     IRaftCluster raft,
     RaftLog log,
+    VoterSet voters,
     ReplicatedJobs jobs,
-    ClusterNetwork network,
-    Func<string, long, PeerReplicator?> findStream,
+    AdaptiveElectionTimeout electionTimeout,
     TimeProvider time)
 {
     /// <summary>A round waits for a voter at least this share of the election timeout.</summary>
@@ -30,6 +28,9 @@ internal sealed class ReplicationRounds(
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Voter> _byName = [];
     private long _highestTerm;
+
+    /// <summary>Returns the stream of entries to a voter in a term, or null.</summary>
+    public Func<string, long, PeerReplicator?> FindStream { get; set; } = (_, _) => null;
 
     /// <summary>The highest term in the answer of any node.</summary>
     public long HighestTerm => Volatile.Read(ref _highestTerm);
@@ -55,7 +56,7 @@ internal sealed class ReplicationRounds(
                 await WaitAsync(voter, startedAt, token);
             }
 
-            PeerReplicator? stream = voter.Member is null ? null : findStream(VoterName.Of(voter.Member), voter.Term);
+            PeerReplicator? stream = voter.Member is null ? null : FindStream(MemberNames.NameOf(voter.Member), voter.Term);
             Task<Result<ReplicationStatus>> message = await voter.Sender.BeginAsync(last, stream, token);
             voter.Message = message;
             await WaitAsync(voter, startedAt, token);
@@ -87,12 +88,12 @@ internal sealed class ReplicationRounds(
         {
             lock (_lock)
             {
-                foreach (string gone in _byName.Keys.Except(log.Voters).ToArray())
+                foreach (string gone in _byName.Keys.Except(voters.Names).ToArray())
                 {
                     _byName.Remove(gone);
                 }
 
-                _byName[VoterName.Of(member)] = voter;
+                _byName[MemberNames.NameOf(member)] = voter;
             }
         }
 
@@ -104,7 +105,7 @@ internal sealed class ReplicationRounds(
     {
         while (true)
         {
-            await voter.Message.WaitAsync(TimeSpan.FromMilliseconds(WaitFraction * network.MaxElectionMs), time, token)
+            await voter.Message.WaitAsync(TimeSpan.FromMilliseconds(WaitFraction * electionTimeout.MaxMs), time, token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (voter.Message.IsCompleted)
             {
@@ -126,11 +127,11 @@ internal sealed class ReplicationRounds(
     {
         lock (_lock)
         {
-            IReadOnlyList<string> voters = log.Voters;
-            int others = voters.Count(name => _byName.TryGetValue(name, out Voter? other)
+            IReadOnlyList<string> names = voters.Names;
+            int others = names.Count(name => _byName.TryGetValue(name, out Voter? other)
                 && other != voter && other.Term == voter.Term
                 && other.RepliedAt is { } at && (!other.IsAwaited || at >= since));
-            if (voter.Member is not null && others + 1 > voters.Count / 2)
+            if (voter.Member is not null && others + 1 > names.Count / 2)
             {
                 voter.RepliedAt = null;
                 throw new MemberUnavailableException(voter.Member);

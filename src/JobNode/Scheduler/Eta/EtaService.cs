@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Membership;
 using JobNode.Raft;
 
 namespace JobNode.Scheduler.Eta;
@@ -9,7 +8,7 @@ namespace JobNode.Scheduler.Eta;
 /// long that it takes only a small share of a processor.
 /// </summary>
 internal sealed partial class EtaService(
-    ReplicatedJobs jobs, SchedulerService scheduler, TimeProvider time, ILogger<EtaService> logger)
+    ReplicatedJobs jobs, SchedulerService scheduler, TimeProvider time, ILogger<EtaService> logger) : ILeaderService
 {
     /// <summary>How long it rests for each second of work: this takes 3% of a core.</summary>
     private const double IdleFactor = 30;

@@ -128,7 +128,7 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
     /// <summary>Short and long jobs take turns in the lanes of a worker (<see cref="LocalRunQueue"/>).</summary>
     private void SetRates(double now)
     {
-        double slice = LocalRunQueue.Slice.TotalSeconds;
+        double slice = SchedulingPolicy.LaneSlice.TotalSeconds;
         double longLanes = 0, shortInFlight = 0, shortChains = 0;
         foreach (ClientShare share in _shares)
         {

@@ -5,7 +5,6 @@ using DotNext.IO;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
-using JobNode.Raft.DotNext;
 
 namespace JobNode.Storage.Legacy;
 
@@ -13,6 +12,17 @@ namespace JobNode.Storage.Legacy;
 internal static class LegacyLog
 {
     private const int EntriesPerSync = 1_000;
+
+    /// <summary>The settings of DotNext's own log.</summary>
+    public static WriteAheadLog.Options OptionsFor(string directory) => new()
+    {
+        Location = directory,
+        ChunkSize = 1 << 20,
+        HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
+
+        // With mapped memory, a full disk would kill the process (SIGBUS).
+        MemoryManagement = WriteAheadLog.MemoryManagementStrategy.PrivateMemory,
+    };
 
     /// <summary>Whether the old log is still in use. It has the place of what is now a file.</summary>
     public static bool IsIn(DataDirectory data) => !Directory.Exists(data.Journal) && Directory.Exists(data.LogMarker);
@@ -44,7 +54,7 @@ internal static class LegacyLog
     {
         SnapshotFile? snapshot = Directory.Exists(data.Snapshots) ? SnapshotFile.FindNewest(data.Snapshots) : null;
         ForgetOverwritten(data.LogMarker);
-        await using var old = new WriteAheadLog(LogAdapter.OptionsFor(data.LogMarker), new Covered(snapshot));
+        await using var old = new WriteAheadLog(OptionsFor(data.LogMarker), new Covered(snapshot));
         await old.InitializeAsync(token);
         using var journal = new Journal(destination, _ => { });
         long place = journal.AddVote(((IPersistentState)old).Term, ReadVote(data.LogMarker));

@@ -2,7 +2,6 @@
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Storage;
 

@@ -3,7 +3,6 @@ using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Hashing;
 using JobNode.Health;
-using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -13,7 +12,7 @@ using JobNode.Security;
 using JobNode.Transport;
 using JobNode.Worker;
 
-namespace JobNode.Hosting;
+namespace JobNode.Hosting.Telemetry;
 
 /// <summary>Log pipelines filter by category, so categories stay the same when a type is renamed or moved. For the same reason,
 /// every <see cref="LoggerMessageAttribute"/> sets its event name.</summary>
@@ -24,6 +23,7 @@ internal static class LogCategories
         [typeof(ApiTokens)] = "JobNode.Hosting.ApiTokens",
         [typeof(Certificates)] = "JobNode.Hosting.Certificates",
         [typeof(ChainKernel)] = "JobNode.Hashing.ChainKernel",
+        [typeof(ClusterMonitor)] = "JobNode.Work.WorkDesk",
         [typeof(ClockCorrection)] = "JobNode.Cluster.ClusterTime",
         [typeof(OtlpHandler)] = "JobNode.Hosting.Collector",
         [typeof(ConnectionLimits)] = "JobNode.Hosting.ConnectionLimits",

@@ -1,15 +1,22 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using System.Runtime.CompilerServices;
-using JobNode.Api;
-using JobNode.Membership;
-using JobNode.Storage;
+using JobNode.Runtime;
 
-namespace JobNode.Hosting.Telemetry;
+namespace JobNode.Api;
 
 internal static class RequestMetrics
 {
     private static readonly ConcurrentDictionary<(string Route, string Method, int Code), StrongBox<long>> Requests = new();
+
+    private static readonly Histogram<double> Duration =
+        ProcessMetrics.CreateLatencyHistogram("jobnode.http_request_duration", "Request latency");
+
+    /// <summary>Requests by the problem type that they got. Types with alerts start at zero, so that their first increase shows.
+    /// </summary>
+    public static ConcurrentDictionary<string, long> Rejected { get; } = new(
+        new[] { "disk-low", "internal", "no-quorum", "outcome-unknown", "queue-full", "too-many-jobs" }
+            .Select(problem => KeyValuePair.Create(problem, 0L)));
 
     public static void AddTo(Meter meter)
     {
@@ -17,14 +24,14 @@ internal static class RequestMetrics
             "jobnode.http_requests",
             () => Requests.Select(requests => new Measurement<long>(
                 requests.Value.Value,
-                NodeMetrics.Tag("route", requests.Key.Route),
-                NodeMetrics.Tag("method", requests.Key.Method),
-                NodeMetrics.Tag("code", $"{requests.Key.Code}"))),
+                new("route", requests.Key.Route),
+                new("method", requests.Key.Method),
+                new("code", $"{requests.Key.Code}"))),
             description: "Calls answered");
         meter.CreateObservableCounter(
             "jobnode.requests_refused",
-            () => LogMetrics.Refused.Select(
-                reason => new Measurement<long>(reason.Value, NodeMetrics.Tag("reason", reason.Key))),
+            () => Rejected.Select(
+                reason => new Measurement<long>(reason.Value, new KeyValuePair<string, object?>("reason", reason.Key))),
             description: "Calls answered with a problem");
     }
 
@@ -42,6 +49,6 @@ internal static class RequestMetrics
         string route = (http.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "other";
         Interlocked.Increment(
             ref Requests.GetOrAdd((route, http.Request.Method, http.Response.StatusCode), _ => new StrongBox<long>()).Value);
-        LogMetrics.Calls.Record(time.GetElapsedTime(startedAt).TotalSeconds, NodeMetrics.Tag("route", route));
+        Duration.Record(time.GetElapsedTime(startedAt).TotalSeconds, new KeyValuePair<string, object?>("route", route));
     }
 }

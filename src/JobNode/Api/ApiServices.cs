@@ -1,0 +1,83 @@
+using System.Text.Json.Serialization;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Api.Status;
+using JobNode.Hashing;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Runtime;
+using JobNode.Settings;
+using Microsoft.Net.Http.Headers;
+
+namespace JobNode.Api;
+
+internal static class ApiServices
+{
+    public static IServiceCollection AddApi(this IServiceCollection services, NodeOptions options)
+    {
+        // Pages of other sites that may call this node (ApiTokens) must also be able to read the answers.
+        services.AddCors(cors => cors.AddDefaultPolicy(policy => policy
+            .SetIsOriginAllowed(origin => ApiTokens.IsAllowed(origin, options))
+            .AllowAnyMethod()
+            .AllowAnyHeader()
+            .WithExposedHeaders(ClusterHeaders.Node, JobEndpoints.ReplayedHeader, HeaderNames.RetryAfter)
+            .SetPreflightMaxAge(TimeSpan.FromHours(1))));
+        services.ConfigureHttpJsonOptions(json =>
+        {
+            json.SerializerOptions.TypeInfoResolverChain.Insert(0, ApiJson.Default);
+
+            // Otherwise, the description of the API says that every number may also be a string.
+            json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;
+        });
+        return services
+            .AddSingleton(provider => new ApiTokens(
+                options,
+                () => provider.GetRequiredService<ClusterMonitor>().Nodes,
+                provider.GetRequiredService<TimeProvider>(),
+                provider.GetRequiredService<ILogger<ApiTokens>>()))
+            .AddSingleton(provider => new MessageLanes(provider.GetRequiredService<ChainKernel>().MessagePlan, new WorkQueue()))
+            .AddSingleton<Backpressure>()
+            .AddSingleton<ProtocolGate>()
+            .AddSingleton<Enqueuer>()
+            .AddSingleton<ChangeSequencer>()
+            .AddSingleton<BulkEndpoints>()
+            .AddSingleton<JobWaiters>()
+            .AddSingleton<ResultWaiters>()
+            .AddSingleton<LeaderProxy>()
+            .AddSingleton<StatusView>()
+            .AddSingleton<EventHistory>()
+            .AddHostedSingleton<EventLog>()
+            .AddHostedSingleton<EventHistorySync>()
+            .AddOpenApi(ApiDescription.Configure);
+    }
+
+    /// <summary>Adds routing, authorization and all public endpoints.</summary>
+    public static void UseApi(this WebApplication app)
+    {
+        app.Use((http, next) =>
+        {
+            // Monitors send HEAD, for which Kestrel leaves out the body, or OPTIONS, as HAProxy does.
+            http.Request.Method = HttpMethods.IsHead(http.Request.Method)
+                || (HttpMethods.IsOptions(http.Request.Method) && http.Request.Headers.Origin.Count == 0
+                    && http.Request.Path.Value is "/" or "/livez" or "/readyz") ? HttpMethods.Get : http.Request.Method;
+            return next(http);
+        });
+        app.UseWhen(http => http.Request.Headers.Origin.Count > 0, pages => pages.UseCors());
+        app.UseRouting();
+        app.Use(app.Services.GetRequiredService<ApiTokens>().CheckAsync);
+        app.Use(FieldNames.ValidateQueryAsync);
+
+        RouteGroupBuilder api = app.MapGroup("");
+        api.MapJobs();
+        BulkEndpoints.Map(api);
+        api.MapResults();
+        api.MapBatch();
+        api.MapCluster();
+        api.MapEvents();
+        app.Services.GetRequiredService<ApiTokens>().MapCaller(api);
+        api.ProducesProblems();
+        ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
+        app.MapDashboard();
+        app.MapOpenApi("/openapi.json").AllowAnonymous();
+    }
+}

@@ -1,0 +1,9 @@
+using JobNode.Runtime;
+
+namespace JobNode.Health;
+
+internal static class HealthServices
+{
+    public static IServiceCollection AddHealth(this IServiceCollection services) =>
+        services.AddHostedSingleton<NodeHealth>().AddHostedSingleton<Watchdog>();
+}

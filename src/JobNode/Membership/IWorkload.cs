@@ -1,0 +1,19 @@
+using JobNode.Protocol;
+using JobNode.Storage;
+
+namespace JobNode.Membership;
+
+/// <summary>The scheduler's part of a cluster report.</summary>
+internal interface IWorkload
+{
+    /// <returns>Null if the scheduler is not running.</returns>
+    Task<AssignedWork?> ReadAssignedAsync(CancellationToken token);
+
+    /// <summary>Sets the time left and the iterations due. The job counts must already be set.</summary>
+    void AddEstimates(Report report);
+}
+
+/// <summary>Work that the replicated state does not reflect.</summary>
+/// <param name="JobsByNode">The number of jobs assigned to each connected node, by <see cref="VoterName"/>.</param>
+/// <param name="UnsavedIterations">Iterations computed since the last checkpoints.</param>
+internal sealed record AssignedWork(IReadOnlyDictionary<string, int> JobsByNode, double UnsavedIterations);

@@ -1,0 +1,88 @@
+using System.Diagnostics;
+using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.Net.Cluster.Consensus.Raft.Http;
+using DotNext.Net.Http;
+using JobNode.Protocol;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Raft.DotNext;
+
+/// <summary>Configures DotNext's raft, and guards its HTTP endpoint.</summary>
+internal static class DotNextSetup
+{
+    public const string Path = "/cluster-consensus";
+
+    public static void AddDotNext(this WebApplicationBuilder builder, DataDirectory directory, NodeAddress self)
+    {
+        builder.Services.AddSingleton<RaftHttpTransport>()
+            .AddSingleton<IHttpMessageHandlerFactory>(provider => provider.GetRequiredService<RaftHttpTransport>());
+        builder.JoinCluster((raft, _, _) =>
+        {
+            raft.PublicEndPoint = directory.VoterName!;
+            raft.ProtocolVersion = HttpProtocolVersion.Http2;
+            raft.ProtocolVersionPolicy = HttpVersionPolicy.RequestVersionExact;
+            raft.LowerElectionTimeout = RaftSettings.MinElectionMs;
+            raft.UpperElectionTimeout = RaftSettings.MaxElectionMs;
+
+            // About the most that HttpClient allows. RaftHttpTransport enforces the real timeouts.
+            raft.RequestTimeout = TimeSpan.FromDays(24);
+            raft.RpcTimeout = TimeSpan.FromDays(24);
+
+            // A node without peers becomes leader at once.
+            raft.ColdStart = self.Peers.All(peer => peer == self.Cluster);
+        });
+        builder.Services
+            .UsePersistentConfigurationStorage(VoterStorage.CreateWorkingCopy(directory))
+            .AddSingleton<VoterStorage>()
+            .AddSingleton<IPersistentState, LogAdapter>()
+            .AddSingleton<AdaptiveElectionTimeout>()
+            .AddSingleton<RaftNode>();
+    }
+
+    /// <summary>Serves the raft messages under <see cref="Path"/>.</summary>
+    public static void UseRaft(this WebApplication app)
+    {
+        var follower = app.Services.GetRequiredService<FollowerEndpoint>();
+        var stalls = app.Services.GetRequiredService<StallTracker>();
+        var log = app.Services.GetRequiredService<RaftLog>();
+        app.UseWhen(http => http.Request.Path.StartsWithSegments(Path, StringComparison.Ordinal), raft =>
+        {
+            raft.Use((http, next) =>
+            {
+                // Heartbeats would flood the traces.
+                Activity.Current?.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
+
+                // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
+                IHeaderDictionary headers = http.Request.Headers;
+                if (stalls.IsDiskHung
+                    || !follower.Accepts(headers[ClusterHeaders.To].ToString(), headers[ClusterHeaders.ClusterId].ToString()))
+                {
+                    http.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
+                    return Task.CompletedTask;
+                }
+
+                RaisePreVoteTerm(headers, log.Term);
+                return next(http);
+            });
+            raft.Use(RaftRequestBody.UseAsync);
+            raft.UseConsensusProtocolHandler();
+        });
+    }
+
+    /// <summary>
+    /// DotNext rejects the pre-vote of a node that has missed two elections, without telling it the current term. If only that
+    /// node has the newest entries, no leader is ever elected. So the request is treated as if it carried the current term, which
+    /// the candidate then learns in the real vote.
+    /// </summary>
+    private static void RaisePreVoteTerm(IHeaderDictionary headers, long currentTerm)
+    {
+        const string TermHeader = "X-Raft-Term";
+        if (headers[RaftHttpTransport.TypeHeader] == "PreVote"
+            && long.TryParse(headers[TermHeader], out long term)
+            && term < currentTerm)
+        {
+            headers[TermHeader] = $"{currentTerm}";
+        }
+    }
+}

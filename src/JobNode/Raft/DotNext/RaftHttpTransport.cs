@@ -1,0 +1,144 @@
+using System.Collections.Concurrent;
+using JobNode.Runtime;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Raft.DotNext;
+
+/// <summary>
+/// Sends DotNext's messages to each voter's current address, with a timeout per kind of message. DotNext has a single timeout,
+/// but a snapshot may take hours, while an election waits for every voter, including the dead leader.
+/// </summary>
+internal sealed class RaftHttpTransport(
+    ClusterNetwork network, VoterSet voters, TransferWatcher watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
+    : IHttpMessageHandlerFactory
+{
+    public const string TypeHeader = "X-Raft-Message-Type";
+
+    /// <summary>Heartbeats are sent continuously, and time out after two election timeouts.</summary>
+    private const int QuorumTimeoutElections = 4;
+
+    /// <summary>When each voter last replied, by name.</summary>
+    private readonly ConcurrentDictionary<string, long> _repliedAt = new();
+
+    /// <summary>Whether a quorum, counting this node, has replied recently.</summary>
+    public bool HasQuorumContact
+    {
+        get
+        {
+            var timeout = TimeSpan.FromMilliseconds(QuorumTimeoutElections * electionTimeout.MaxMs);
+            IReadOnlyList<string> names = voters.Names;
+            int replied = 1;
+            for (int i = 0; i < names.Count; i++)
+            {
+                replied += _repliedAt.TryGetValue(names[i], out long at) && time.GetElapsedTime(at) <= timeout ? 1 : 0;
+            }
+
+            return replied > names.Count / 2;
+        }
+    }
+
+    public HttpMessageHandler CreateHandler(string name) =>
+        new VoterHandler(network, watcher, electionTimeout, _repliedAt, time);
+
+    /// <summary>DotNext creates one for each voter.</summary>
+    private sealed class VoterHandler(
+        ClusterNetwork network,
+        TransferWatcher watcher,
+        AdaptiveElectionTimeout electionTimeout,
+        ConcurrentDictionary<string, long> repliedAt,
+        TimeProvider time) : DelegatingHandler(network.CreateHandler())
+    {
+        /// <summary>The initial timeout of a vote request, as a fraction of the election timeout.</summary>
+        private const double MinVoteFraction = 0.2;
+
+        private readonly long _createdAt = time.GetTimestamp();
+        private long? _lastVoteMs;
+        private long _firstVoteMs;
+
+        /// <summary>The idle client for large messages, or null.</summary>
+        private HttpMessageInvoker? _bulkClient;
+
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            string voter = request.RequestUri!.Authority;
+            network.AddressToVoter(request, voter, request.RequestUri.PathAndQuery);
+            string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
+            long bytes = request.Content?.Headers.ContentLength ?? 0;
+            HttpResponseMessage response;
+            if (type == "InstallSnapshot" || bytes > TransferProgress.SmallMessageBytes)
+            {
+                response = await SendLargeAsync(request, voter, bytes, cancellationToken);
+            }
+            else
+            {
+                long timeoutMs = type is "RequestVote" or "PreVote" ? NextVoteTimeoutMs() : 2 * electionTimeout.MaxMs;
+                using var timeout = new TimeoutTokenSource(TimeSpan.FromMilliseconds(timeoutMs), time, cancellationToken);
+                response = await base.SendAsync(request, timeout.Token);
+            }
+
+            if (response.IsSuccessStatusCode)
+            {
+                repliedAt[voter] = time.GetTimestamp();
+            }
+
+            return response;
+        }
+
+        protected override void Dispose(bool disposing)
+        {
+            Interlocked.Exchange(ref _bulkClient, null)?.Dispose();
+            base.Dispose(disposing);
+        }
+
+        private static async Task<HttpResponseMessage> SendAndBufferAsync(
+            HttpMessageInvoker client, HttpRequestMessage request, CancellationToken token)
+        {
+            // Nothing watches the connection afterwards, so the body must be read here.
+            HttpResponseMessage response = await client.SendAsync(request, token);
+            await response.Content.LoadIntoBufferAsync(token);
+            return response;
+        }
+
+        /// <summary>Uses a separate connection, so that votes do not queue behind the message. After a failure, that connection
+        /// is dropped with whatever it has buffered.</summary>
+        private async Task<HttpResponseMessage> SendLargeAsync(
+            HttpRequestMessage request, string voter, long bytes, CancellationToken token)
+        {
+            using var abort = CancellationTokenSource.CreateLinkedTokenSource(token);
+            HttpMessageInvoker? client = Interlocked.Exchange(ref _bulkClient, null) ?? network.CreateBulkClient();
+            try
+            {
+                Task<HttpResponseMessage> sending = SendAndBufferAsync(client, request, abort.Token);
+                if (!await watcher.WatchAsync(voter, sending, bytes, token))
+                {
+                    await abort.CancelAsync();
+                }
+
+                HttpResponseMessage response = await sending;
+                client = Interlocked.Exchange(ref _bulkClient, client);
+                return response;
+            }
+            finally
+            {
+                client?.Dispose();
+            }
+        }
+
+        /// <summary>Grows with each failed election, since a voter may be slow rather than dead. It then wraps around: while one
+        /// voter accepts connections but never replies, only an election with a short timeout succeeds.</summary>
+        private long NextVoteTimeoutMs()
+        {
+            long now = (long)time.GetElapsedTime(_createdAt).TotalMilliseconds;
+            int electionMs = electionTimeout.MaxMs;
+            if (_lastVoteMs is null || now - _lastVoteMs > 3 * electionMs)
+            {
+                _firstVoteMs = now;
+            }
+
+            _lastVoteMs = now;
+            return Math.Max((now - _firstVoteMs) / 2 % electionMs, (long)(MinVoteFraction * electionMs));
+        }
+    }
+}

@@ -1,0 +1,45 @@
+using System.Diagnostics.CodeAnalysis;
+using JobNode.Raft.DotNext;
+using JobNode.Runtime;
+using JobNode.Settings;
+using JobNode.Storage;
+using JobNode.Transport;
+
+namespace JobNode.Raft;
+
+internal static class RaftServices
+{
+    public static void AddRaft(this WebApplicationBuilder builder, NodeOptions options, DataDirectory directory, NodeAddress self)
+    {
+        builder.AddDotNext(directory, self);
+        builder.Services
+            .AddSingleton<VoterSet>()
+            .AddSingleton(provider => new RaftLog(
+                directory,
+                provider.GetRequiredService<VoterSet>(),
+                provider.GetRequiredService<ClusterIdentity>(),
+                options.JournalSegmentBytes,
+                provider.GetRequiredService<TimeProvider>()))
+            .AddSingleton(provider => new ReplicatedJobs(
+                directory.Snapshots,
+                error => provider.GetRequiredService<NodeLifetime>().Restart(
+                    $"{NodeLifetime.SnapshotFailed}: {error.Message}", archiveLog: false),
+                options.EntriesPerSnapshot))
+            .AddSingleton<EntryClock>()
+            .AddSingleton<LogApplier>()
+            .AddSingleton<Proposer>()
+            .AddSingleton<FollowerEndpoint>()
+            .AddSingleton<IPeerHandler>(provider => provider.GetRequiredService<FollowerEndpoint>())
+            .AddSingleton<TransferWatcher>()
+            .AddSingleton<StallTracker>()
+            .AddLeaderService<Replicator>()
+            .AddLeaderService<ClockCorrection>()
+            .AddHostedSingleton<LeaderServiceHost>();
+    }
+
+    /// <summary>Registers a singleton that runs while this node leads.</summary>
+    public static IServiceCollection AddLeaderService<
+        [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(this IServiceCollection services)
+        where T : class, ILeaderService =>
+        services.AddSingleton<T>().AddSingleton<ILeaderService>(provider => provider.GetRequiredService<T>());
+}

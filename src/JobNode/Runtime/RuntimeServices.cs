@@ -1,0 +1,17 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace JobNode.Runtime;
+
+internal static class RuntimeServices
+{
+    public static IServiceCollection AddRuntime(this IServiceCollection services) => services
+        .AddSingleton(new DebouncedClock(TimeProvider.System))
+        .AddSingleton<TimeProvider>(provider => provider.GetRequiredService<DebouncedClock>())
+        .AddSingleton<NodeLifetime>();
+
+    /// <summary>Registers a hosted service that other services can also inject.</summary>
+    public static IServiceCollection AddHostedSingleton<
+        [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(this IServiceCollection services)
+        where T : class, IHostedService =>
+        services.AddSingleton<T>().AddHostedService(provider => provider.GetRequiredService<T>());
+}

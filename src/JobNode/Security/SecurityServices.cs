@@ -1,0 +1,10 @@
+namespace JobNode.Security;
+
+internal static class SecurityServices
+{
+    public static IServiceCollection AddSecurity(this IServiceCollection services) => services
+        .AddSingleton<Certificates>()
+        .AddSingleton<JoinToken>()
+        .AddSingleton<PeerAuthenticator>()
+        .AddSingleton<PeerAuthFailures>();
+}

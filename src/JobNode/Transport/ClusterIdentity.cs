@@ -1,0 +1,72 @@
+using JobNode.Protocol;
+using JobNode.Security;
+
+namespace JobNode.Transport;
+
+/// <summary>
+/// Tells this node's cluster from others that may have taken over its addresses. The cluster ID is the ID of the node that
+/// bootstrapped it. A voter persists it in its journal; a worker adopts it from its first leader and keeps it in memory.
+/// </summary>
+internal sealed class ClusterIdentity
+{
+    /// <summary>Describes a node of another cluster, for <see cref="PeerAuthFailures"/>.</summary>
+    public const string ForeignReason = "a node of another cluster runs there now. To join that cluster instead, restart this "
+        + "node with an empty --data-dir.";
+
+    private const string GreetPath = "/jobnode.Nodes/Greet";
+
+    private volatile string _id = "";
+
+    /// <summary>Empty if unknown.</summary>
+    public string Id => _id;
+
+    /// <summary>Up to version 0.9, only bootstrap members reveal their cluster ID, as the first bootstrap ID.</summary>
+    public static string IdOf(GreetReply node) =>
+        node.ClusterId.Length > 0 ? node.ClusterId : node.BootstrapIds.FirstOrDefault("");
+
+    public bool IsForeign(string id) => id.Length > 0 && Id is { Length: > 0 } own && id != own;
+
+    public bool IsForeign(GreetReply node) => IsForeign(IdOf(node));
+
+    /// <summary>Sets the ID that the journal holds, if any. It overrides an adopted one.</summary>
+    public void SetPersisted(string id)
+    {
+        if (id.Length > 0)
+        {
+            _id = id;
+        }
+    }
+
+    /// <summary>Binds this node to the leader's cluster, unless it already has one.</summary>
+    public void Adopt(GreetReply leader) => Interlocked.CompareExchange(ref _id, IdOf(leader), "");
+
+    /// <summary>Cluster port middleware that rejects requests from other clusters. Only <c>Greet</c> passes, so that the caller
+    /// can find out why.</summary>
+    public Task CheckAsync(HttpContext http, RequestDelegate next)
+    {
+        if (http.Request.Path == GreetPath || !IsForeign(http.Request.Headers[ClusterHeaders.ClusterId].ToString()))
+        {
+            return next(http);
+        }
+
+        // On this status, a forwarding node looks for its leader again.
+        http.Response.StatusCode = StatusCodes.Status421MisdirectedRequest;
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Adds the cluster ID to every request sent through <paramref name="inner"/>.</summary>
+    public HttpMessageHandler CreateHandler(HttpMessageHandler inner) => new Handler(this, inner);
+
+    private sealed class Handler(ClusterIdentity identity, HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            if (identity.Id is { Length: > 0 } id && !request.Headers.Contains(ClusterHeaders.ClusterId))
+            {
+                request.Headers.TryAddWithoutValidation(ClusterHeaders.ClusterId, id);
+            }
+
+            return base.SendAsync(request, cancellationToken);
+        }
+    }
+}

@@ -1,0 +1,40 @@
+using JobNode.Security;
+using Microsoft.AspNetCore.Connections;
+
+namespace JobNode.Transport;
+
+internal static class TransportServices
+{
+    public static IServiceCollection AddTransport(this IServiceCollection services, NodeAddress self, NetworkHooks hooks)
+    {
+        services.AddGrpc(grpc =>
+        {
+            // gRPC's catch-all route would match any path with two segments, and so hide 404 and 405 responses.
+            grpc.IgnoreUnknownServices = true;
+            grpc.MaxReceiveMessageSize = ClusterNetwork.MaxRequestBytes;
+        });
+        return services
+            .AddSingleton(self)
+            .AddSingleton(hooks)
+            .AddSingleton<AddressBook>()
+            .AddSingleton<ClusterIdentity>()
+            .AddSingleton(CreateNetwork)
+            .AddSingleton<PeerDialer>()
+            .AddSingleton<IConnectionListenerFactory, PeerListener>();
+    }
+
+    private static ClusterNetwork CreateNetwork(IServiceProvider services)
+    {
+        var authenticator = services.GetRequiredService<PeerAuthenticator>();
+        var identity = services.GetRequiredService<ClusterIdentity>();
+        var authFailures = services.GetRequiredService<PeerAuthFailures>();
+        var hooks = services.GetRequiredService<NetworkHooks>();
+        var network = new ClusterNetwork(
+            () => authFailures.CreateHandler(identity.CreateHandler(authenticator.CreateHandler(hooks.Http))),
+            services.GetRequiredService<NodeAddress>(),
+            services.GetRequiredService<AddressBook>(),
+            services.GetRequiredService<TimeProvider>());
+        services.GetRequiredService<JoinToken>().Rotated += network.Reconnect;
+        return network;
+    }
+}
