@@ -91,6 +91,8 @@ internal sealed class CommitTracker(LogTail entries)
     /// <returns>How many entries are new.</returns>
     public long Advance(long syncedOffset)
     {
+        Invariant.That(_quorumIndex <= entries.LastIndex, "quorumIndex <= lastIndex");
+        Invariant.That(_quorumIndex >= CommitIndex, "commitIndex <= quorumIndex");
         long before = CommitIndex;
         long index = _quorumIndex;
         while (index > before && entries.Find(index)!.Offset > syncedOffset)

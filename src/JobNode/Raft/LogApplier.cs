@@ -1,4 +1,5 @@
 using DotNext.Net.Cluster.Consensus.Raft;
+using JobNode.Jobs;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Storage;
@@ -35,6 +36,7 @@ internal sealed class LogApplier(
                 long startedAt = time.GetTimestamp();
                 foreach (JournalEntry entry in entries)
                 {
+                    Invariant.That(entry.Index == jobs.AppliedIndex + 1, "entries are applied once each, in log order");
                     if (entry.IsConfiguration && voters is not null)
                     {
                         await voters.ApplyAsync(entry);

@@ -1,5 +1,6 @@
 using DotNext.IO.Log;
 using Google.Protobuf;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Storage;
@@ -69,6 +70,7 @@ internal sealed class RaftLog : IDisposable
         set
         {
             using Lock.Scope scope = _lock.EnterScope();
+            Invariant.That(value <= _commit.CommitIndex, "appliedIndex <= commitIndex");
             _commit.AppliedIndex = value;
         }
     }
@@ -363,6 +365,7 @@ internal sealed class RaftLog : IDisposable
     /// <summary>Deletes old entries that are in a snapshot.</summary>
     public void DeleteBefore(long index)
     {
+        Invariant.That(index <= AppliedIndex + 1, "only applied entries are compacted");
         long first = OpenJournal.DeleteBefore(index);
         lock (_lock)
         {
@@ -382,12 +385,16 @@ internal sealed class RaftLog : IDisposable
     private long AddVote(long term, byte[] vote)
     {
         using Lock.Scope scope = _lock.EnterScope();
+        Invariant.That(term >= _term, "the term never decreases");
+        Invariant.That(term > _term || _vote.Length == 0 || vote.SequenceEqual(_vote), "a node votes at most once per term");
         (_vote, _term) = (vote, term);
         return OpenJournal.AddVote(term, vote);
     }
 
     private void Add(JournalEntry entry)
     {
+        Invariant.That(entry.Index <= _entries.LastIndex + 1, "the log has no gaps");
+        Invariant.That(entry.Term >= (_entries.Find(entry.Index - 1)?.Term ?? 0), "terms never decrease along the log");
         _commit.Add(entry);
         _journal!.Add(entry);
         _entries.Add(entry);

@@ -1,5 +1,6 @@
 using DotNext.IO.Log;
 using Google.Protobuf;
+using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Storage;
@@ -350,6 +351,7 @@ internal sealed class Journal : IDisposable
 
             lock (_lock)
             {
+                Invariant.That(offset >= _syncedOffset, "the synced offset never decreases");
                 Volatile.Write(ref _syncedOffset, offset);
                 _waiters.Release(offset);
             }
