@@ -3,7 +3,7 @@ using JobNode.Hashing;
 
 namespace JobNode.Kernel512;
 
-/// <summary>The functions that Hashing/Avx512Library.cs looks up by name.</summary>
+/// <summary>The entry points that Hashing/Avx512Library.cs resolves by name.</summary>
 internal static unsafe class Exports
 {
     [UnmanagedCallersOnly(EntryPoint = "advance4")]

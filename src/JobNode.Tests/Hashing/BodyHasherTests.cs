@@ -6,7 +6,7 @@ namespace JobNode.Tests.Hashing;
 
 public sealed class BodyHasherTests
 {
-    /// <summary>NIST: examples to FIPS 180-4, and a short message of CAVP's SHA-512 set.</summary>
+    /// <summary>NIST vectors: the FIPS 180-4 examples, and a short message from the CAVP SHA-512 set.</summary>
     [Theory]
     [InlineData(
         "",

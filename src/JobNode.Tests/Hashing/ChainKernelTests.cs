@@ -31,7 +31,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.Equal(kernel.Best.Lanes, lanes.Lanes);
         if (path is not null)
         {
-            // The chain beside the vectors is left out if the kernel was slower with it when it was measured.
+            // Calibration drops the extra scalar lane if the kernel measured slower with it.
             Assert.InRange(lanes.Lanes, Math.Max(1, lanesOfPath - 1), lanesOfPath);
         }
 
@@ -102,7 +102,7 @@ public sealed unsafe partial class ChainKernelTests
     [Fact]
     public void A_garbage_collection_does_not_wait_for_a_kernel()
     {
-        // A "kernel" that cannot be interrupted: it waits for a timer, which ends it after four minutes.
+        // An uninterruptible "kernel" that blocks on a timerfd, which fires after four minutes.
         int timer = CreateTimer(clock: 1, flags: 0);
         long* after = stackalloc long[4] { 0, 0, 240, 0 };
         Assert.Equal(0, SetTimer(timer, 0, after, null));
@@ -113,7 +113,7 @@ public sealed unsafe partial class ChainKernelTests
         GC.Collect(0);
         long* left = stackalloc long[4];
 
-        // End it now.
+        // Fire the timer now.
         (after[2], after[3]) = (0, 1);
         Assert.Equal(0, SetTimer(timer, 0, after, left));
         thread.Join();
@@ -220,7 +220,7 @@ public sealed unsafe partial class ChainKernelTests
     [LibraryImport("libc", EntryPoint = "timerfd_settime")]
     private static partial int SetTimer(int timer, int flags, long* value, long* old);
 
-    // Without a GC transition, the thread counts as running managed or native code, whichever it was before.
+    // Without a GC transition, the thread stays in the GC mode of its caller.
     [LibraryImport("libc", EntryPoint = "read"), SuppressGCTransition]
     private static partial void Read(int file, void* buffer, nuint count);
 

@@ -49,7 +49,7 @@ public sealed class ChainProofTests
         Assert.Equal("line 9 of the proof: not the expected result", error.Message);
     }
 
-    /// <summary>Returns it in the form of the test vectors.</summary>
+    /// <summary>Returns the error in the format of the test vectors, or null if the proof is valid.</summary>
     private static string? FindError(string text, byte[] data, ulong iterations)
     {
         try

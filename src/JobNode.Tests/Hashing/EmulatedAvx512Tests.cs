@@ -7,10 +7,10 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace JobNode.Tests.Hashing;
 
-/// <summary>Runs the AVX-512 kernels for messages without AVX-512, with their instructions written in C#.</summary>
+/// <summary>Tests the AVX-512 message kernels on CPUs without AVX-512, by emulating the intrinsics in C#.</summary>
 public sealed unsafe class EmulatedAvx512Tests
 {
-    /// <summary>Classes in the kernels' own namespace hide the intrinsics.</summary>
+    /// <summary>These classes are in the kernels' own namespace, so they shadow the real intrinsics.</summary>
     private const string Instructions = """
         using System;
         using System.Numerics;
@@ -75,7 +75,7 @@ public sealed unsafe class EmulatedAvx512Tests
         Type kernels = Assembly.Load(assembly.ToArray()).GetType("JobNode.Hashing.Avx512MessageKernels")!;
         foreach (int lanes in new[] { 4, 8, 16 })
         {
-            // These call other methods, so they must be called as managed code.
+            // The emulated kernels call other methods, so they must be entered as managed code.
             t_code = (delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void>)
                 kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
             delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Enter;

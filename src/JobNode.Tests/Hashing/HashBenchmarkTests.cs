@@ -14,7 +14,7 @@ public sealed class HashBenchmarkTests
         {
             HashBenchmarkRow row = Assert.Single(report.Rows, row => row.Path == path.Name);
 
-            // It measures the kernels again, and leaves out a chain beside the vectors that makes them slower.
+            // The benchmark recalibrates, and may decide differently about the extra scalar lane.
             Assert.InRange(row.Lanes, path.Lanes - 1, path.Lanes + 1);
             Assert.True(row.IterationsPerSecond > 0);
             Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);

@@ -21,7 +21,7 @@ public sealed class KernelCalibrationTests
         Assert.True(starts.Count(start => ChooseLanes(4, start[0], start[1]) == 4) > 0.85 * starts.Length);
     }
 
-    /// <summary>The recorded noise, on top of the speeds of other processors.</summary>
+    /// <summary>Applies the recorded noise to the relative kernel speeds of other CPUs.</summary>
     [Theory]
     [InlineData(4, 1.87 / 2.4, 4)]     // Skylake, AVX2
     [InlineData(16, 3.9 / 5.1, 16)]    // Skylake, AVX-512
@@ -31,7 +31,7 @@ public sealed class KernelCalibrationTests
     {
         foreach (double[] noise in Recorded.Chunk(2).Select(start => start[0]))
         {
-            // The wider kernel runs after the other, so it meets the noise a little later.
+            // The wider kernel runs second, so shift its noise by one sample.
             double[] wider = [.. noise.Skip(1).Append(noise[^1]).Select(time => time * (lanes + 1) / lanes / gain)];
             Assert.Equal(best, ChooseLanes(lanes, noise, wider));
         }

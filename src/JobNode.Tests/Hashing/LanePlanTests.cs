@@ -10,11 +10,11 @@ public sealed class LanePlanTests
     private static readonly LaneKernel s_slow = new(16, 8, 0) { SecondsPerStep = 100 };
 
     [Theory]
-    [InlineData(1, 1.0)]     // alone
+    [InlineData(1, 1.0)]     // the scalar kernel
     [InlineData(2, 1.5)]     // four lanes
-    [InlineData(8, 3.0)]     // twice four, against 5.0
-    [InlineData(9, 4.0)]     // twice four and one alone
-    [InlineData(13, 5.0)]    // sixteen lanes, against 5.5
+    [InlineData(8, 3.0)]     // 4 + 4, versus 5.0
+    [InlineData(9, 4.0)]     // 4 + 4 + 1
+    [InlineData(13, 5.0)]    // sixteen lanes, versus 5.5
     [InlineData(16, 5.0)]
     public void Chains_go_to_the_kernels_that_take_the_shortest_time_together(int chains, double seconds)
     {

@@ -9,7 +9,7 @@ namespace JobNode.Tests.Hashing;
 
 public sealed unsafe class MessageLanesTests
 {
-    /// <summary>Blocks that the counting kernel has absorbed on this thread, in all its lanes.</summary>
+    /// <summary>The blocks that the counting kernel has absorbed on this thread, summed over its lanes.</summary>
     [ThreadStatic]
     private static long t_blocksInLanes;
 

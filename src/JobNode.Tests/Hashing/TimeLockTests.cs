@@ -87,7 +87,7 @@ public sealed class TimeLockTests
         Assert.Null(opening.CompleteChain([Starts[5]]));
         Assert.Equal((true, new ChainPart(Starts[1], 0, 3000)), (opening.IsRetrying, opening.Remaining));
 
-        // One core still miscalculates.
+        // One core still returns a wrong result.
         Assert.Null(opening.CompleteChain([Starts[5], Ends[1]]));
         Assert.Equal((false, new ChainPart(Starts[2], 0, 3000)), (opening.IsRetrying, opening.Remaining));
         Assert.Equal(Secret, Open(opening));

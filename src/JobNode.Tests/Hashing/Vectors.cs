@@ -5,7 +5,9 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;
 
-/// <summary>Chains, proofs and locks that other programs have computed (Python, and Node with its own SHA-512).</summary>
+/// <summary>
+/// Test vectors for chains, proofs and locks, computed independently in Python and in Node with its own SHA-512.
+/// </summary>
 internal static class Vectors
 {
     private static readonly ChainKernel Kernel = ChainKernel.Create("scalar");
@@ -23,7 +25,7 @@ internal static class Vectors
 
     public static Digest512 ToDigest(string hex) => Digest512.From(Convert.FromHexString(hex));
 
-    /// <summary>Computes the end of a part.</summary>
+    /// <summary>Computes the final digest of a segment.</summary>
     public static Digest512 Compute(ChainPart part)
     {
         ChainLanes lanes = Kernel.CreateLanes();

@@ -74,10 +74,10 @@ public sealed class BatchTests
         Complete(1);
         _machine.Apply(new Command { Checkpoint = new Job { Id = Number(2), Digest = Digest(2), Done = 4 } }, 3);
         _machine.Apply(new Command { Cancel = Number(4) }, 4);
-        // The first iteration of each job was done when it was enqueued.
+        // Each job's first iteration is computed at enqueue.
         Assert.Equal(15 / 30.0, Progress());
 
-        // The leader already knows more about two jobs, and does not know yet that another is finished.
+        // The leader has uncheckpointed progress for two jobs, and stale progress for one that has completed.
         Assert.Equal(20 / 30.0, Progress((2, 3), (3, 2), (1, 9)));
 
         _machine.Tables = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables))));
@@ -104,7 +104,7 @@ public sealed class BatchTests
             Enqueue(id, "", batch: 1);
         }
 
-        // Jobs are completed in any order, and pulled from anywhere.
+        // Complete jobs in random order, and pull from both ends.
         int[] order = [.. Enumerable.Range(1, Jobs)];
         new Random(1).Shuffle(order);
         foreach (int id in order[..(Jobs / 2)])

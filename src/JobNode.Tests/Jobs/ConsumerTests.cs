@@ -17,7 +17,7 @@ public sealed class ConsumerTests
         Assert.Equal(consumers, NameConsumers(Restore(_machine.Tables)));
     }
 
-    /// <summary>While a cluster is upgraded, some of its voters do not read who calls.</summary>
+    /// <summary>During a rolling upgrade, older voters ignore the client field.</summary>
     [Fact]
     public void Outcomes_and_the_digest_do_not_depend_on_who_gets_the_results()
     {
@@ -27,8 +27,9 @@ public sealed class ConsumerTests
         Assert.All(NameConsumers(Restore(earlier.Tables)), name => Assert.Equal("unknown", name));
     }
 
-    /// <summary>Otherwise, a consumer with the same number as a sender would keep people from changing the sender's
-    /// jobs.</summary>
+    /// <summary>
+    /// Otherwise, a consumer whose number collides with a producer's would block bulk changes to that producer's jobs.
+    /// </summary>
     [Fact]
     public void A_client_that_only_gets_results_is_not_taken_for_a_sender()
     {
@@ -37,7 +38,7 @@ public sealed class ConsumerTests
         Assert.Null(_machine.Tables.ClientNameOf(new JobRecord { Client = 7 }));
     }
 
-    /// <summary>Lets several clients get six results, in the order of their ids.</summary>
+    /// <summary>Delivers six results to several clients, in ID order.</summary>
     private static Outcome[] Deliver(JobStateMachine machine, bool readsClients = true)
     {
         JobStateMachineTests.Fill(machine, 6, iterations: 1);
@@ -56,7 +57,7 @@ public sealed class ConsumerTests
         ClientName? Client(uint number, string name) => readsClients ? new() { Client = number, Name = name } : null;
     }
 
-    /// <summary>Names who got each result, in the order of their ids.</summary>
+    /// <summary>Returns the name of each result's consumer, in ID order.</summary>
     private static string[] NameConsumers(JobTables tables) =>
     [
         .. Enumerable.Range(1, 6).Select(id =>

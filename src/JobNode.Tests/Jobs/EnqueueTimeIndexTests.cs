@@ -16,7 +16,7 @@ public sealed class EnqueueTimeIndexTests
             var model = new SortedDictionary<EnqueueTime, int>();
             for (int step = 1; step <= 60; step++)
             {
-                // Mostly at the end, like new jobs; sometimes anywhere, like those of a snapshot.
+                // Usually append, as an enqueue does; sometimes insert anywhere, as a snapshot restore does.
                 int ms = random.Next(4) == 0 ? random.Next(step) : step;
                 for (int left = random.Next(1_500); left > 0; left--)
                 {

@@ -18,7 +18,7 @@ public sealed class JobStateMachineTests
             RunHistory(seed, seen);
         }
 
-        // Random histories are only useful if they reach all outcomes.
+        // Guard against a generator that no longer reaches every outcome.
         Assert.Superset(
             new HashSet<string>
             {
@@ -230,7 +230,7 @@ public sealed class JobStateMachineTests
             new Command { Enqueue = new Job { Id = Number(9), Digest = Digest(0), Iterations = 10 } }, timeMs);
     }
 
-    /// <summary>Pending jobs 1 to <paramref name="jobs"/>; with one iteration they are completed.</summary>
+    /// <summary>Enqueues jobs 1 to <paramref name="jobs"/>. With one iteration, they complete immediately.</summary>
     internal static void Fill(JobStateMachine machine, int jobs, ulong iterations = 10)
     {
         for (int id = 1; id <= jobs; id++)
@@ -240,7 +240,7 @@ public sealed class JobStateMachineTests
         }
     }
 
-    /// <summary>Reads all pages. Each looks at a limited number of jobs.</summary>
+    /// <summary>Reads all pages, asserting that the work per page is bounded.</summary>
     internal static List<JobRecord> ListAll(JobTables tables, JobFilter? filter = null, int limit = int.MaxValue)
     {
         filter ??= new JobFilter();
@@ -258,7 +258,7 @@ public sealed class JobStateMachineTests
         return joined;
     }
 
-    /// <summary>How many places the searches in all queues have looked at.</summary>
+    /// <summary>Sums the scan steps of all queues, including those of batches.</summary>
     internal static long LooksOf(JobTables tables) =>
         tables.UsedQueues.Sum(number => tables.QueueAt(number)!.ScanSteps)
         + Enumerable.Range(0, tables.Labels.Batches.SlotCount).Sum(
@@ -314,7 +314,7 @@ public sealed class JobStateMachineTests
             snapshot.Bytes.AsSpan().SequenceEqual(SnapshotTests.Write(snapshot.Frozen)), $"seed {seed}: a snapshot changed"));
     }
 
-    /// <summary>Tracks the pending jobs based only on the events, as a dispatcher does.</summary>
+    /// <summary>Tracks the pending jobs from events alone, as the dispatcher does.</summary>
     private static void FollowEvents(
         List<JobEvent> events, JobTables tables, PendingCursor cursor, HashSet<JobId> unfinished)
     {
@@ -361,7 +361,7 @@ public sealed class JobStateMachineTests
         var filter = new JobFilter(state, batch == 0 ? null : [(UInt128)batch], Clients: clients);
         Assert.True(wanted.SequenceEqual(ListAll(tables, filter, random.Next(1, 8)).Select(job => job.ToJob())), where);
 
-        // Each queue is reversed, but not their order.
+        // Newest-first reverses each queue, but not the order of the queues.
         IEnumerable<Job> newestFirst = wanted
             .GroupBy(job => batch > 0 ? default
                 : job.State == JobState.Pending ? (job.State, job.Client, job.Priority) : (job.State, 0, 0))

@@ -89,7 +89,7 @@ public sealed class LeaseTests
         Assert.Single(Lease(key: 3, atMs: 1_100, top: 1));
     }
 
-    /// <summary>Its lease is over according to that clock, but no pull has ended it yet.</summary>
+    /// <summary>By that clock the lease has expired, but no pull has ended it yet.</summary>
     [Fact]
     public void After_a_clock_showed_the_year_2084_snapshots_with_a_lease_can_still_be_read()
     {
@@ -147,7 +147,7 @@ public sealed class LeaseTests
         Enqueue(4, atMs: 200);
         Assert.Equal([3, 4], Expire(nowMs: 1_149));
 
-        // No pull has ended the lease, because there are no consumers any more.
+        // The lease has expired, but no consumer is left whose pull would end it.
         Assert.Empty(Expire(nowMs: 1_150));
 
         void Enqueue(int id, long atMs) => _machine.Apply(

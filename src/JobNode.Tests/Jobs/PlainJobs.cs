@@ -6,7 +6,7 @@ using JobNode.Protocol;
 namespace JobNode.Tests.Jobs;
 
 /// <summary>
-/// A slow but obviously correct job queue of dictionaries and lists, to compare <see cref="JobStateMachine"/> with.
+/// A slow but obviously correct reference model for <see cref="JobStateMachine"/>, built on dictionaries and lists.
 /// </summary>
 internal sealed class PlainJobs(int jobsMax)
 {
@@ -38,7 +38,7 @@ internal sealed class PlainJobs(int jobsMax)
             .. _cancelled,
         ];
 
-    /// <summary>The jobs of a batch in order of arrival.</summary>
+    /// <summary>Returns the jobs of a batch in enqueue order.</summary>
     public IEnumerable<Job> InBatch(ByteString batch) => _inBatches.Where(item => item.Batch == batch).Select(item => item.Job);
 
     public Outcome Apply(Command command, long timeMs)
@@ -276,12 +276,12 @@ internal sealed class PlainJobs(int jobsMax)
         return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _emptyPullsEver };
     }
 
-    /// <summary>The same answer as before; null if this key has taken nothing yet.</summary>
+    /// <summary>Replays the outcome for a key, or returns null if the key has not dequeued anything yet.</summary>
     private Outcome? Repeat(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
         : _pulls.Find(known => known.Key == key).Jobs is { } known ? new Outcome { Jobs = { known.Select(job => job.Clone()) } }
         : null;
 
-    /// <summary>What nobody holds.</summary>
+    /// <summary>Selects the results for a pull, skipping leased ones.</summary>
     private List<Job> Find(Pull pull)
     {
         IEnumerable<Job> queue = (pull.BatchKey.IsEmpty ? _completed : InBatch(pull.BatchKey).Where(_completed.Contains))
@@ -375,7 +375,7 @@ internal sealed class PlainJobs(int jobsMax)
         {
             if (_pulls.Count > 0 && _pulls[0].TimeMs < expire.FinishedBeforeMs)
             {
-                // A pull itself counts as one more.
+                // Evicting the pull record also counts against the limit.
                 if (_pulls[0].Jobs.Count == 0)
                 {
                     _pulls.RemoveAt(0);

@@ -19,7 +19,7 @@ public sealed class PullOperationTests
     public void A_reusable_key_loses_none_if_its_node_sees_that_a_client_has_gone() =>
         Assert.DoesNotContain(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: true));
 
-    /// <summary>The risk that the manual states. It also shows that the search can find a loss.</summary>
+    /// <summary>This is the limitation documented in the manual. It also shows that the random search can find a loss.</summary>
     [Fact]
     public void Behind_a_proxy_a_late_copy_with_a_reusable_key_looks_like_a_new_poll() =>
         Assert.Contains(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: false));
@@ -73,8 +73,8 @@ public sealed class PullOperationTests
     }
 
     /// <summary>
-    /// A client retries a call with one key until it has an answer, while results arrive and a rival takes them. Any step may be
-    /// delayed for any time, and a node may send a command again because the leader has changed.
+    /// Simulates a client that retries with one key until it gets a response, while results arrive and a competing consumer pulls
+    /// them. Any step may be delayed arbitrarily, and a node may resend a command after a leader change.
     /// </summary>
     private static bool LosesResults(int seed, PullKeyKind key, bool seesDisconnects)
     {
@@ -149,7 +149,7 @@ public sealed class PullOperationTests
     private void Complete() =>
         _machine.Apply(new Command { Enqueue = new Job { Id = Number(++_jobs), Digest = Digest(0), Iterations = 1 } }, 1);
 
-    /// <returns>The ids of its results.</returns>
+    /// <returns>The IDs of the results.</returns>
     private int[] Call(PullKeyKind key, uint leaseMs, long atMs = 1)
     {
         var call = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs, key);

@@ -4,19 +4,17 @@ using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;
 
-/// <summary>
-/// Random commands, with so few different ids, keys, results and times that they constantly interact.
-/// </summary>
+/// <summary>Generates random commands over so few IDs, keys, results and times that they collide constantly.</summary>
 internal sealed class RandomCommands(int seed)
 {
     private readonly Random _random = new(seed);
     private readonly int _ids = new Random(seed).Next(4, 60);
     private long _timeMs = 1_000;
 
-    /// <summary>The last <see cref="Outcome.EmptyPull"/>, if there was any.</summary>
+    /// <summary>The most recent nonzero <see cref="Outcome.EmptyPull"/>.</summary>
     public ulong LastEmptyPull { get; set; }
 
-    /// <summary>Sometimes goes backwards, as the clock of a new leader may.</summary>
+    /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
     {
         _timeMs += _random.Next(20);
@@ -61,7 +59,7 @@ internal sealed class RandomCommands(int seed)
         },
     };
 
-    /// <summary>An id or a key; 0 for none.</summary>
+    /// <summary>Encodes an ID or key. Zero means none.</summary>
     public static ByteString Number(int value) => ((UInt128)value).ToBytes();
 
     public static ByteString Digest(int value)

@@ -12,14 +12,14 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Jobs;
 
-/// <summary>Replays histories that were recorded once. The first lines of rules.txt describe their form.</summary>
+/// <summary>Golden tests that replay recorded command histories. The header of rules.txt describes the format.</summary>
 public sealed partial class RuleTests
 {
     private const string Advice =
-        "The same commands no longer lead to the same state or outcomes as in earlier versions. While a cluster is upgraded, its "
-        + "voters would disagree, and results could get lost or be delivered twice. So keep the rule as it was, and add a new "
-        + "kind of command for the new rule, which is proposed only once all voters understand it (see LogProtocol). Only a "
-        + "part that is new in this file gets its result from here:";
+        "The same commands no longer produce the same state or outcomes as in earlier versions. During a rolling upgrade, "
+        + "voters would diverge, and results could be lost or delivered twice. Keep the existing rule, and add a new command "
+        + "kind for the new one, proposed only once all voters support it (see LogProtocol). Copy the result below into the "
+        + "file only for a newly added section:";
 
     [Theory]
     [InlineData("rules.txt")]
@@ -42,7 +42,7 @@ public sealed partial class RuleTests
 
         Assert.True(differences.Length == 0, $"{Advice}\n{differences}");
 
-        // What no history contains could change unseen.
+        // A command kind or outcome code that no history covers could change unnoticed.
         IEnumerable<string> all = Command.Descriptor.Fields.InFieldNumberOrder().Select(field => field.Name)
             .Concat(Enum.GetNames<Code>());
         Assert.True(file == "recorded.txt" || seen.IsSupersetOf(all), $"{file} lacks {string.Join(", ", all.Except(seen))}");
@@ -52,7 +52,7 @@ public sealed partial class RuleTests
     public void Nodes_get_only_commands_that_they_understand() =>
         Assert.Equal((3U, 4U, 5U), (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps));
 
-    /// <returns>What follows the equals sign.</returns>
+    /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
     {
         var machine = new JobStateMachine();
@@ -98,7 +98,7 @@ public sealed partial class RuleTests
         {
             Outcome outcome = machine.Apply(command, timeMs);
 
-            // Earlier leaders do not report it, and no state depends on it.
+            // Older leaders do not report this field, and no state depends on it.
             outcome.OwnEmptyPull = 0;
             return ($"{outcome.Code}", outcome.ToByteArray());
         }

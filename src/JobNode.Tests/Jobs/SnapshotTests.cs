@@ -8,7 +8,7 @@ namespace JobNode.Tests.Jobs;
 
 public sealed class SnapshotTests
 {
-    /// <summary>A state with large queues that have gaps, reused slots, and jobs that are much older than others.</summary>
+    /// <summary>Covers large queues with gaps, reused slots, and jobs that are much older than the rest.</summary>
     [Fact]
     public void A_state_restored_anywhere_in_a_long_history_continues_exactly_like_the_original()
     {
@@ -79,7 +79,7 @@ public sealed class SnapshotTests
                     continue;
                 }
 
-                // Where a queue begins only says where to make room.
+                // A queue's First is only an allocation hint, so a bit flip there is harmless.
                 Assert.Equal(HeadWithoutFirstPlaces(good), HeadWithoutFirstPlaces(bad));
             }
         }
@@ -96,7 +96,7 @@ public sealed class SnapshotTests
     [Fact]
     public void Fields_that_only_a_newer_version_knows_are_skipped()
     {
-        // Field 100 as a number, 64 bits, a text and 32 bits.
+        // Field 100 in each wire type: varint, 64-bit, length-delimited and 32-bit.
         byte[] news = [0xa0, 6, 1, 0xa1, 6, 1, 2, 3, 4, 5, 6, 7, 8, 0xa2, 6, 1, 65, 0xa5, 6, 1, 2, 3, 4];
         var old = new MemoryStream(Write(new JobSnapshot(WithOneOfEverything())));
         var newer = new MemoryStream();
@@ -115,7 +115,9 @@ public sealed class SnapshotTests
         Assert.Equal(header.Digest.ToUInt128(), JobSnapshot.Read(newer).Digest);
     }
 
-    /// <summary>From a build whose names had at most 127 bytes: two jobs with names and batches, and an empty pull.</summary>
+    /// <summary>
+    /// Written by a build that limited names to 127 bytes. Contains two named jobs in batches, and an empty pull.
+    /// </summary>
     [Fact]
     public void A_backup_of_an_earlier_version_is_restored_with_the_same_digest()
     {
@@ -190,7 +192,7 @@ public sealed class SnapshotTests
         return machine.Tables;
     }
 
-    /// <summary>Adds many jobs, or finishes many: the oldest, the newest or random ones.</summary>
+    /// <summary>Generates a burst of enqueues, or of commands that finish or evict a range of old, middle or new jobs.</summary>
     private static IEnumerable<Command> NextBurst(Random random, int step, ref int jobs)
     {
         int known = jobs;

@@ -51,7 +51,7 @@ public sealed class TableTests
             table.Remove(slot);
         }
 
-        // All chunks without items are the same one.
+        // All empty chunks share one array.
         FrozenChunks<KeyRecord> frozen = table.Freeze();
         int chunks = Items / Table<KeyRecord>.ChunkSlots;
         Assert.All(Enumerable.Range(1, chunks - 1), chunk => Assert.True(Unsafe.AreSame(

@@ -4,10 +4,10 @@ using System.Runtime.Intrinsics.Arm;
 
 namespace JobNode.Hashing;
 
-/// <summary>Code for the SHA-512 instructions of Arm processors (sha512-arm.c), which is only in the native binary.</summary>
+/// <summary>Bindings for the kernels in sha512-arm.c, which use Arm's SHA-512 instructions. Native AOT builds only.</summary>
 internal static partial class ArmSha512
 {
-    /// <summary>The kernels for one and two lanes; null if the processor lacks the instructions.</summary>
+    /// <summary>Returns the one-lane and two-lane kernels, or null if the CPU or this build lacks them.</summary>
     public static KernelPath? FindPath()
     {
         if (!AdvSimd.Arm64.IsSupported || RuntimeFeature.IsDynamicCodeSupported || FindAdvance(lanes: 1) == 0)

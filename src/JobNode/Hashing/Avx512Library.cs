@@ -6,15 +6,15 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Provides the AVX-512 kernels in the native binary. They are in an embedded shared library (src/JobNode.Kernel512), which
-/// is loaded from memory without writing it to disk.
+/// Loads the AVX-512 kernels in Native AOT builds. They are embedded as a shared library (src/JobNode.Kernel512), which is loaded
+/// from a memfd and never written to disk.
 /// </summary>
 internal static partial class Avx512Library
 {
     private const uint CloseOnExec = 1;
     private const uint Executable = 16;
 
-    /// <summary>Whether the processor has the instructions of the library, and the system saves their registers.</summary>
+    /// <summary>Whether the CPU supports the required AVX-512 subsets and the OS has enabled their registers.</summary>
     public static bool IsSupported
     {
         get
@@ -26,12 +26,12 @@ internal static partial class Avx512Library
     }
 
     /// <summary>
-    /// Whether the system has enabled the AVX-512 registers in XCR0. Otherwise the first instruction would end the process, and
-    /// some virtual machines list the flags all the same.
+    /// Whether the OS has enabled AVX-512 state in XCR0. If not, the first AVX-512 instruction would crash the process, yet some
+    /// virtual machines advertise the CPU flags anyway.
     /// </summary>
     /// <remarks>
-    /// .NET cannot read XCR0. But leaf 0xD of CPUID says how many bytes the enabled registers take when saved, and where each
-    /// group of them is (Intel SDM, volume 1, 13.2).
+    /// .NET cannot read XCR0. Instead, CPUID leaf 0xD reports the size of the XSAVE area for the enabled components and the
+    /// offset of each component (Intel SDM, vol. 1, section 13.2).
     /// </remarks>
     public static bool IsEnabledByOs(Func<int, int, (int Eax, int Ebx, int Ecx, int Edx)> cpuId)
     {
@@ -41,8 +41,9 @@ internal static partial class Avx512Library
         return size > 0 && cpuId(Leaf, 0).Ebx >= offset + size;
     }
 
-    /// <summary>Returns a value for the first processor in /proc/cpuinfo, or an empty text (there is no model name on
-    /// Arm).</summary>
+    /// <summary>
+    /// Returns a /proc/cpuinfo field of the first CPU, or an empty string if it is missing ("model name" on Arm).
+    /// </summary>
     public static string ReadCpuInfo(string key)
     {
         string line = File.ReadLines("/proc/cpuinfo")
@@ -50,8 +51,7 @@ internal static partial class Avx512Library
         return line[(line.IndexOf(':', StringComparison.Ordinal) + 1)..].Trim();
     }
 
-    /// <exception cref="DllNotFoundException">This build does not contain the library, or the system refuses to load
-    /// it.</exception>
+    /// <exception cref="DllNotFoundException">The library is not part of this build or could not be loaded.</exception>
     public static KernelPath Load()
     {
         nint library = LoadFromMemory();
@@ -77,7 +77,7 @@ internal static partial class Avx512Library
             ?? throw new DllNotFoundException("this build does not contain it");
         using GZipStream unpacked = new(resource, CompressionMode.Decompress);
 
-        // Hardened systems require the second flag, which Linux has supported since 6.3.
+        // Hardened systems require MFD_EXEC, but Linux rejects that flag before 6.3.
         int descriptor = CreateMemoryFile("jobnode-kernel512", CloseOnExec | Executable);
         descriptor = descriptor >= 0 ? descriptor : CreateMemoryFile("jobnode-kernel512", CloseOnExec);
         if (descriptor < 0)

@@ -7,8 +7,8 @@ using static JobNode.Hashing.Sha512;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Computes the SHA-512 of a body that arrives in pieces of any size. Does not use OpenSSL, so that jobnode also runs on
-/// machines without it. It is a mutable struct, so that a request allocates none. A copy continues independently.
+/// Incremental SHA-512 for request bodies. It avoids OpenSSL so that jobnode runs on machines without it. This is a mutable
+/// struct to avoid an allocation per request; copying it forks the hash state.
 /// </summary>
 internal struct BodyHasher
 {
@@ -20,7 +20,7 @@ internal struct BodyHasher
 
     public BodyHasher() => InitialState.CopyTo(_state);
 
-    /// <summary>How many bytes would complete the current block; 0 at a block boundary.</summary>
+    /// <summary>The number of bytes needed to complete the current block, or 0 at a block boundary.</summary>
     public readonly int BytesToBlockEnd => (BlockBytes - _partialBytes) % BlockBytes;
 
     public static Digest512 Hash(ReadOnlySpan<byte> bytes)
@@ -53,10 +53,10 @@ internal struct BodyHasher
         bytes[^_partialBytes..].CopyTo(_partial);
     }
 
-    /// <summary>Exports the hash value at a block boundary, for a kernel that absorbs the next blocks.</summary>
+    /// <summary>Exports the intermediate hash value at a block boundary, so that a kernel can absorb the next blocks.</summary>
     public readonly void CopyStateTo(Span<ulong> state) => ((ReadOnlySpan<ulong>)_state).CopyTo(state);
 
-    /// <summary>Imports the hash value after that kernel has absorbed some blocks.</summary>
+    /// <summary>Imports the intermediate hash value after a kernel has absorbed the given number of blocks.</summary>
     public void Resume(ReadOnlySpan<ulong> state, int blocks)
     {
         Invariant.That(_partialBytes == 0 && !_finished, "a kernel continues a message at a block boundary");
@@ -71,7 +71,7 @@ internal struct BodyHasher
         return digest;
     }
 
-    /// <summary>Pads (FIPS 180-4 section 5.1.2) and writes the digest. Nothing can be appended afterwards.</summary>
+    /// <summary>Pads the message (FIPS 180-4, section 5.1.2) and writes the digest. The hasher cannot be reused.</summary>
     public void Finish(Span<byte> digest64)
     {
         ThrowIfFinished();

@@ -5,22 +5,22 @@ using JobNode.Jobs;
 
 namespace JobNode.Hashing;
 
-/// <param name="Core">Its number, as in /proc/cpuinfo.</param>
-/// <param name="Chains">How many chains it has computed.</param>
-/// <param name="Wrong">How many of them had a wrong end.</param>
+/// <param name="Core">The CPU number, as in /proc/cpuinfo.</param>
+/// <param name="Chains">The number of chains computed.</param>
+/// <param name="Wrong">The number of chains with a wrong result.</param>
 internal sealed record TestedCore(int Core, long Chains, long Wrong);
 
-/// <summary>Computes chains with known ends on every core, to find those that miscalculate.</summary>
+/// <summary>Runs known-answer tests on every core to detect faulty hardware.</summary>
 internal static partial class BurnIn
 {
     private const ulong Steps = 500_000;
 
-    /// <summary>Steps between two checks for cancellation: a few milliseconds. Divides <see cref="Steps"/>.</summary>
+    /// <summary>Steps between cancellation checks, a few milliseconds of work. Must divide <see cref="Steps"/>.</summary>
     private const ulong StepsPerCall = 10_000;
     private const int MaskWords = 128;   // for 8,192 cores
     private const int WordBits = 64;
 
-    /// <summary>SHA-512 applied <see cref="Steps"/> times to each start, as other programs compute it.</summary>
+    /// <summary>Each lane's seed after <see cref="Steps"/> iterations, computed by independent implementations.</summary>
     private static readonly string[] _expectedDigests =
     [
         "2a119d7213874487f6f9797a2ea170e58c05beebc82bf4a7b7ee41202e7e2b54"
@@ -59,9 +59,11 @@ internal static partial class BurnIn
         + "050a75fc0e92b70bf16cf0c3fe182f8e312bdee74f607e7de767420235f39288",
     ];
 
-    /// <summary>Computes until the time is over or a core has miscalculated, but at least once on each core. A
-    /// cancellation abandons the chains in progress.</summary>
-    /// <exception cref="IOException">The system does not let this process choose its core.</exception>
+    /// <summary>
+    /// Runs until the duration elapses or a core fails, with at least one round per core. Cancellation abandons the chains in
+    /// flight.
+    /// </summary>
+    /// <exception cref="IOException">The CPU affinity could not be read or set.</exception>
     public static async Task<TestedCore[]> RunAsync(ChainKernel kernel, TimeSpan duration, CancellationToken token)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -72,7 +74,7 @@ internal static partial class BurnIn
             TaskScheduler.Default)));
     }
 
-    /// <summary>The 64 bytes that a lane starts with.</summary>
+    /// <summary>The initial chain state of a lane.</summary>
     public static Digest512 SeedOf(int lane) => BodyHasher.Hash(Encoding.ASCII.GetBytes($"jobnode burn-in {lane}"));
 
     public static Digest512 ExpectedOf(int lane) => Digest512.From(Convert.FromHexString(_expectedDigests[lane]));
@@ -92,7 +94,7 @@ internal static partial class BurnIn
         var result = new TestedCore(core, 0, 0);
         do
         {
-            // A chain alone uses other parts of the processor than full lanes do.
+            // Alternate between one lane and all lanes, which exercise different execution units.
             active = active == lanes.Lanes ? 1 : lanes.Lanes;
             for (int lane = 0; lane < active; lane++)
             {
@@ -127,7 +129,7 @@ internal static partial class BurnIn
         return digest;
     }
 
-    /// <summary>Returns the cores that this process may use.</summary>
+    /// <summary>Returns the cores in the affinity mask.</summary>
     private static IEnumerable<int> GetAllowedCores()
     {
         ulong[] mask = new ulong[MaskWords];
@@ -136,7 +138,7 @@ internal static partial class BurnIn
             : throw new IOException($"cannot find out which cores there are: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
-    /// <summary>Binds the calling thread to a core. Returns an error number, or 0.</summary>
+    /// <summary>Pins the calling thread to a core. Returns 0 on success, otherwise errno.</summary>
     private static int PinToCore(int core)
     {
         ulong[] mask = new ulong[MaskWords];

@@ -4,17 +4,17 @@ using System.Runtime.Intrinsics.X86;
 
 namespace JobNode.Hashing;
 
-/// <summary>The kernels for one instruction set, from the narrowest to the widest.</summary>
+/// <summary>The kernels for one instruction set, ordered by increasing lane count.</summary>
 /// <param name="Name">One of <see cref="ChainKernel.Names"/>.</param>
-/// <param name="Kernels">At least one.</param>
+/// <param name="Kernels">The chain kernels. Must not be empty.</param>
 internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> Kernels)
 {
-    /// <summary>The kernels for uploads, in the same order.</summary>
+    /// <summary>The multi-buffer kernels for uploads, in the same order.</summary>
     public IReadOnlyList<MessageKernel> MessageKernels { get; init; } = [];
 
     /// <summary>
-    /// Runs the instructions of the widest kernel without their dependencies. Its results are useless, but its speed shows how
-    /// fast the processor's vector units could be. Null if there is none.
+    /// Executes the widest kernel's instructions without their data dependencies. The output is meaningless, but the speed is an
+    /// upper bound for the CPU's vector units. Null if the path has no such kernel.
     /// </summary>
     public LaneKernel? Roofline { get; init; }
 
@@ -22,11 +22,11 @@ internal sealed record KernelPath(string Name, params IReadOnlyList<LaneKernel> 
 
     public IEnumerable<Kernel> All => Kernels.Concat<Kernel>(MessageKernels);
 
-    /// <summary>Speed of one core with all lanes busy, roughly measured at start.</summary>
+    /// <summary>Single-core throughput with all lanes busy, as estimated at startup.</summary>
     public double IterationsPerSecond => Kernels[^1].IterationsPerSecond;
 }
 
-/// <summary>All kernels that work on this machine, tested and measured. One per process.</summary>
+/// <summary>The self-tested and calibrated kernels that this machine supports. One instance per process.</summary>
 internal sealed class ChainKernel
 {
     public static readonly string[] Names = ["scalar", "avx2", "avx512", "neon", "armsha512"];
@@ -40,37 +40,37 @@ internal sealed class ChainKernel
         Warnings = warnings;
         Best = paths.MaxBy(path => path.IterationsPerSecond)!;
 
-        // On this machine, wider kernels would be slower.
+        // Kernels wider than the best path's would be slower on this machine.
         _plan = new([.. paths.SelectMany(path => path.Kernels).Where(kernel => kernel.Lanes <= Best.Lanes)]);
         _fault = fault;
         MessagePlan = new(KernelCalibration.SelectFastest(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
     }
 
-    /// <summary>The usable paths, the simplest first.</summary>
+    /// <summary>The usable paths, simplest first.</summary>
     public IReadOnlyList<KernelPath> Paths { get; }
 
-    /// <summary>Which paths failed their test or could not be loaded, and why.</summary>
+    /// <summary>One message for each path that failed its self-test or could not be loaded.</summary>
     public IReadOnlyList<string> Warnings { get; }
 
-    /// <summary>The path that is fastest with all lanes busy.</summary>
+    /// <summary>The path with the highest throughput when all lanes are busy.</summary>
     public KernelPath Best { get; }
 
-    /// <summary>The kernels for uploads. A lone upload needs no lanes, whichever path was forced.</summary>
+    /// <summary>The kernel plan for uploads. It always includes the single-message kernel, even if a path is forced.</summary>
     public LanePlan<MessageKernel> MessagePlan { get; }
 
     public ChainLanes CreateLanes() => new(_plan, _fault);
 
-    /// <summary>Finds, tests and measures the paths of this machine.</summary>
-    /// <param name="forcedPath">The only path to use; null for all.</param>
-    /// <param name="fault">Makes the lanes produce wrong results, for tests.</param>
-    /// <exception cref="PlatformNotSupportedException">No path is usable, or the forced one is not.</exception>
+    /// <summary>Detects, self-tests and calibrates the paths that this machine supports.</summary>
+    /// <param name="forcedPath">The only path to use, or null for all.</param>
+    /// <param name="fault">Optional fault injection for tests.</param>
+    /// <exception cref="PlatformNotSupportedException">The forced path is unusable, or all paths are.</exception>
     public static ChainKernel Create(string? forcedPath, KernelFault? fault = null)
     {
         List<string> warnings = [];
         return Create(forcedPath, FindPaths(warnings), warnings, fault);
     }
 
-    /// <summary>The same with given paths, so that tests can include a broken one.</summary>
+    /// <summary>Takes the candidate paths as an argument, so that tests can inject a broken one.</summary>
     internal static ChainKernel Create(
         string? forcedPath, IReadOnlyList<KernelPath> found, List<string> warnings, KernelFault? fault = null)
     {
@@ -152,7 +152,7 @@ internal sealed class ChainKernel
         }
         else if (!RuntimeFeature.IsDynamicCodeSupported && Avx512Library.IsSupported)
         {
-            // The native binary itself is compiled for AVX2 only.
+            // The Native AOT binary itself targets only AVX2.
             try
             {
                 paths.Add(Avx512Library.Load());

@@ -5,27 +5,27 @@ using static JobNode.Hashing.Sha512;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// The chains that one thread computes in parallel. Active chains must be in lanes 0 to n-1 (see <see cref="Move"/>). Not
+/// The chains that one thread computes in parallel. The n active chains must occupy lanes [0, n); see <see cref="Move"/>. Not
 /// thread-safe.
 /// </summary>
 internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 {
     private readonly ulong[] _chains = new ulong[plan.Lanes * DigestWords];
 
-    /// <summary>The number of lanes: 17 with avx512, 5 with avx2, 4 with neon, 1 with scalar.</summary>
+    /// <summary>The lane count: up to 17 with avx512, 5 with avx2, 4 with neon, 2 with armsha512 and 1 with scalar.</summary>
     public int Lanes => plan.Lanes;
 
-    /// <summary>Speed with all lanes busy, as measured at start.</summary>
+    /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
     public double FullIterationsPerSecond => Lanes / plan.SecondsPerStep(Lanes);
 
-    /// <summary>Speed of a single chain, as measured at start.</summary>
+    /// <summary>Throughput of a single chain, as calibrated at startup.</summary>
     public double ChainIterationsPerSecond => 1 / plan.SecondsPerStep(1);
 
-    /// <summary>Speeds of 1, 2, … chains together, as parts of <see cref="FullIterationsPerSecond"/>.</summary>
+    /// <summary>Total throughput with 1, 2, ... active chains, as fractions of <see cref="FullIterationsPerSecond"/>.</summary>
     public IEnumerable<float> RelativeSpeeds => Enumerable.Range(1, Lanes).Select(
         chains => (float)(chains / plan.SecondsPerStep(chains) / FullIterationsPerSecond));
 
-    /// <summary>Loads a chain into a lane. A digest is its whole state.</summary>
+    /// <summary>Loads a chain's state, which is just its current digest, into a lane.</summary>
     public void Load(int lane, ReadOnlySpan<byte> digest64)
     {
         Span<ulong> words = Lane(lane);
@@ -41,10 +41,10 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
         BinaryPrimitives.ReverseEndianness(Lane(lane), MemoryMarshal.Cast<byte, ulong>(digest64));
     }
 
-    /// <summary>Copies one lane to another, to close the gap left by a finished chain.</summary>
+    /// <summary>Copies one lane to another, to fill the gap left by a finished chain.</summary>
     public void Move(int from, int to) => Lane(from).CopyTo(Lane(to));
 
-    /// <summary>Advances lanes 0 to <paramref name="active"/>-1. Other lanes do not change.</summary>
+    /// <summary>Advances lanes [0, <paramref name="active"/>) and leaves the others unchanged.</summary>
     public void Advance(int active, ulong steps, IdleThread? idle = null)
     {
         Span<ulong> chains = _chains.AsSpan(0, active * DigestWords);
@@ -57,7 +57,7 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
         }
     }
 
-    /// <summary>How long <see cref="Advance"/> should take, according to the measurements at start.</summary>
+    /// <summary>The expected duration of <see cref="Advance"/>, based on the startup calibration.</summary>
     public double ExpectedSeconds(int active, ulong steps) => steps * plan.SecondsPerStep(active);
 
     private Span<ulong> Lane(int lane) => _chains.AsSpan(lane * DigestWords, DigestWords);

@@ -4,18 +4,20 @@ using JobNode.Protocol;
 
 namespace JobNode.Hashing;
 
-/// <summary>A part of a chain: from its digest after <paramref name="Done"/> iterations to that after
-/// <paramref name="Iterations"/>.</summary>
+/// <summary>
+/// A chain segment: starts with <paramref name="Digest"/> at position <paramref name="Done"/> and ends at position
+/// <paramref name="Iterations"/>.
+/// </summary>
 internal readonly record struct ChainPart(Digest512 Digest, ulong Done, ulong Iterations)
 {
-    /// <summary>Returns a message between the leader and a worker.</summary>
+    /// <summary>Converts the segment to the message that the leader and workers exchange.</summary>
     public Job ToJob(JobId id) =>
         new() { Id = id.ToBytes(), Digest = Digest.ToBytes(), Done = Done, Iterations = Iterations };
 }
 
-/// <summary>Says which line of a proof is wrong, and why.</summary>
-/// <param name="line">The first line is 1; 0 if the proof as a whole is wrong.</param>
-/// <param name="reason">Not a whole sentence.</param>
+/// <summary>A proof is malformed or fails verification.</summary>
+/// <param name="line">The one-based line number, or 0 if the error concerns the whole proof.</param>
+/// <param name="reason">A sentence fragment that describes the error.</param>
 internal sealed class ProofException(int line, string reason)
     : Exception(line == 0 ? $"the proof: {reason}" : $"line {line} of the proof: {reason}")
 {
@@ -24,10 +26,10 @@ internal sealed class ProofException(int line, string reason)
     public string Reason => reason;
 }
 
-/// <summary>Digests from the way of a chain. All parts between them can be computed at the same time.</summary>
+/// <summary>A list of intermediate digests of a chain. The segments between them can be verified in parallel.</summary>
 /// <remarks>
-/// The first line names the format. Each other line has a position and the result of that many iterations. Proofs of a chain that
-/// was continued are joined by appending lines.
+/// The first line identifies the format. Every other line holds a position and the digest after that many iterations. To join the
+/// proofs of a continued chain, append their lines.
 /// </remarks>
 internal sealed class ChainProof
 {
@@ -37,7 +39,7 @@ internal sealed class ChainProof
 
     private readonly List<(ulong Position, Digest512 Digest)> _digests = [];
 
-    /// <exception cref="ProofException">The text is not a proof.</exception>
+    /// <exception cref="ProofException">The text is malformed.</exception>
     public ChainProof(string text)
     {
         string[] lines = text.Split('\n');
@@ -77,11 +79,11 @@ internal sealed class ChainProof
 
     public Digest512 Result => _digests[^1].Digest;
 
-    /// <summary>Returns the parts to compute for <see cref="Verify"/>.</summary>
-    /// <param name="first">The SHA-512 of the data.</param>
-    /// <param name="iterations">From whoever checks, like the data: a proof cannot vouch for itself.</param>
-    /// <param name="result">The expected result, if there is one.</param>
-    /// <exception cref="ProofException">The proof is for another chain.</exception>
+    /// <summary>Returns the segments that the caller must compute before calling <see cref="Verify"/>.</summary>
+    /// <param name="first">The SHA-512 of the input data.</param>
+    /// <param name="iterations">The expected chain length. Like the data, it must come from the verifier, not the proof.</param>
+    /// <param name="result">The expected result, if known.</param>
+    /// <exception cref="ProofException">The proof is for a different chain.</exception>
     public ChainPart[] GetParts(Digest512 first, ulong iterations, Digest512? result)
     {
         if (_digests[0] != (1, first))
@@ -103,8 +105,8 @@ internal sealed class ChainProof
         return [.. _digests.Zip(_digests.Skip(1), (from, to) => new ChainPart(from.Digest, from.Position, to.Position))];
     }
 
-    /// <param name="ends">The computed end of each part.</param>
-    /// <exception cref="ProofException">The proof is wrong.</exception>
+    /// <param name="ends">The computed final digest of each segment.</param>
+    /// <exception cref="ProofException">A digest does not match.</exception>
     public void Verify(IReadOnlyList<Digest512> ends)
     {
         for (int i = 0; i < ends.Count; i++)

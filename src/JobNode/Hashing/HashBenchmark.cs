@@ -5,13 +5,13 @@ using static JobNode.Hashing.Sha512;
 
 namespace JobNode.Hashing;
 
-/// <summary>The result for one way of hashing.</summary>
-/// <param name="Path">Its name.</param>
+/// <summary>The benchmark result for one implementation.</summary>
+/// <param name="Path">The name of the implementation.</param>
 /// <param name="Lanes">Number of chains computed in parallel.</param>
 /// <param name="IterationsPerSecond">Per thread; null for messages.</param>
-/// <param name="RatioToOpenSsl">Speed relative to OpenSSL; null without OpenSSL.</param>
-/// <param name="Note">An explanation, or why there is no result.</param>
-/// <param name="ShareOfLimit">Speed relative to <see cref="KernelPath.Roofline"/>; null if unknown.</param>
+/// <param name="RatioToOpenSsl">Throughput relative to OpenSSL; null if OpenSSL is not installed.</param>
+/// <param name="Note">A description, or the reason why there is no result.</param>
+/// <param name="ShareOfLimit">Throughput relative to <see cref="KernelPath.Roofline"/>; null if unknown.</param>
 /// <param name="BytesPerSecond">Throughput for messages; null for chains.</param>
 internal sealed record HashBenchmarkRow(
     string Path,
@@ -22,14 +22,14 @@ internal sealed record HashBenchmarkRow(
     double? ShareOfLimit = null,
     double? BytesPerSecond = null);
 
-/// <param name="Machine">The processor's name.</param>
-/// <param name="Threads">Number of threads.</param>
-/// <param name="Rows">OpenSSL, the kernels from the simplest to the widest, long messages, warnings.</param>
+/// <param name="Machine">The CPU model name.</param>
+/// <param name="Threads">The number of threads that ran concurrently.</param>
+/// <param name="Rows">In order: OpenSSL, the chain kernels from simplest to widest, long messages, warnings.</param>
 internal sealed record HashBenchmarkReport(string Machine, int Threads, IReadOnlyList<HashBenchmarkRow> Rows);
 
 /// <summary>
-/// Compares the hash kernels with OpenSSL. All take turns in many short rounds, and each result is the median of the rounds,
-/// so that the ratios are reliable even on a busy machine.
+/// Benchmarks the hash kernels against OpenSSL. Candidates are interleaved over many short rounds and each reports its median,
+/// which keeps the ratios reliable on a busy machine.
 /// </summary>
 internal static unsafe partial class HashBenchmark
 {
@@ -139,12 +139,11 @@ internal static unsafe partial class HashBenchmark
     }
 
     /// <summary>
-    /// Repeatedly replaces a digest with its hash, using OpenSSL's function for one block. Init, Update and Final would do more
-    /// than a chain needs.
+    /// Advances a chain with OpenSSL's single-block transform, avoiding the overhead of Init, Update and Final.
     /// </summary>
     internal static void AdvanceWithOpenSsl(Span<ulong> chain, ulong steps)
     {
-        ulong* hash = stackalloc ulong[27];   // The first words of a SHA512_CTX.
+        ulong* hash = stackalloc ulong[27];   // SHA512_CTX, which starts with the hash value.
         ulong* block = stackalloc ulong[BlockWords];
         chain.CopyTo(new Span<ulong>(hash, DigestWords));
         new Span<ulong>(block, BlockWords).Clear();
@@ -152,7 +151,7 @@ internal static unsafe partial class HashBenchmark
         block[15] = BinaryPrimitives.ReverseEndianness(512UL);
         for (; steps > 0; steps--)
         {
-            // Not with vectors, which would have to wait until the words just written have reached the cache.
+            // Scalar on purpose: a vector load of the words just written would stall until the stores reach the cache.
             for (int word = 0; word < DigestWords; word++)
             {
                 block[word] = BinaryPrimitives.ReverseEndianness(hash[word]);
@@ -167,7 +166,7 @@ internal static unsafe partial class HashBenchmark
 
     private static void HashChunksWithOpenSsl(ulong chunks)
     {
-        byte* context = stackalloc byte[512];   // SHA512_CTX has 216 bytes.
+        byte* context = stackalloc byte[512];   // SHA512_CTX is 216 bytes.
         fixed (byte* chunk = new byte[ChunkBytes])
         {
             Init(context);
@@ -180,7 +179,7 @@ internal static unsafe partial class HashBenchmark
         }
     }
 
-    // OpenSSL's fastest functions. Without GC transitions, these short calls are as fast as in C.
+    // OpenSSL's low-level API, which is its fastest. Suppressing the GC transition makes these calls as cheap as from C.
     [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Transform"), SuppressGCTransition]
     private static partial void Transform(ulong* context, ulong* block);
 
@@ -193,7 +192,7 @@ internal static unsafe partial class HashBenchmark
     [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Final"), SuppressGCTransition]
     private static partial void Final(byte* digest, byte* context);
 
-    /// <summary>One way of hashing, which advances a chain in each of its lanes.</summary>
+    /// <summary>An implementation being measured. Each step advances all of its lanes.</summary>
     private sealed class Candidate(int lanes, Action<ulong> advance)
     {
         private readonly double[] _rates = new double[Rounds];
@@ -207,7 +206,7 @@ internal static unsafe partial class HashBenchmark
         public double? RatioTo(Candidate? other) =>
             other is null ? null : Median(_rates.Zip(other._rates, (rate, otherRate) => rate / otherRate));
 
-        /// <summary>Finds out how many steps fit into the time.</summary>
+        /// <summary>Determines how many steps fit into a time slice.</summary>
         public void Calibrate(TimeSpan slice)
         {
             double seconds;
@@ -219,7 +218,7 @@ internal static unsafe partial class HashBenchmark
             _steps = Math.Max(1, (ulong)(_steps * slice.TotalSeconds / seconds));
         }
 
-        /// <summary>Adds one thread's share to the mean rate of the round.</summary>
+        /// <summary>Runs one slice and adds this thread's share to the round's mean rate.</summary>
         public void Run(int round, int threads)
         {
             double rate = lanes * (double)_steps / Time() / threads;

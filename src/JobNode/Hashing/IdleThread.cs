@@ -5,25 +5,26 @@ using System.Runtime.InteropServices;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Calls kernels in a thread of the scheduler class SCHED_IDLE, which only runs on cores that nothing else needs. So the API and
-/// heartbeats stay fast on a fully loaded machine.
+/// Runs kernels on a SCHED_IDLE thread, which only gets CPU time that no other thread wants. This keeps API and heartbeat latency
+/// low while hashing saturates the machine.
 /// </summary>
 /// <remarks>
-/// On a busy machine, such a thread may not run for many seconds, so .NET must not know it. A garbage collection that finds it in
-/// managed code sends it signals faster than it can handle them, and the whole node stands still until the machine is idle
-/// (dotnet/runtime#121623). So the thread is written in C, and only the native binary has it. Elsewhere, the caller hashes.
+/// On a busy machine such a thread can starve for many seconds, so it must not be a managed thread. If the GC tries to suspend it
+/// in managed code, it sends signals faster than the thread can handle them, and the whole node stalls until the machine is idle
+/// (dotnet/runtime#121623). The thread is therefore written in C and exists only in Native AOT builds. Other builds hash on the
+/// calling thread.
 /// </remarks>
 internal sealed unsafe partial class IdleThread : IDisposable
 {
     private const string Library = "jobnode-idle-thread";
 
-    /// <summary>Nobody notices a thread that needs a core for so short a time.</summary>
+    /// <summary>Work this short has no noticeable effect on the latency of other threads.</summary>
     private static readonly TimeSpan MaxInlineDuration = TimeSpan.FromMilliseconds(0.4);
 
     private readonly nint _thread;
     private long _endedAt;
 
-    /// <summary>Starts the thread. It may use the same cores as the caller.</summary>
+    /// <summary>Starts the thread, which inherits the caller's CPU affinity.</summary>
     public IdleThread()
     {
         if (!RuntimeFeature.IsDynamicCodeCompiled)
@@ -35,14 +36,18 @@ internal sealed unsafe partial class IdleThread : IDisposable
         }
     }
 
-    /// <summary>Why the thread has normal priority, as an error number, or 0.</summary>
+    /// <summary>
+    /// The errno from switching to SCHED_IDLE, or 0 on success. On failure, the thread runs at normal priority.
+    /// </summary>
     public int Error { get; }
 
-    /// <summary>Whether the caller itself does work that is shorter than two switches between threads are worth. Even if
-    /// thousands of short jobs come in a row, it does so at most half of the time: only after a pause that was as long.</summary>
+    /// <summary>
+    /// Whether the work is too short to justify two context switches. The caller must also have been idle for at least as long,
+    /// which caps inline hashing at a 50% duty cycle even with thousands of short jobs in a row.
+    /// </summary>
     public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) => expected <= MaxInlineDuration && expected <= idleTime;
 
-    /// <summary>Makes a call that should take this long, and returns when it is done.</summary>
+    /// <summary>Runs a kernel, inline if its expected duration is short, and blocks until it returns.</summary>
     public void Run(KernelCall call, TimeSpan expected)
     {
         if (_thread == 0 || ShouldRunInline(expected, Stopwatch.GetElapsedTime(_endedAt)))
@@ -75,7 +80,7 @@ internal sealed unsafe partial class IdleThread : IDisposable
     private static partial void Stop(nint thread);
 }
 
-/// <summary>The code of a <see cref="LaneKernel"/> with its arguments, as idle-thread.c reads them.</summary>
+/// <summary>A <see cref="LaneKernel"/> entry point and its arguments. Must match struct call in idle-thread.c.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal unsafe struct KernelCall
 {

@@ -3,40 +3,41 @@ using static JobNode.Hashing.Sha512;
 
 namespace JobNode.Hashing;
 
-/// <summary>Code that computes a fixed number of hashes in parallel, each in a lane of the vector registers.</summary>
+/// <summary>A routine that computes a fixed number of hashes in parallel, one per SIMD lane.</summary>
 /// <remarks>
-/// Managed kernels are called as if they were native code, even by a thread that .NET does not know (<see cref="IdleThread"/>).
-/// This is safe because the kernels use no objects and call nothing, and both calling conventions are the same on Linux.
+/// Managed kernels are invoked through unmanaged function pointers, even from a thread unknown to the runtime (see
+/// <see cref="IdleThread"/>). This is safe because they touch no managed objects and make no calls, and because the managed and
+/// native calling conventions are the same on Linux.
 /// </remarks>
-/// <param name="lanes">17 at most.</param>
-/// <param name="vectorLanes">Number of lanes in a register. Memory first has word 0 of each of a register's lanes, then word 1, and
-/// so on. The last register may have fewer lanes.</param>
+/// <param name="lanes">The number of parallel hashes, at most 17.</param>
+/// <param name="vectorLanes">The number of lanes per register. The state is transposed per register: word 0 of each lane, then
+/// word 1, and so on. The last register may have fewer lanes.</param>
 internal abstract unsafe class Kernel(int lanes, int vectorLanes)
 {
     /// <summary>Stack space for the hash values, the message schedules and the padding of <see cref="Align"/>.</summary>
     protected const int StackBytes = 15 << 10;
 
-    /// <summary>Offset of the message schedules from the hash values.</summary>
+    /// <summary>The offset of the message schedules from the hash values, in words.</summary>
     protected const int ScratchOffset = 2 * AlignmentBytes / sizeof(ulong);
 
-    // The generated code for a single lane counts its rounds in the low bits of an address.
+    // The generated single-lane code uses the low bits of an address as its round counter.
     private const int AlignmentBytes = 1024;
 
     public int Lanes => lanes;
 
-    /// <summary>How long it takes to compress one block in every lane, as measured at start.</summary>
+    /// <summary>The time to compress one block in every lane, as calibrated at startup.</summary>
     public double SecondsPerStep { get; set; }
 
-    /// <summary>Throughput of one core with all lanes busy: blocks, or iterations of a chain.</summary>
+    /// <summary>Single-core throughput with all lanes busy, in blocks (chain iterations) per second.</summary>
     public double IterationsPerSecond => Lanes / SecondsPerStep;
 
-    /// <summary>Compares the kernel with the scalar reference.</summary>
-    /// <returns>What was wrong, or null.</returns>
+    /// <summary>Checks the kernel against the scalar reference implementation.</summary>
+    /// <returns>A description of the first mismatch, or null on success.</returns>
     public string? SelfTest()
     {
         foreach (int steps in (ReadOnlySpan<int>)[1, 2, 17])
         {
-            // Every lane has different values, so that mixed-up lanes are detected.
+            // Each lane gets different input, so that swapped lanes are detected.
             ulong[] actual = TestPattern(Lanes * DigestWords, steps);
             ulong[] expected = [.. actual];
             RunWithReference(actual, expected, steps);
@@ -50,12 +51,12 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
         return null;
     }
 
-    /// <summary>Returns the seconds per step of one run with all lanes busy.</summary>
+    /// <summary>Times one run with all lanes busy and returns the seconds per step.</summary>
     public double MeasureStep(int steps)
     {
         Span<ulong> states = stackalloc ulong[Lanes * DigestWords];
 
-        // The first call brings the code into the caches.
+        // Warm up the instruction cache.
         RunForTiming(states, 1);
         long start = Stopwatch.GetTimestamp();
         RunForTiming(states, steps);
@@ -82,8 +83,10 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
     protected static ulong* Align(byte* buffer) =>
         (ulong*)(((nuint)buffer + AlignmentBytes - 1) & ~(nuint)(AlignmentBytes - 1));
 
-    /// <summary>Transposes hash values of eight words each into the kernel's layout. Unused lanes hash whatever is in memory,
-    /// which is harmless and cheaper than clearing them.</summary>
+    /// <summary>
+    /// Transposes eight-word hash values into the kernel's layout. Unused lanes hash uninitialized memory, which is harmless and
+    /// cheaper than clearing it.
+    /// </summary>
     protected void Scatter(ReadOnlySpan<ulong> values, ulong* state)
     {
         for (int i = 0; i < values.Length; i += DigestWords)
@@ -109,7 +112,7 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
         }
     }
 
-    /// <summary>Returns where word 0 of a lane is, and how far it is from there to the next word.</summary>
+    /// <summary>Returns the address of a lane's first word and the stride between its words.</summary>
     private ulong* Column(ulong* state, int lane, out int stride)
     {
         int first = lane / vectorLanes * vectorLanes;

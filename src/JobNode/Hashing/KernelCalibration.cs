@@ -1,23 +1,23 @@
 namespace JobNode.Hashing;
 
-/// <summary>Measures kernels against each other, in a few milliseconds and on a noisy machine.</summary>
+/// <summary>Ranks kernels by speed within a few milliseconds, even on a noisy machine.</summary>
 /// <remarks>
-/// The kernels take turns in many short rounds, so that a change of the clock frequency affects all alike. Each gets its mean
-/// time, without the samples in which the thread was interrupted. The best sample would mislead: a busy sibling hyperthread slows
-/// a kernel with an extra scalar chain by up to a third, and the others much less, and the node must live with that, too.
+/// Kernels are interleaved over many short rounds, so that frequency scaling affects them equally. Each is rated by its mean
+/// time, excluding outliers. The minimum would mislead: on a busy machine, kernels with an extra scalar lane were measured to
+/// slow down by up to a third and the others far less, and the node has to run under that load too.
 /// </remarks>
 internal static class KernelCalibration
 {
     private const int Rounds = 25;
 
-    /// <summary>For about 2 ms after a core wakes up, kernels with a scalar lane are a quarter slower than later.</summary>
+    /// <summary>Kernels with a scalar lane run about 25% slower for the first 2 ms after a core wakes up.</summary>
     private const int WarmUpRounds = 8;
 
-    /// <summary>30 to 80 µs: long against the cost of a call, and short against a time slice.</summary>
+    /// <summary>30 to 80 µs: long compared with the call overhead, and short compared with a scheduler time slice.</summary>
     private const int BlocksPerSample = 512;
     private const int MaxSteps = 192;
 
-    /// <summary>In multiples of the median. A shared core is less than twice as slow.</summary>
+    /// <summary>Samples above this multiple of the median count as preempted. Sharing a core costs less than 2x.</summary>
     private const double OutlierFactor = 2;
 
     /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
@@ -38,7 +38,7 @@ internal static class KernelCalibration
         }
     }
 
-    /// <summary>Returns the mean of the samples without interruptions.</summary>
+    /// <summary>Returns the mean of the samples, excluding outliers.</summary>
     public static double Estimate(IReadOnlyCollection<double> samples)
     {
         double median = samples.Order().ElementAt(samples.Count / 2);
@@ -46,7 +46,7 @@ internal static class KernelCalibration
     }
 
     /// <summary>Keeps the fastest kernel of each width, up to the width with the highest throughput.</summary>
-    /// <returns>The kernels from the narrowest to the widest.</returns>
+    /// <returns>The selected kernels, ordered by increasing lane count.</returns>
     public static T[] SelectFastest<T>(IEnumerable<T> kernels)
         where T : Kernel
     {

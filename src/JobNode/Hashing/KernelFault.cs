@@ -3,15 +3,15 @@ using System.Globalization;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Simulates broken hardware, to test that other nodes detect it: flips a bit in about one of <paramref name="OneIn"/> chains
-/// when it is loaded into a lane. The kernel tests at start are not affected.
+/// Fault injection, for testing that other nodes detect faulty hardware. Flips one bit with probability 1 /
+/// <paramref name="OneIn"/> when a chain is loaded into a lane. The startup self-tests are not affected.
 /// </summary>
 internal sealed record KernelFault(int OneIn)
 {
-    /// <summary>The environment variable that enables it.</summary>
+    /// <summary>The environment variable that enables fault injection.</summary>
     public const string Variable = "JOBNODE_TEST_KERNEL_FAULT";
 
-    /// <summary>Reads <c>always</c> or <c>1/N</c>. Returns null for an empty text.</summary>
+    /// <summary>Parses <c>always</c> or <c>1/N</c>. Returns null for a null or empty string.</summary>
     public static KernelFault? Parse(string? text)
     {
         if (string.IsNullOrEmpty(text))
@@ -29,6 +29,6 @@ internal sealed record KernelFault(int OneIn)
             : throw new FormatException($"{Variable} is \"{text}\". Set it to always or 1/200, or unset it.");
     }
 
-    /// <summary>The bit of the next chain to flip, from 0 to 511, or -1 for none.</summary>
+    /// <summary>Returns the bit to flip in the next chain (0 to 511), or -1 to leave it intact.</summary>
     public int NextBit() => Random.Shared.Next(OneIn) == 0 ? Random.Shared.Next(512) : -1;
 }

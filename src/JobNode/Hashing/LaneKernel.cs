@@ -3,23 +3,24 @@ using static JobNode.Hashing.Sha512;
 
 namespace JobNode.Hashing;
 
-/// <summary>A kernel that advances a chain in each lane.</summary>
+/// <summary>A kernel that advances one chain per lane.</summary>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
 /// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
-/// <param name="code">A native function. Its arguments are the chains, space for the message schedules, the round constants and
-/// the number of steps.</param>
+/// <param name="code">The native entry point. It takes the chain states, scratch space for the message schedules, the round
+/// constants and the step count.</param>
 internal sealed unsafe class LaneKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
 {
     /// <summary>Creates a kernel from a generated method.</summary>
     public LaneKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
         : this(lanes, vectorLanes, (nint)code)
     {
-        // The first call must be an ordinary one, because that is when the JIT compiles the code.
+        // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, 0);
     }
 
-    /// <summary>Advances up to <see cref="Kernel.Lanes"/> chains of eight words each, on an idle thread if there is
-    /// one.</summary>
+    /// <summary>
+    /// Advances up to <see cref="Kernel.Lanes"/> chains of eight words each, on the idle thread if one is given.
+    /// </summary>
     [SkipLocalsInit]
     public void Advance(Span<ulong> chains, ulong steps, IdleThread? idle = null)
     {

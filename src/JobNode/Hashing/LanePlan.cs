@@ -1,9 +1,10 @@
 namespace JobNode.Hashing;
 
-/// <summary>The fastest combination of kernels for each number of chains or messages, based on measured times.</summary>
+/// <summary>The fastest sequence of kernels for each number of chains or messages, based on calibrated timings.</summary>
 /// <remarks>
-/// A kernel takes as long for one chain as for all of its lanes. So a few chains are faster with a narrow kernel, and a number
-/// between two widths may be fastest with several kernels in turn. The best combinations are found by dynamic programming.
+/// A kernel costs the same whether one lane is busy or all of them. A few chains are therefore faster on a narrow kernel, and a
+/// count between two widths may be fastest on several kernels in sequence. Solved by dynamic programming: time(n) = min over
+/// kernels k of (k.SecondsPerStep + time(max(0, n - k.Lanes))).
 /// </remarks>
 internal sealed class LanePlan<T>
     where T : Kernel
@@ -33,9 +34,9 @@ internal sealed class LanePlan<T>
 
     public int Lanes { get; }
 
-    /// <summary>The kernel to start with for this many chains.</summary>
+    /// <summary>Returns the first kernel of the best sequence for this many chains.</summary>
     public T FirstKernel(int chains) => _first[chains];
 
-    /// <summary>How long it takes to advance this many chains by one hash.</summary>
+    /// <summary>Returns the time to advance this many chains by one iteration.</summary>
     public double SecondsPerStep(int chains) => _seconds[chains];
 }

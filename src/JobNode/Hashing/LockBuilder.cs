@@ -4,16 +4,18 @@ using JobNode.Jobs;
 
 namespace JobNode.Hashing;
 
-/// <summary>The chains of a lock that is being made. With its text form, anybody can open the lock at once.</summary>
+/// <summary>
+/// The state of a time lock under construction. Its serialized form is secret: it opens the lock without any work.
+/// </summary>
 internal sealed class LockBuilder
 {
     private const string Header = "jobnode-lock-making 1";
 
     private readonly int _copies;
 
-    /// <param name="starts">Of the chains.</param>
+    /// <param name="starts">The start of each chain.</param>
     /// <param name="iterations">The length of each chain.</param>
-    /// <param name="copies">How many times to compute each chain.</param>
+    /// <param name="copies">How many times each chain is computed.</param>
     public LockBuilder(Digest512[] starts, ulong iterations, int copies)
     {
         (Starts, Iterations, _copies) = (starts, iterations, copies);
@@ -24,17 +26,20 @@ internal sealed class LockBuilder
 
     public ulong Iterations { get; }
 
-    /// <summary>What is left of each chain; all second copies follow the first ones. Whoever computes them stores how far they
-    /// are.</summary>
+    /// <summary>
+    /// The remaining segment of each chain: all first copies, then all second copies. The caller stores its progress here.
+    /// </summary>
     public ChainPart[] Parts { get; }
 
-    /// <summary>Iterations of all parts so far.</summary>
+    /// <summary>The total number of iterations computed so far.</summary>
     public double Done => Parts.Sum(part => (double)part.Done);
 
-    /// <summary>A whole chain.</summary>
+    /// <summary>Returns a segment that covers an entire chain.</summary>
     public ChainPart CreatePart(Digest512 start) => new(start, 0, Iterations);
 
-    /// <summary>Returns null if the text is damaged: a wrong digest would make a lock that nobody can open.</summary>
+    /// <summary>
+    /// Returns null if the checksum does not match, since a corrupt digest would produce a lock that never opens.
+    /// </summary>
     public static LockBuilder? Parse(string text)
     {
         int end = text.TrimEnd().LastIndexOf('\n') + 1;

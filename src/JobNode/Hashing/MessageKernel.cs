@@ -6,38 +6,40 @@ using static JobNode.Hashing.Sha512;
 
 namespace JobNode.Hashing;
 
-/// <summary>A multi-buffer kernel: it absorbs blocks of a different message in each lane.</summary>
+/// <summary>A multi-buffer kernel, which absorbs blocks of a different message in each lane.</summary>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
 /// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
-/// <param name="code">A native function. Its arguments are the hash values, space for the message schedules, the round constants,
-/// a pointer to each lane's blocks and the number of blocks per lane.</param>
+/// <param name="code">The native entry point. It takes the hash values, scratch space for the message schedules, the round
+/// constants, one block pointer per lane and the number of blocks per lane.</param>
 internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
 {
-    /// <summary>The fastest kernel for a single message, before its self-test.</summary>
+    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
     public static readonly MessageKernel Untested = AdvSimd.Arm64.IsSupported
         ? ArmSha512.FindPath()?.MessageKernels[0] ?? new(1, 1, &ArmMessageKernels.Absorb1)
         : new(1, 1, &StreamKernels.Absorb1);
 
-    /// <summary>The kernel for a single message. Commands use it without a <see cref="ChainKernel"/>, so it is tested
-    /// here.</summary>
+    /// <summary>
+    /// The single-message kernel. It is self-tested here because CLI commands use it without creating a
+    /// <see cref="ChainKernel"/>.
+    /// </summary>
     public static readonly MessageKernel Single = Untested.SelfTestOrFallback();
 
     /// <summary>Creates a kernel from a generated method.</summary>
     public MessageKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
         : this(lanes, vectorLanes, (nint)code)
     {
-        // The first call must be an ordinary one, because that is when the JIT compiles the code.
+        // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, null, 0);
     }
 
-    /// <summary>Absorbs the same number of blocks of up to <see cref="Kernel.Lanes"/> messages.</summary>
-    /// <param name="states">The hash value of each message, eight words each.</param>
-    /// <param name="messages">The address of each message's next block, which must be pinned.</param>
-    /// <param name="blocks">How many blocks to absorb of each.</param>
+    /// <summary>Absorbs the same number of blocks from each of up to <see cref="Kernel.Lanes"/> messages.</summary>
+    /// <param name="states">The intermediate hash value of each message, eight words each.</param>
+    /// <param name="messages">The address of each message's next block. The memory must be pinned.</param>
+    /// <param name="blocks">The number of blocks per message.</param>
     [SkipLocalsInit]
     public void Absorb(Span<ulong> states, ReadOnlySpan<nint> messages, int blocks)
     {
-        // Unused lanes need valid memory, too.
+        // Unused lanes still read their input, so point them at the first message.
         nint* pointers = stackalloc nint[Lanes];
         for (int lane = 0; lane < Lanes; lane++)
         {
@@ -56,7 +58,7 @@ internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code
         Gather(state, states);
     }
 
-    /// <summary>Returns this kernel if it passes its self-test, and otherwise one that runs the scalar reference.</summary>
+    /// <summary>Returns this kernel if it passes its self-test, or else a wrapper around the scalar reference.</summary>
     public MessageKernel SelfTestOrFallback() => SelfTest() is null
         ? this
         : new(1, 1, (nint)(delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void>)&AbsorbWithReference);

@@ -3,45 +3,48 @@ using static JobNode.Hashing.Sha512;
 
 namespace JobNode.Hashing;
 
-/// <summary>Hashes concurrent uploads together, each in a lane of a <see cref="MessageKernel"/>.</summary>
+/// <summary>Batches concurrent uploads into the lanes of a <see cref="MessageKernel"/>.</summary>
 /// <remarks>
-/// A lane only ever holds bytes that have arrived, so a slow client delays nobody, and nothing waits for lanes to fill. They fill
-/// because the hashing is a work item of the thread pool: the requests queued before it add their bytes first. The busier the
-/// node is, the more lanes are in use. An idle node hashes a lone upload on the caller's thread.
+/// A lane only ever holds bytes that have already arrived, so a slow client delays no one, and nothing waits for lanes to fill.
+/// Batching arises because hashing runs as a thread pool work item (a "turn"): requests queued ahead of it add their bytes first.
+/// Lane occupancy therefore rises with load. An idle node hashes a single upload on the caller's thread.
 /// </remarks>
-/// <param name="plan">The kernels.</param>
-/// <param name="pool">The thread pool.</param>
+/// <param name="plan">The kernels to use for each number of messages.</param>
+/// <param name="pool">The thread pool that runs the turns.</param>
 internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool) : IThreadPoolWorkItem
 {
-    /// <summary>Fewer bytes are hashed sooner than they could be handed to another thread.</summary>
+    /// <summary>Smaller inputs are hashed inline, which is cheaper than a handoff to another thread.</summary>
     public const int MinBytes = 8 << 10;
 
-    /// <summary>Blocks per kernel call while lanes are free, about 20 µs: how long a newcomer waits for one.</summary>
+    /// <summary>Blocks per kernel call while lanes are free. Bounds a new upload's wait for a lane to about 20 µs.</summary>
     private const int SliceBlocks = 64;
 
-    /// <summary>Blocks per lane before the thread returns to the pool, about 0.4 ms: how long other requests wait.</summary>
+    /// <summary>Blocks per lane before a turn yields its thread. Bounds the delay to other requests to about 0.4 ms.</summary>
     private const int TurnBlocks = 1024;
 
-    /// <summary>Backpressure: above this, callers hash before they return to the pool, which would only receive more.</summary>
+    /// <summary>Backpressure: beyond this backlog, callers hash inline instead of freeing their thread to receive more.</summary>
     private const int MaxWaitingPerLane = 3;
 
-    /// <summary>Guards the queue and the count. Nothing is called under it.</summary>
+    /// <summary>Guards _waiting and _turns. Hashing and thread pool scheduling happen outside the lock.</summary>
     private readonly Lock _lock = new();
     private readonly LinkedList<Chunk> _waiting = [];
 
-    /// <summary>Turns that are queued or running: at least one while pieces wait. At most one per thread is queued.</summary>
+    /// <summary>
+    /// The number of queued or running turns. Invariant: at least one while chunks are waiting, and at most one queued per pool
+    /// thread.
+    /// </summary>
     private int _turns;
 
-    /// <summary>Hashes one message per thread, and so needs no measurement of the kernels.</summary>
+    /// <summary>An instance that hashes one message per thread and therefore needs no kernel calibration.</summary>
     public static MessageLanes Scalar { get; } = new(new([MessageKernel.Single]), new WorkQueue());
 
     public int Lanes => plan.Lanes;
 
-    /// <summary>Appends bytes to a message. They must stay unchanged until the task has completed.</summary>
-    /// <param name="message">The message so far.</param>
-    /// <param name="bytes">The next bytes.</param>
-    /// <param name="mayBlock">Whether the caller has nothing else to do, so that its thread may do the hashing.</param>
-    /// <returns>The message with these bytes.</returns>
+    /// <summary>Appends bytes to a message. The caller must not modify or release them until the task completes.</summary>
+    /// <param name="message">The current hash state.</param>
+    /// <param name="bytes">The bytes to append.</param>
+    /// <param name="mayBlock">Whether the hashing may run on the calling thread.</param>
+    /// <returns>The updated hash state.</returns>
     public ValueTask<BodyHasher> AppendAsync(BodyHasher message, in ReadOnlySequence<byte> bytes, bool mayBlock)
     {
         if (bytes.Length < MinBytes)
@@ -91,7 +94,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             bool isFull = lanes.Count == plan.Lanes;
             budget -= Absorb(kernel, lanes, isFull ? budget : SliceBlocks);
 
-            // The requests that wait for this thread may fill the lanes.
+            // Yield, because the requests queued on the pool may fill the empty lanes.
             if (!isFull && pool.HasBacklog)
             {
                 break;
@@ -111,8 +114,10 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         pool.Enqueue(this);
     }
 
-    /// <summary>Takes the oldest pieces, as many as suit the fastest kernel. If more wait, another thread gets a turn.</summary>
-    /// <returns>Null if there are none.</returns>
+    /// <summary>
+    /// Fills the lanes with the oldest chunks, up to the width of the best kernel. Schedules another turn if chunks remain.
+    /// </summary>
+    /// <returns>The kernel to run, or null if no chunks are waiting.</returns>
     private MessageKernel? Refill(List<Chunk> lanes)
     {
         MessageKernel kernel;
@@ -153,8 +158,8 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         lanes.Clear();
     }
 
-    /// <summary>Runs the kernel until the first lane has no more contiguous blocks, and completes finished pieces.</summary>
-    /// <returns>The number of blocks per lane.</returns>
+    /// <summary>Runs the kernel until some lane runs out of contiguous blocks, then completes the finished chunks.</summary>
+    /// <returns>The number of blocks absorbed per lane.</returns>
     private static unsafe int Absorb(MessageKernel kernel, List<Chunk> lanes, int blocks)
     {
         Span<ulong> states = stackalloc ulong[lanes.Count * DigestWords];
@@ -185,7 +190,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         return blocks;
     }
 
-    /// <summary>Bytes of a message that are being hashed. It belongs to the queue or to one turn.</summary>
+    /// <summary>A pending append. It is owned either by the queue or by exactly one turn.</summary>
     private sealed class Chunk : TaskCompletionSource<BodyHasher>
     {
         public BodyHasher Message;
@@ -200,12 +205,13 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
         public LinkedListNode<Chunk> Node { get; }
 
-        /// <summary>The rest of the current segment.</summary>
+        /// <summary>The unhashed remainder of the current segment.</summary>
         public ReadOnlyMemory<byte> Segment { get; set; }
 
-        /// <summary>Advances until <see cref="Segment"/> begins with a whole block. Blocks that straddle two segments are hashed
-        /// on the way.</summary>
-        /// <returns>False at the end.</returns>
+        /// <summary>
+        /// Advances until <see cref="Segment"/> starts with a full block, hashing inline any block that straddles segments.
+        /// </summary>
+        /// <returns>False if the input is exhausted.</returns>
         public bool SeekNextBlock()
         {
             while (Segment.Length < BlockBytes)
@@ -226,14 +232,14 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     }
 }
 
-/// <summary>The thread pool, as <see cref="MessageLanes"/> uses it. Tests replace it to choose the order of events.</summary>
+/// <summary>A seam over the thread pool that lets tests control the scheduling of <see cref="MessageLanes"/>.</summary>
 internal class WorkQueue
 {
     public virtual int Threads => Environment.ProcessorCount;
 
-    /// <summary>Whether work is waiting for a thread.</summary>
+    /// <summary>Whether any work items are waiting for a thread.</summary>
     public virtual bool HasBacklog => ThreadPool.PendingWorkItemCount > 0;
 
-    /// <summary>Runs the work after all that is queued already.</summary>
+    /// <summary>Queues a work item on the global queue, behind all pending work.</summary>
     public virtual void Enqueue(IThreadPoolWorkItem work) => ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
 }

@@ -2,7 +2,7 @@ using System.Numerics;
 
 namespace JobNode.Hashing;
 
-/// <summary>SHA-512 as defined in FIPS 180-4. It is easy to read, and the fast kernels are checked against it.</summary>
+/// <summary>A straightforward SHA-512 (FIPS 180-4): the reference against which the optimized kernels are checked.</summary>
 internal static class Sha512
 {
     public const int DigestBytes = 64;
@@ -44,8 +44,8 @@ internal static class Sha512
     ];
 
     /// <summary>
-    /// Repeatedly replaces a digest with its hash. The 64 bytes fit into one block, followed by a one bit, zeros and the length
-    /// of 512 bits (section 5.1.2).
+    /// Repeatedly replaces a digest with its hash. Each step is a single block: the 64-byte digest, a one bit, zero padding and
+    /// the message length of 512 bits (section 5.1.2).
     /// </summary>
     public static void Advance(Span<ulong> chain, int steps)
     {
@@ -61,7 +61,7 @@ internal static class Sha512
         }
     }
 
-    /// <summary>Section 6.4.2.</summary>
+    /// <summary>The compression function (section 6.4.2).</summary>
     public static void Compress(Span<ulong> hash, ReadOnlySpan<ulong> block)
     {
         Span<ulong> w = stackalloc ulong[Rounds];

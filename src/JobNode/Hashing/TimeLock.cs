@@ -6,21 +6,23 @@ using JobNode.Jobs;
 
 namespace JobNode.Hashing;
 
-/// <summary>A file that hides a secret behind a number of iterations, which can only be computed one after the other.</summary>
+/// <summary>
+/// A time-lock puzzle: a file whose secret can be recovered only by computing a number of iterations sequentially.
+/// </summary>
 /// <remarks>
-/// The iterations are divided into chains. Only the start of the first is public. Each later one is hidden under the end of the
-/// chain before it, and the secret under the end of the last one. Whoever makes the lock knows all starts, and so can compute all
-/// chains at the same time. All texts but the first two are hex digits.
+/// The iterations are split into chains, and only the first chain's start is public. Each later start is encrypted with the end
+/// of the previous chain, and the secret with the end of the last. The creator knows every start and can therefore compute all
+/// chains in parallel. All strings except Format and Function are hex-encoded.
 /// </remarks>
-/// <param name="Format">The kind of file, and its version.</param>
-/// <param name="Function">What is iterated.</param>
-/// <param name="Iterations">Of each chain.</param>
-/// <param name="Start">Of the first chain.</param>
-/// <param name="Next">The hidden starts of the others.</param>
-/// <param name="Check">For each chain, shows whether its end is right.</param>
-/// <param name="Sealed">The hidden secret.</param>
-/// <param name="Tag">Shows whether the secret is as it was.</param>
-/// <param name="Sum">Finds accidental changes before any work.</param>
+/// <param name="Format">The file type and version.</param>
+/// <param name="Function">The iterated hash function.</param>
+/// <param name="Iterations">The length of each chain.</param>
+/// <param name="Start">The start of the first chain.</param>
+/// <param name="Next">The encrypted starts of the remaining chains.</param>
+/// <param name="Check">A check value for the end of each chain.</param>
+/// <param name="Sealed">The encrypted secret.</param>
+/// <param name="Tag">A MAC that authenticates the encrypted secret.</param>
+/// <param name="Sum">A checksum that detects accidental corruption before any work is done.</param>
 internal sealed record TimeLock(
     string Format,
     string Function,
@@ -45,8 +47,8 @@ internal sealed record TimeLock(
     [JsonIgnore]
     public Digest512 FirstStart => Digest512.From(Convert.FromHexString(Start));
 
-    /// <param name="secret">What to hide.</param>
-    /// <param name="starts">Random, and secret except for the first.</param>
+    /// <param name="secret">The plaintext.</param>
+    /// <param name="starts">The random start of each chain. All but the first must stay secret.</param>
     /// <param name="ends">The result of each chain.</param>
     /// <param name="iterations">The length of each chain.</param>
     public static TimeLock Create(ReadOnlySpan<byte> secret, Digest512[] starts, Digest512[] ends, ulong iterations)
@@ -67,7 +69,7 @@ internal sealed record TimeLock(
         return full with { Sum = full.ComputeChecksum() };
     }
 
-    /// <exception cref="InvalidDataException">It is not a lock, or damaged.</exception>
+    /// <exception cref="InvalidDataException">The file is corrupt or is not a lock.</exception>
     public static TimeLock Parse(string json)
     {
         TimeLock? parsed = null;
@@ -77,7 +79,7 @@ internal sealed record TimeLock(
         }
         catch (JsonException)
         {
-            // Another file, or only a part of this one.
+            // Malformed or truncated JSON is reported below.
         }
 
         return parsed is not { Format: FormatName, Function: FunctionName }
@@ -88,16 +90,16 @@ internal sealed record TimeLock(
 
     public string ToJson() => JsonSerializer.Serialize(this, LockJson.Default.TimeLock);
 
-    /// <param name="chain">The first is 1.</param>
-    /// <param name="end">Its computed end.</param>
+    /// <param name="chain">The one-based chain number.</param>
+    /// <param name="end">The computed end of that chain.</param>
     public bool IsValidEnd(int chain, Digest512 end) => CheckOf(end, chain) == Check[chain - 1];
 
-    /// <summary>Returns the start of the chain after this one.</summary>
+    /// <summary>Decrypts the start of the next chain.</summary>
     public Digest512 StartAfter(int chain, Digest512 end) =>
         Digest512.From(Xor(Convert.FromHexString(Next[chain - 1]), Derive(end, "next", chain)));
 
-    /// <param name="end">That of the last chain.</param>
-    /// <exception cref="InvalidDataException">The secret was changed.</exception>
+    /// <param name="end">The end of the last chain.</param>
+    /// <exception cref="InvalidDataException">The secret fails authentication.</exception>
     public byte[] Decrypt(Digest512 end)
     {
         byte[] context = HashPublicPart();
@@ -138,7 +140,7 @@ internal sealed record TimeLock(
     private static string TagOf(Digest512 end, byte[] context, byte[] ciphertext) =>
         ToHex(Derive(end, "tag", ciphertext.Length, [.. context, .. ciphertext]).Bytes[..TagBytes]);
 
-    /// <summary>Encrypts or decrypts.</summary>
+    /// <summary>Applies the stream cipher, which both encrypts and decrypts.</summary>
     private static byte[] XorKeystream(byte[] data, Digest512 end, byte[] context) =>
     [
         .. data.Chunk(Digest512.SizeBytes).SelectMany((part, block) => Xor(part, Derive(end, "stream", block, context))),
@@ -147,7 +149,7 @@ internal sealed record TimeLock(
     private static byte[] Xor(ReadOnlySpan<byte> data, Digest512 key) =>
         [.. data.ToArray().Zip(key.Bytes.ToArray(), (left, right) => (byte)(left ^ right))];
 
-    /// <summary>HMAC-SHA512 (RFC 2104) with the end of a chain as its key. That of .NET needs OpenSSL.</summary>
+    /// <summary>HMAC-SHA512 (RFC 2104) keyed with the end of a chain. Implemented here because .NET's requires OpenSSL.</summary>
     private static Digest512 Derive(Digest512 end, string purpose, int number, byte[]? context = null)
     {
         byte[] key = [.. end.Bytes, .. new byte[Sha512.BlockBytes - Digest512.SizeBytes]];

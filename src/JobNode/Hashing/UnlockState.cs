@@ -3,22 +3,22 @@ using JobNode.Jobs;
 
 namespace JobNode.Hashing;
 
-/// <summary>How far a lock is opened. Its text form is as secret as the work that it took is worth.</summary>
+/// <summary>Progress in opening a time lock. Anyone who obtains its serialized form can skip the work done so far.</summary>
 internal sealed class UnlockState(TimeLock timeLock)
 {
     private int _chain = 1;
     private Digest512 _start = timeLock.FirstStart;
 
-    /// <summary>What is left of the current chain. Whoever computes it may store how far it is.</summary>
+    /// <summary>The remaining segment of the current chain. The caller may store its progress here.</summary>
     public ChainPart Remaining { get; set; } = new(timeLock.FirstStart, 0, timeLock.Iterations);
 
-    /// <summary>Whether the current chain had a wrong end, so that it must be computed again.</summary>
+    /// <summary>Whether the current chain failed its check and is being recomputed.</summary>
     public bool IsRetrying { get; private set; }
 
-    /// <summary>From 0 to 1.</summary>
+    /// <summary>The fraction of the total work completed, from 0 to 1.</summary>
     public double Progress => (_chain - 1 + ((double)Remaining.Done / timeLock.Iterations)) / timeLock.Chains;
 
-    /// <summary>Returns null if the text is damaged, or from the work on another lock.</summary>
+    /// <summary>Returns null if the text is malformed or belongs to a different lock.</summary>
     public static UnlockState? Parse(string text, TimeLock timeLock) =>
         text.TrimEnd().Split(' ') is [var sum, var number, var first, var count, var last]
         && sum == timeLock.Sum
@@ -38,10 +38,10 @@ internal sealed class UnlockState(TimeLock timeLock)
 
     public override string ToString() => $"{timeLock.Sum} {_chain} {_start} {Remaining.Done} {Remaining.Digest}\n";
 
-    /// <summary>Goes on to the next chain, or repeats this one if its end is wrong.</summary>
-    /// <param name="ends">The computed end of <see cref="Remaining"/>, perhaps by several cores.</param>
-    /// <returns>The secret, after the last chain.</returns>
-    /// <exception cref="InvalidDataException">A repeated chain still has a wrong end, or the secret was changed.</exception>
+    /// <summary>Advances to the next chain, or restarts the current one if it fails its check.</summary>
+    /// <param name="ends">The computed end of <see cref="Remaining"/>, possibly from several cores.</param>
+    /// <returns>The secret if this was the last chain; otherwise null.</returns>
+    /// <exception cref="InvalidDataException">The chain failed its check twice, or the secret fails authentication.</exception>
     public byte[]? CompleteChain(IEnumerable<Digest512> ends)
     {
         Digest512 end = ends.FirstOrDefault(end => timeLock.IsValidEnd(_chain, end));

@@ -1,4 +1,4 @@
-// A thread that only calls kernels, and that .NET does not know. IdleThread.cs says why.
+// A native thread, unknown to the .NET runtime, that runs hash kernels. See IdleThread.cs for the rationale.
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-// The same as KernelCall in C#.
+// Must match KernelCall in IdleThread.cs.
 struct call {
     void (*code)(uint64_t *state, uint64_t *scratch, uint64_t *constants, uint64_t steps);
     uint64_t *state, *scratch, *constants;
@@ -18,19 +18,19 @@ struct call {
 struct idle {
     pthread_t thread;
     sem_t begin, end;
-    const struct call *call;  // NULL ends the thread
+    const struct call *call;  // NULL tells the thread to exit
 };
 
 static void wait_for(sem_t *event) {
     while (sem_wait(event) != 0) {
-        // A signal interrupted it.
+        // Interrupted by a signal; retry.
     }
 }
 
 static void *repeat(void *own) {
     struct idle *idle = own;
 
-    // A signal for the process must go to a thread that gets to run.
+    // Block all signals, so that process-directed ones go to a thread that is not starved.
     sigset_t all;
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, NULL);
@@ -47,7 +47,8 @@ static void *repeat(void *own) {
     }
 }
 
-// Returns NULL if there is no thread. The error says why, or else why the thread has normal priority; 0 if all is well.
+// Returns NULL and sets *error if the thread cannot be created. Otherwise *error is the result of switching to SCHED_IDLE: if it
+// is nonzero, the thread runs at normal priority.
 struct idle *jobnode_idle_start(int *error) {
     struct idle *idle = malloc(sizeof *idle);
     if (idle == NULL) {

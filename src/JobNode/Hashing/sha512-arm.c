@@ -1,5 +1,5 @@
-// SHA-512 with the instructions of Armv8.2 (FEAT_SHA512), for which .NET has no intrinsics. ArmSha512.cs calls this code, and
-// C.targets compiles it, for 64-bit Arm only.
+// SHA-512 using the Armv8.2 FEAT_SHA512 instructions, for which .NET has no intrinsics. Called from ArmSha512.cs and compiled by
+// C.targets, for arm64 only.
 #include <arm_neon.h>
 #include <asm/hwcap.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@ static const uint64_t initial[8] = {
     0x6a09e667f3bcc908, 0xbb67ae8584caa73b, 0x3c6ef372fe94f82b, 0xa54ff53a5f1d36f1,
     0x510e527fade682d1, 0x9b05688c2b3e6c1f, 0x1f83d9abfb41bd6b, 0x5be0cd19137e2179};
 
-// Two rounds. The state has the pairs ab, cd, ef and gh, whose places move on by one each time.
+// Performs two rounds. The state holds the pairs ab, cd, ef and gh, whose indexes rotate by one with each call.
 INLINE void two_rounds(pair *state, int turn, pair words)
 {
     pair *ab = &state[-turn & 3], *cd = &state[(1 - turn) & 3], *ef = &state[(2 - turn) & 3], *gh = &state[(3 - turn) & 3];
@@ -25,7 +25,7 @@ INLINE void two_rounds(pair *state, int turn, pair words)
     *cd = vaddq_u64(*cd, sum);
 }
 
-// Replaces two words of the schedule by those sixteen further on.
+// Advances the message schedule: replaces W[t] and W[t + 1] with W[t + 16] and W[t + 17].
 INLINE void extend(pair *words, int turn)
 {
     pair seventh = vextq_u64(words[(turn + 4) & 7], words[(turn + 5) & 7], 1);
@@ -33,7 +33,7 @@ INLINE void extend(pair *words, int turn)
     words[turn & 7] = vsha512su1q_u64(sum, words[(turn + 7) & 7], seventh);
 }
 
-// Compresses a block for each chain. Their instructions alternate, because each has to wait for the one before.
+// Compresses one block per chain. The chains are interleaved to hide instruction latency.
 INLINE void compress(pair state[][4], pair words[][8], const uint64_t *constants, int chains)
 {
     pair before[2][4];
@@ -52,7 +52,7 @@ INLINE void compress(pair state[][4], pair words[][8], const uint64_t *constants
             state[chain][i] = vaddq_u64(state[chain][i], before[chain][i]);
 }
 
-// Replaces each chain's digest by its hash, again and again. The digests lie one after the other.
+// Repeatedly replaces each chain's digest with its hash. The digests are contiguous in memory.
 INLINE void advance(uint64_t *digests, const uint64_t *constants, uint64_t steps, int chains)
 {
     pair state[2][4];
@@ -66,7 +66,7 @@ INLINE void advance(uint64_t *digests, const uint64_t *constants, uint64_t steps
                 words[chain][i] = state[chain][i];
                 state[chain][i] = vld1q_u64(initial + 2 * i);
             }
-            // A 64-byte message ends with a one bit, zeros and its length (FIPS 180-4, section 5.1.2).
+            // Padding for a 64-byte message: a one bit, zeros and the length (FIPS 180-4, section 5.1.2).
             words[chain][4] = (pair){1ull << 63, 0};
             words[chain][5] = words[chain][6] = (pair){0, 0};
             words[chain][7] = (pair){0, 512};
@@ -84,14 +84,14 @@ static void advance_one(uint64_t *digest, uint64_t *scratch, const uint64_t *con
     advance(digest, constants, steps, 1);
 }
 
-// With two chains, the unit for these instructions is always busy.
+// Two chains are enough to saturate the SHA-512 unit.
 static void advance_two(uint64_t *digests, uint64_t *scratch, const uint64_t *constants, uint64_t steps)
 {
     (void)scratch;
     advance(digests, constants, steps, 2);
 }
 
-// Absorbs consecutive blocks of each message. The hash values lie one after the other.
+// Absorbs consecutive blocks of each message. The hash values are contiguous in memory.
 INLINE void absorb(uint64_t *values, const uint64_t *constants, const uint8_t *const *blocks, uint64_t count, int messages)
 {
     pair state[2][4];
@@ -124,13 +124,13 @@ static void absorb_two(
     absorb(values, constants, blocks, count, 2);
 }
 
-// Returns the kernel for one chain or two; NULL if the processor lacks the instructions.
+// Returns the chain kernel for one or two lanes, or NULL if the CPU lacks FEAT_SHA512.
 void *jobnode_arm_advance(int lanes)
 {
     return !(getauxval(AT_HWCAP) & HWCAP_SHA512) ? NULL : lanes == 1 ? advance_one : advance_two;
 }
 
-// The same for messages.
+// Returns the message kernel for one or two lanes, or NULL if the CPU lacks FEAT_SHA512.
 void *jobnode_arm_absorb(int lanes)
 {
     return !(getauxval(AT_HWCAP) & HWCAP_SHA512) ? NULL : lanes == 1 ? absorb_one : absorb_two;

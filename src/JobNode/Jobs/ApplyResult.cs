@@ -2,37 +2,37 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>What a log entry did.</summary>
+/// <summary>The effects of applying one log entry.</summary>
 /// <param name="Outcomes">The outcome of each command.</param>
-/// <param name="Events">What has changed, in order.</param>
+/// <param name="Events">The resulting state changes, in order.</param>
 internal readonly record struct ApplyResult(Outcome[] Outcomes, List<JobEvent> Events);
 
-/// <summary>A change of the state that other parts of the node react to.</summary>
+/// <summary>A state change that other components react to.</summary>
 internal readonly record struct JobEvent(JobEventKind Kind, JobId Id);
 
 internal enum JobEventKind
 {
-    /// <summary>There are new pending jobs.</summary>
+    /// <summary>One or more pending jobs were enqueued.</summary>
     Added,
 
-    /// <summary>There is a new job with one iteration, which came with its result.</summary>
+    /// <summary>A single-iteration job was enqueued, and is therefore already completed.</summary>
     AddedCompleted,
 
-    /// <summary>A job needs no more work: it was completed or cancelled.</summary>
+    /// <summary>A job was completed or cancelled.</summary>
     Finished,
 
-    /// <summary>Results are back in the queue, because a lease has ended.</summary>
+    /// <summary>A lease expired and its results are available again.</summary>
     Requeued,
 
-    /// <summary>A job must continue from an earlier point.</summary>
+    /// <summary>A job was rolled back to an earlier checkpoint.</summary>
     Recalled,
 
-    /// <summary>A pending job was paused or resumed, or has another priority.</summary>
+    /// <summary>A pending job was paused, resumed or reprioritized.</summary>
     Changed,
 
-    /// <summary>A node was put in quarantine or released.</summary>
+    /// <summary>A node was quarantined or released from quarantine.</summary>
     QuarantineChanged,
 
-    /// <summary>A snapshot has replaced the whole state.</summary>
+    /// <summary>The entire state was replaced by a snapshot.</summary>
     Reset,
 }

@@ -3,21 +3,23 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>The name and batch of a job. Jobs without either have no label.</summary>
+/// <summary>A job's name and batch membership. A job with neither has no label.</summary>
 internal readonly struct Label : ITableItem
 {
     public UInt128 Job { get; init; }
 
     public ShortText Name { get; init; }
 
-    /// <summary>Key of its batch; zero for none.</summary>
+    /// <summary>The batch key, or zero if the job is not in a batch.</summary>
     public UInt128 Batch { get; init; }
 
-    /// <summary>The job's place in the batch.</summary>
+    /// <summary>The job's sequence number within the batch.</summary>
     public ulong Sequence { get; init; }
 
-    /// <summary>The slot of its <see cref="LongName"/> plus 1; 0 for none. Not part of the hash, because slots differ between
-    /// nodes.</summary>
+    /// <summary>
+    /// One-based slot of the <see cref="LongName"/>, or 0 if there is none. Excluded from the hash because slots differ between
+    /// nodes.
+    /// </summary>
     public int LongNameSlot { get; init; }
 
     UInt128 ITableItem.Key => Job;
@@ -26,7 +28,7 @@ internal readonly struct Label : ITableItem
         new StateHash(StateHash.ItemKind.Label).Add(Job).Add(Batch).Add(Sequence).AddBytes(Name).Finish();
 }
 
-/// <summary>The end of a job's name that is too long for its label.</summary>
+/// <summary>The tail of a job name that does not fit inline in its <see cref="Label"/>.</summary>
 internal readonly struct LongName : ITableItem
 {
     public UInt128 Job { get; init; }
@@ -38,7 +40,7 @@ internal readonly struct LongName : ITableItem
     public UInt128 Hash() => new StateHash(StateHash.ItemKind.LongName).Add(Job).AddBytes(Overflow).Finish();
 }
 
-/// <summary>A group of jobs. It exists as long as any of its jobs does.</summary>
+/// <summary>A named group of jobs. It is removed together with its last job.</summary>
 internal readonly struct BatchRecord : ITableItem
 {
     /// <summary>Derived from the name.</summary>
@@ -48,7 +50,7 @@ internal readonly struct BatchRecord : ITableItem
 
     public TextOverflow NameOverflow { get; init; }
 
-    /// <summary>The place for its next job.</summary>
+    /// <summary>The sequence number of the next job added to the batch.</summary>
     public ulong NextSequence { get; init; }
 
     public UInt128 Hash()
@@ -58,26 +60,27 @@ internal readonly struct BatchRecord : ITableItem
     }
 }
 
-/// <summary>The jobs of a batch in order of arrival, how many there are in each state, and how much of the work is
-/// done.</summary>
+/// <summary>In-memory index of a batch: its jobs in enqueue order, per-state counts, and overall progress.</summary>
 internal sealed class Batch
 {
     private readonly int[] _counts = new int[1 + (int)JobState.Cancelled];
 
     public SequenceQueue Jobs { get; } = new();
 
-    /// <summary>Iterations of all jobs that were not cancelled.</summary>
+    /// <summary>Total iterations, excluding cancelled jobs.</summary>
     public Int128 Iterations { get; private set; }
 
-    /// <summary>How many of them were done at the last checkpoints.</summary>
+    /// <summary>The part of <see cref="Iterations"/> completed as of the latest checkpoints.</summary>
     public Int128 IterationsDone { get; private set; }
 
-    /// <summary>How many of the pending jobs are paused.</summary>
+    /// <summary>The number of pending jobs that are paused.</summary>
     public int Paused { get; private set; }
 
     public int this[JobState state] => _counts[(int)state];
 
-    /// <summary>Counts the job at this place in <see cref="Jobs"/>: 1 adds it, and -1 takes it out.</summary>
+    /// <summary>
+    /// Adds a job to the counts (delta = 1) or subtracts it (delta = -1), and updates its state in <see cref="Jobs"/>.
+    /// </summary>
     public void UpdateCounts(in JobRecord job, ulong sequence, int delta)
     {
         Jobs.SetState(sequence, delta > 0 ? job.State : JobState.None);

@@ -3,18 +3,18 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The names of clients by their numbers, which some of them may share. No outcome depends on the names, so they are not part of
-/// the digest.
+/// Maps client numbers to display names. Several clients can hash to the same number. Names never affect an outcome, so they are
+/// excluded from the state digest.
 /// </summary>
 internal sealed class ClientNames
 {
     private readonly string[]?[] _names = new string[Limits.MaxClients][];
 
-    /// <summary>All names, those of each number from the first to the latest.</summary>
+    /// <summary>All names, oldest first within each client number.</summary>
     public IEnumerable<ClientName> All => Enumerable.Range(0, Limits.MaxClients).SelectMany(
         client => Of(client).Reverse().Select(name => new ClientName { Client = (uint)client, Name = name }));
 
-    /// <summary>The names of the clients with this number, the latest first.</summary>
+    /// <summary>Returns the names seen for a client number, most recent first.</summary>
     public IReadOnlyList<string> Of(int client) => _names[client] ?? [];
 
     public void Add(int client, string name)
@@ -26,6 +26,6 @@ internal sealed class ClientNames
         }
     }
 
-    /// <summary>Names the clients with this number; null if unknown.</summary>
+    /// <summary>Returns the names for a client number joined with "or", or null if none are known.</summary>
     public string? Describe(int client) => Of(client) is { Count: > 0 } names ? string.Join(" or ", names) : null;
 }

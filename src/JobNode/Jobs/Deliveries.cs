@@ -6,12 +6,14 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// How clients get results. A pull takes them out of the queue, a lease only holds them until they are acknowledged. Each call
-/// has a key, under which it can be repeated.
+/// Result delivery. A pull dequeues results; a lease hides them until they are acknowledged or the lease expires. Every request
+/// carries an idempotency key, so it can be retried.
 /// </summary>
 internal static class Deliveries
 {
-    /// <summary>Whether a pull of these batches would find anything now. If a lease has just ended, it should look.</summary>
+    /// <summary>
+    /// Whether a pull from these batches might find results. An expired lease counts, since the pull would requeue its results.
+    /// </summary>
     public static bool HasResults(this JobTables tables, UInt128[] batches, long nowMs)
     {
         bool hasResults = tables.Pulls.NextExpiry?.ExpiryMs <= nowMs;
@@ -29,8 +31,10 @@ internal static class Deliveries
         return queue?.TryNext(0, out _, out _, state, skipHidden: true) == true;
     }
 
-    /// <summary>On the leader, resolves the key of a pull. Returns its outcome if it would change nothing, and so need not be
-    /// logged; null for all other commands.</summary>
+    /// <summary>
+    /// Runs on the leader before a command is proposed, and resolves its idempotency key. Returns the outcome of a pull that
+    /// would change nothing and so need not be logged; otherwise null.
+    /// </summary>
     public static Outcome? ShortCircuit(this JobTables tables, Command command, long nowMs)
     {
         if (LegacyKeys.HasAny(command))
@@ -51,7 +55,7 @@ internal static class Deliveries
 
         if (existing is { EmptyPullId: 0 })
         {
-            // It repeats an answer with results.
+            // A retry of a pull that returned results.
             return null;
         }
 
@@ -63,10 +67,11 @@ internal static class Deliveries
     }
 
     /// <summary>
-    /// Delivers results. A known key returns the same ones again, whatever the other fields say, and renews their lease. If that
-    /// has ended, the key finds nothing, because the client would not expect other results. A pull that found nothing finds
-    /// nothing again, because a late copy of it must not take results that nobody would see. Only a command that names the empty
-    /// pull, and so was sent after its answer, looks again, and so does a lease. Without a lease, the results are taken at once.
+    /// Applies a pull, or a lease if <paramref name="leaseMs"/> is set. A known key replays the original results, ignoring the
+    /// other fields, and renews their lease. Once the lease has ended the key returns nothing, because the client would not
+    /// expect different results. An empty pull fences its key, so that a delayed duplicate cannot dequeue results that no client
+    /// would receive. Only a lease passes the fence, or a pull that cites the empty pull's ID and was therefore sent after its
+    /// response.
     /// </summary>
     public static Outcome Deliver(this JobTables tables, Pull command, uint? leaseMs)
     {
@@ -122,7 +127,7 @@ internal static class Deliveries
         return outcome;
     }
 
-    /// <summary>Takes results out of the queue, whoever holds them. The outcome has those that this command took.</summary>
+    /// <summary>Dequeues results regardless of who leases them. The outcome lists the jobs that this command dequeued.</summary>
     public static Outcome Acknowledge(this JobTables tables, Acknowledgement command)
     {
         Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "an acknowledgement is within its limit");
@@ -161,8 +166,8 @@ internal static class Deliveries
         return outcome;
     }
 
-    /// <summary>Ends the leases whose time is over. The next call continues if they are too many.</summary>
-    /// <returns>False if there were none.</returns>
+    /// <summary>Ends expired leases. The work per call is bounded; later calls handle the remainder.</summary>
+    /// <returns>True if any results were requeued.</returns>
     public static bool ExpireLeases(this JobTables tables)
     {
         int budget = Limits.MaxJobsPerCommand;
@@ -174,8 +179,10 @@ internal static class Deliveries
         return budget < Limits.MaxJobsPerCommand;
     }
 
-    /// <summary>Finds the record of a pull's key. A reusable key whose lease has ended is replaced by one derived from it, under
-    /// which it can take other results.</summary>
+    /// <summary>
+    /// Finds the record for a pull's key. If the key is reusable and its lease has ended, replaces it with a derived key that can
+    /// lease new results.
+    /// </summary>
     private static PullRecord? ResolveKey(this JobTables tables, Pull pull, long nowMs)
     {
         while (tables.Pulls.Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
@@ -192,11 +199,13 @@ internal static class Deliveries
         return null;
     }
 
-    /// <summary>The queue with the results of a batch, or of all jobs if the key is zero, and the state to look for.</summary>
+    /// <summary>
+    /// Returns the queue to scan for a batch's results (all results if the key is zero), and the state to match.
+    /// </summary>
     private static (SequenceQueue? Queue, JobState State) ResultQueueOf(this JobTables tables, UInt128 batch) =>
         batch == UInt128.Zero ? (tables.Completed, JobState.None) : (tables.Labels.FindBatch(batch)?.Jobs, JobState.Completed);
 
-    /// <summary>Finds the results that a pull may have. The caller takes each before it asks for the next.</summary>
+    /// <summary>Lazily enumerates the results available to a pull. The caller claims each before requesting the next.</summary>
     private static IEnumerable<int> FindResults(this JobTables tables, Pull command)
     {
         (SequenceQueue? queue, JobState state) = tables.ResultQueueOf(command.BatchKey.ToUInt128());
@@ -212,11 +221,11 @@ internal static class Deliveries
     private static void MarkPulled(this JobTables tables, int slot) =>
         tables.Transition(slot, tables.Jobs[slot] with { State = JobState.Pulled });
 
-    /// <summary>Remembers the name of a client that gets results.</summary>
-    /// <returns>Its <see cref="PullRecord.Client"/>.</returns>
+    /// <summary>Records the name of a client that receives results.</summary>
+    /// <returns>The value for <see cref="PullRecord.Client"/>.</returns>
     private static ushort RecordConsumer(this JobTables tables, ClientName? client)
     {
-        // Earlier versions do not read it, so it must never stop a node.
+        // Older versions ignore this field, so an invalid value must not fail an invariant.
         if (client is not { Client: < Limits.MaxClients })
         {
             return 0;
@@ -226,7 +235,7 @@ internal static class Deliveries
         return (ushort)(client.Client + 1);
     }
 
-    /// <summary>The results that a pull has, or still holds.</summary>
+    /// <summary>Rebuilds the outcome of a recorded pull. For a lease, includes only the results that it still holds.</summary>
     private static Outcome Replay(this JobTables tables, in PullRecord pull)
     {
         var outcome = new Outcome { EmptyPull = pull.EmptyPullId };

@@ -4,8 +4,8 @@ using Google.Protobuf;
 
 namespace JobNode.Jobs;
 
-/// <summary>A SHA-512 digest (FIPS 180-4), which is also the whole state of a hash chain.</summary>
-/// <remarks>The words hold the raw bytes, in the machine's byte order, and have no meaning as numbers.</remarks>
+/// <summary>A SHA-512 digest (FIPS 180-4), which is also the entire state of a hash chain.</summary>
+/// <remarks>The words are only storage for the raw bytes. Their numeric values depend on endianness and mean nothing.</remarks>
 [StructLayout(LayoutKind.Sequential)]
 internal record struct Digest512
 {
@@ -21,7 +21,7 @@ internal record struct Digest512
 
     public ByteString ToBytes() => ByteString.CopyFrom(Bytes);
 
-    /// <summary>Reads 128 hex digits.</summary>
+    /// <summary>Parses 128 hex digits.</summary>
     public static bool TryParse(ReadOnlySpan<char> hex, out Digest512 digest)
     {
         digest = default;
@@ -29,10 +29,10 @@ internal record struct Digest512
             && Convert.FromHexString(hex, digest.Bytes, out _, out _) == System.Buffers.OperationStatus.Done;
     }
 
-    /// <summary>The bytes, which can be changed in place.</summary>
+    /// <summary>A writable view of the digest.</summary>
     [UnscopedRef]
     public Span<byte> Bytes => MemoryMarshal.AsBytes(MemoryMarshal.CreateSpan(ref this, 1));
 
-    /// <summary>128 lowercase hex digits.</summary>
+    /// <summary>Formats the digest as 128 lowercase hex digits.</summary>
     public override string ToString() => Convert.ToHexStringLower(Bytes);
 }

@@ -3,12 +3,12 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// All jobs in the order in which they were sent, whatever has become of them. It follows from their records, so it is neither
-/// part of the digest nor of snapshots.
+/// Orders all jobs by enqueue time, regardless of state. The index is derived from the job records, so it is excluded from
+/// snapshots and from the state digest.
 /// </summary>
 /// <remarks>
-/// Sorted blocks of slots, like the leaves of a B+ tree. New jobs fill the last block, so this mostly needs 4 bytes per job. Two
-/// neighbours always have more than half a block together, so it never needs more than 16.
+/// Slots are kept in sorted blocks, like the leaves of a B+ tree. New jobs fill the last block, so the typical cost is 4 bytes
+/// per job. Any two adjacent blocks hold more than BlockSize / 2 jobs together, which bounds the cost at 16.
 /// </remarks>
 internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
 {
@@ -16,10 +16,9 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
 
     private readonly List<Block> _blocks = [new Block(default)];
 
-    /// <summary>The block used last. Jobs that are added or forgotten together are mostly neighbours.</summary>
+    /// <summary>The most recently used block. Jobs that are added or evicted together are usually adjacent.</summary>
     private int _lastBlock;
 
-    /// <summary>Adds the job in this slot.</summary>
     public void Add(int slot)
     {
         EnqueueTime time = TimeOf(slot);
@@ -28,7 +27,7 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         int index = LowerBound(time, slots);
         if (slots.Count == BlockSize)
         {
-            // At the end of a block, this leaves it full.
+            // Split at the insertion point, so that an append leaves the old block full.
             var next = new Block(index < BlockSize ? TimeOf(slots[index]) : time);
             next.Slots.AddRange(slots.Skip(index));
             slots.RemoveRange(index, BlockSize - index);
@@ -41,7 +40,7 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         slots.Insert(index, slot);
     }
 
-    /// <summary>Removes a job. Call this while its record is still there.</summary>
+    /// <summary>Removes a job. Must be called before its record is removed from the table.</summary>
     public void Remove(int slot)
     {
         int block = FindBlock(TimeOf(slot));
@@ -49,8 +48,10 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         MergeSmallBlocks(block);
     }
 
-    /// <summary>Reads the slots of jobs from a time on, or back from the last one before it. They must not change
-    /// meanwhile.</summary>
+    /// <summary>
+    /// Enumerates slots forward from a time (inclusive) or backward from it (exclusive). The index must not be modified during
+    /// enumeration.
+    /// </summary>
     public IEnumerable<int> Scan(EnqueueTime from, bool isBackward)
     {
         for (int block = FindBlock(from); block >= 0 && block < _blocks.Count; block += isBackward ? -1 : 1)
@@ -66,7 +67,7 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
 
     private EnqueueTime TimeOf(int slot) => new((ulong)jobs[slot].EnqueuedMs, jobs[slot].Id);
 
-    /// <summary>Finds the last block that begins at or before a time. The first one has no beginning.</summary>
+    /// <summary>Finds the last block that starts at or before a time. The first block has no lower bound.</summary>
     private int FindBlock(EnqueueTime time)
     {
         (int low, int high) = (0, _blocks.Count - 1);
@@ -103,7 +104,7 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         return low;
     }
 
-    /// <summary>Joins small neighbours around a block that has changed.</summary>
+    /// <summary>Merges underfull blocks around a modified one.</summary>
     private void MergeSmallBlocks(int changed)
     {
         for (int block = Math.Min(changed + 1, _blocks.Count - 2); block >= Math.Max(0, changed - 1); block--)
@@ -116,14 +117,14 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
         }
     }
 
-    /// <param name="Start">No job in this block is earlier, and all before it are.</param>
+    /// <param name="Start">Separator key: jobs in earlier blocks &lt; Start &lt;= jobs in this block.</param>
     private sealed record Block(EnqueueTime Start)
     {
         public List<int> Slots { get; } = new(BlockSize);
     }
 }
 
-/// <summary>When the leader got a job, in Unix ms. The ids of jobs that it got together say which one was sent first.</summary>
+/// <summary>The time at which the leader received a job, in Unix ms. The job ID breaks ties in submission order.</summary>
 internal readonly record struct EnqueueTime(ulong Ms, UInt128 Job) : IComparable<EnqueueTime>
 {
     public int CompareTo(EnqueueTime other) => Ms != other.Ms ? Ms.CompareTo(other.Ms) : Job.CompareTo(other.Job);

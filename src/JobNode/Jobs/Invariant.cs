@@ -4,10 +4,10 @@ using System.Runtime.CompilerServices;
 
 namespace JobNode.Jobs;
 
-/// <summary>An assertion that is also checked in release builds, because wrong replicated state must stop the process.</summary>
+/// <summary>Assertions that stay enabled in release builds: a node must stop rather than run on with corrupt state.</summary>
 internal static class Invariant
 {
-    /// <exception cref="InvariantException">The belief does not hold.</exception>
+    /// <exception cref="InvariantException">The condition is false.</exception>
     [StackTraceHidden]
     public static void That(
         [DoesNotReturnIf(false)] bool condition,
@@ -26,5 +26,5 @@ internal static class Invariant
         throw new InvariantException($"{message} ({Path.GetFileName(file)}:{line})");
 }
 
-/// <summary>An invariant does not hold, because of a bug or a broken machine.</summary>
+/// <summary>An invariant was violated, which indicates a bug or a hardware fault.</summary>
 internal sealed class InvariantException(string message) : Exception(message);

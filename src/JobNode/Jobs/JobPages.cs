@@ -3,16 +3,16 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>Lists jobs in pages, so that no call keeps the others waiting.</summary>
+/// <summary>Paginated job listings. The work per page is bounded, so that a listing cannot starve other requests.</summary>
 internal static class JobPages
 {
-    /// <summary>A page looks at no more jobs than this, which takes about a millisecond.</summary>
+    /// <summary>The maximum number of jobs examined per page, about a millisecond of work.</summary>
     public const int MaxScanned = 10_000;
 
     /// <summary>
-    /// Reads a page of jobs: pending ones by client and priority, then completed, pulled and cancelled ones; or those of a batch
-    /// in order of arrival; or one list of all. Each queue is read from its oldest job, or from its newest. A job that changes
-    /// its state between two pages may appear twice or not at all. A page may have few jobs or none, and yet a next one.
+    /// Reads a page of jobs. The default order is pending (by client, then priority), completed, pulled, cancelled, with each
+    /// queue scanned oldest or newest first. Batch and chronological listings use enqueue order instead. A job that changes state
+    /// between pages may be repeated or missed. A short or empty page does not imply the end of the listing.
     /// </summary>
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobFilter filter, int limit, PageCursor from)
@@ -62,7 +62,7 @@ internal static class JobPages
         return (jobs, null);
     }
 
-    /// <summary>Reads a page of these jobs, as far as they are still pending. The cursor is a place among the ids.</summary>
+    /// <summary>Reads a page of the given jobs, skipping those no longer pending. The cursor is an index into the IDs.</summary>
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from)
     {
@@ -87,7 +87,6 @@ internal static class JobPages
         return (jobs, null);
     }
 
-    /// <summary>Reads a page of all jobs by the time when they were sent.</summary>
     private static (List<JobRecord> Jobs, PageCursor? Next) ReadByEnqueueTime(
         this JobTables tables, JobFilter filter, int limit, PageCursor from)
     {
@@ -111,8 +110,10 @@ internal static class JobPages
         return (jobs, null);
     }
 
-    /// <summary>Checks the client and the text of a filter. Keeps the slot of the last label that it has read; -1 for
-    /// none.</summary>
+    /// <summary>
+    /// Applies the filter's client, paused and text criteria. <paramref name="labelSlot"/> carries the slot of the last label
+    /// read (-1 for none) between calls, as a lookup hint.
+    /// </summary>
     private static bool Matches(this JobTables tables, in JobRecord job, in JobFilter filter, ref int labelSlot)
     {
         if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
@@ -131,15 +132,15 @@ internal static class JobPages
     }
 }
 
-/// <summary>Selects jobs. The default selects all.</summary>
-/// <param name="State">None for all.</param>
-/// <param name="Batches">The keys of a batch (<see cref="Legacy.LegacyKeys"/>); null for all jobs.</param>
-/// <param name="Text">A part of the job's name, in any case, or the last digits of its id.</param>
-/// <param name="TextNfd">The same part with separate accents, as in names of files from a Mac, if it has any.</param>
-/// <param name="Clients">The numbers of the clients that sent them; null for all.</param>
-/// <param name="IsNewestFirst">Whether to read each queue from its end.</param>
-/// <param name="IsPausedOnly">Whether to leave out jobs that are not paused.</param>
-/// <param name="IsChronological">Whether to read all jobs by the time when they were sent, not one queue after the other.</param>
+/// <summary>Criteria for a job listing. The default matches every job.</summary>
+/// <param name="State">The state to match, or None for any.</param>
+/// <param name="Batches">All key forms of one batch (see <see cref="Legacy.LegacyKeys"/>), or null for any.</param>
+/// <param name="Text">A case-insensitive substring of the job name, or a suffix of the job ID.</param>
+/// <param name="TextNfd">The text in NFD, as in macOS file names, if that form differs.</param>
+/// <param name="Clients">The client numbers to match, or null for any.</param>
+/// <param name="IsNewestFirst">Whether to scan each queue backward.</param>
+/// <param name="IsPausedOnly">Whether to match only paused jobs.</param>
+/// <param name="IsChronological">Whether to order by enqueue time instead of queue by queue.</param>
 internal sealed record JobFilter(
     JobState State = JobState.None,
     UInt128[]? Batches = null,
@@ -160,10 +161,10 @@ internal sealed record JobFilter(
     public bool MatchesIdSuffix(UInt128 id) => _idSuffix.Mask != 0 && (id & _idSuffix.Mask) == _idSuffix.Digits;
 }
 
-/// <summary>A position in the list of all jobs. For clients, it is opaque text.</summary>
-/// <param name="Queue">The number of the queue, or of the batch.</param>
-/// <param name="Position">The place there.</param>
-/// <param name="Job">In one list of all jobs, the next one, which was sent at the time that is then the place.</param>
+/// <summary>A position in a job listing. Clients treat its text form as opaque.</summary>
+/// <param name="Queue">The index of the queue or batch key.</param>
+/// <param name="Position">The sequence number in that queue, or the enqueue time in a chronological listing.</param>
+/// <param name="Job">In a chronological listing, the job ID that breaks ties in enqueue time.</param>
 internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Job = default)
 {
     public static bool TryParse(string text, out PageCursor cursor)

@@ -3,13 +3,13 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>Read-only queries. For those that list jobs, see <see cref="JobPages"/>.</summary>
+/// <summary>Read-only queries. Job listings are in <see cref="JobPages"/>.</summary>
 internal static class JobQueries
 {
-    /// <summary>The most batches to read at a time, which takes about a millisecond.</summary>
+    /// <summary>The maximum number of batches per read, about a millisecond of work.</summary>
     public const int BatchesPerRead = 2_500;
 
-    /// <summary>Returns null if the job never existed or has been forgotten.</summary>
+    /// <summary>Returns null if the job never existed or has been evicted.</summary>
     public static JobRecord? Find(this JobTables tables, JobId id)
     {
         int slot = tables.Jobs.Find(id.Value);
@@ -26,11 +26,11 @@ internal static class JobQueries
             batch < 0 ? "" : labels.Batches[batch].Name.ToString(labels.Batches[batch].NameOverflow));
     }
 
-    /// <summary>The numbers of the clients with this name. A client has several if its token has no name of its own.</summary>
+    /// <summary>Returns the client numbers with this name. There can be several if the client's token is unnamed.</summary>
     public static int[] FindClients(this JobTables tables, string name) =>
         [.. Enumerable.Range(0, Limits.MaxClients).Where(client => tables.Producers.Of(client).Contains(name))];
 
-    /// <summary>The clients with unfinished jobs, or results that nobody has pulled.</summary>
+    /// <summary>Lists the clients that have pending jobs or unpulled results.</summary>
     public static List<(int Number, string? Name, int Pending, int Completed)> ReadClients(this JobTables tables)
     {
         ILookup<int, int> pending = tables.Pending.Used.ToLookup(
@@ -43,7 +43,7 @@ internal static class JobQueries
         ];
     }
 
-    /// <summary>Adds up, by batch, the iterations of running jobs that the state does not have yet.</summary>
+    /// <summary>Sums, per batch, the iterations that running jobs have computed since their last checkpoint.</summary>
     public static Dictionary<UInt128, double> SumByBatch(
         this JobTables tables, IEnumerable<(JobId Id, double Iterations)> sinceCheckpoints)
     {
@@ -60,8 +60,10 @@ internal static class JobQueries
         return done;
     }
 
-    /// <summary>Reads the batches in a part of their table, with the iterations that are done, including those from
-    /// <see cref="SumByBatch"/>.</summary>
+    /// <summary>
+    /// Reads up to <see cref="BatchesPerRead"/> slots of the batch table. Each batch's progress includes the uncheckpointed
+    /// iterations from <see cref="SumByBatch"/>.
+    /// </summary>
     public static List<(BatchRecord Record, Batch Batch, double Done)> ReadBatches(
         this JobTables tables, int firstSlot, Dictionary<UInt128, double> sinceCheckpoints)
     {
@@ -79,22 +81,24 @@ internal static class JobQueries
         return batches;
     }
 
-    /// <summary>Names the client that has sent a job; null if unknown.</summary>
+    /// <summary>Returns the name of the client that enqueued a job, or null if unknown.</summary>
     public static string? ClientNameOf(this JobTables tables, in JobRecord job) => tables.Producers.Describe(job.Client);
 
-    /// <summary>Finds the pull or acknowledgement that took a result, or the pull that holds it; null if there is none, or it is
-    /// forgotten.</summary>
+    /// <summary>
+    /// Finds the pull or acknowledgement that dequeued a result, or the lease that holds it. Returns null if there is none or it
+    /// has been evicted.
+    /// </summary>
     public static PullRecord? FindPull(this JobTables tables, in JobRecord job) =>
         job.State == JobState.Pulled ? tables.Pulls.FindByPulled(job.Sequence)
         : tables.Leases.Records.Find(job.Id) is >= 0 and int lease && tables.Leases.Records[lease].Sequence is > 0 and ulong sequence
             ? tables.Pulls.Records[tables.Pulls.FindByLease(sequence - 1)]
             : null;
 
-    /// <summary>Names the client that got the results of a pull; null if unknown.</summary>
+    /// <summary>Returns the name of the client that received a pull's results, or null if unknown.</summary>
     public static string? ClientNameOf(this JobTables tables, in PullRecord pull) =>
         pull.Client == 0 ? null : tables.Consumers.Describe(pull.Client - 1);
 
-    /// <summary>Names the client that has sent the last job of a batch; null if unknown.</summary>
+    /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
     public static string? ClientNameOf(this JobTables tables, Batch batch) =>
         batch.Jobs.TryPrevious(ulong.MaxValue, out _, out int slot) ? tables.ClientNameOf(tables.Jobs[slot]) : null;
 
@@ -104,9 +108,10 @@ internal static class JobQueries
         return slot < 0 ? null : tables.Find(new JobId(tables.Keys[slot].Job));
     }
 
-    /// <summary>Appends pending jobs of one queue to a list, starting at the cursor, and advances the cursor. Skips paused
-    /// jobs.</summary>
-    /// <returns>True at the end of the queue.</returns>
+    /// <summary>
+    /// Appends up to <paramref name="max"/> jobs from a pending queue and advances the cursor. Skips paused jobs.
+    /// </summary>
+    /// <returns>True if the end of the queue was reached.</returns>
     public static bool ReadPending(this JobTables tables, PendingCursor cursor, int queue, int max, List<JobRecord> results)
     {
         for (int remaining = max; remaining > 0; remaining--)
@@ -124,12 +129,10 @@ internal static class JobQueries
     }
 }
 
-/// <summary>The names of a job and its batch; empty for none.</summary>
+/// <summary>The name of a job and of its batch. Either may be empty.</summary>
 internal readonly record struct JobLabel(string Name, string Batch);
 
-/// <summary>
-/// A reader's position in each queue of pending jobs. It stays valid when jobs are removed, and new jobs come after it.
-/// </summary>
+/// <summary>A reader's position in every pending queue. It survives removals, and new jobs always appear after it.</summary>
 internal sealed class PendingCursor
 {
     private readonly ulong[] _next = new ulong[PendingQueue.QueueCount];

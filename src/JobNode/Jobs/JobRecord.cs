@@ -3,22 +3,22 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>A job in memory: 128 bytes without references.</summary>
+/// <summary>The in-memory form of a job: 128 bytes, with no references for the GC to trace.</summary>
 internal readonly record struct JobRecord : ITableItem
 {
     private const byte OvertakesBit = 0x80;
     private const byte ProofBit = 0x40;
     private const byte PausedBit = 0x20;
 
-    /// <summary>A core takes a little less than a second for this.</summary>
+    /// <summary>Target spacing of proof points: just under a second of work for one core.</summary>
     private const ulong IterationsPerPoint = 5_000_000;
 
     public UInt128 Id { get; init; }
 
-    /// <summary>The chain after <see cref="Done"/> iterations: the result once completed.</summary>
+    /// <summary>The chain state after <see cref="Done"/> iterations. For a completed job, this is the result.</summary>
     public Digest512 Digest { get; init; }
 
-    /// <summary>1 to <see cref="Iterations"/>.</summary>
+    /// <summary>Iterations computed so far: 1 &lt;= Done &lt;= <see cref="Iterations"/>.</summary>
     public ulong Done { get; init; }
 
     public ulong Iterations { get; init; }
@@ -26,22 +26,26 @@ internal readonly record struct JobRecord : ITableItem
     /// <summary>Unix ms.</summary>
     public long EnqueuedMs { get; init; }
 
-    /// <summary>Unix ms of completion or cancellation, 0 while pending.</summary>
+    /// <summary>Time of completion or cancellation in Unix ms, or 0 while pending.</summary>
     public long FinishedMs { get; init; }
 
-    /// <summary>Its place in the queue for its state (and, while pending, for its client and priority).</summary>
+    /// <summary>
+    /// The sequence number in the job's current queue, which is determined by its state and, while pending, by its client and
+    /// priority.
+    /// </summary>
     public ulong Sequence { get; init; }
 
-    /// <summary>The slot of its idempotency key plus 1; 0 for none. Not part of the hash, because slots differ between
-    /// nodes.</summary>
+    /// <summary>
+    /// One-based slot of the idempotency key, or 0 if there is none. Excluded from the hash because slots differ between nodes.
+    /// </summary>
     public int KeySlot { get; init; }
 
-    /// <summary>The number of the client that sent it, below <see cref="Limits.MaxClients"/>.</summary>
+    /// <summary>The number of the client that enqueued the job, less than <see cref="Limits.MaxClients"/>.</summary>
     public ushort Client { get; init; }
 
     private byte StateByte { get; init; }
 
-    /// <summary>The priority, <see cref="OvertakesBit"/>, <see cref="ProofBit"/> and <see cref="PausedBit"/>.</summary>
+    /// <summary>Packs the priority with <see cref="OvertakesBit"/>, <see cref="ProofBit"/> and <see cref="PausedBit"/>.</summary>
     private byte PriorityByte { get; init; }
 
     public JobState State
@@ -56,35 +60,35 @@ internal readonly record struct JobRecord : ITableItem
         init => PriorityByte = (byte)((PriorityByte & -PausedBit) | value);
     }
 
-    /// <summary>Whether its priority also applies against the jobs of other clients.</summary>
+    /// <summary>Whether the priority applies across clients, not only among the client's own jobs.</summary>
     public bool Overtakes
     {
         get => (PriorityByte & OvertakesBit) != 0;
         init => PriorityByte = (byte)(value ? PriorityByte | OvertakesBit : PriorityByte & ~OvertakesBit);
     }
 
-    /// <summary>The priority that it has before the jobs of other clients.</summary>
+    /// <summary>The effective priority relative to other clients' jobs.</summary>
     public int GlobalPriority => Overtakes ? Priority : 0;
 
-    /// <summary>Whether its checkpoints are kept (<see cref="Proofs"/>).</summary>
+    /// <summary>Whether checkpoints are retained in <see cref="Proofs"/>.</summary>
     public bool HasProof
     {
         get => (PriorityByte & ProofBit) != 0;
         init => PriorityByte = (byte)(value ? PriorityByte | ProofBit : PriorityByte & ~ProofBit);
     }
 
-    /// <summary>Whether nobody computes it until it is resumed. Only a pending job is paused.</summary>
+    /// <summary>A paused job is not scheduled until it is resumed. Only pending jobs can be paused.</summary>
     public bool IsPaused
     {
         get => (PriorityByte & PausedBit) != 0;
         init => PriorityByte = (byte)(value ? PriorityByte | PausedBit : PriorityByte & ~PausedBit);
     }
 
-    /// <summary>The most points that its proof may have.</summary>
     public int MaxProofPoints => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.MaxProofPoints);
 
-    /// <summary>How many jobs it counts as against the limits, because each point of a proof takes as much memory as a
-    /// job.</summary>
+    /// <summary>
+    /// The job's cost against the job limits. Each proof point uses as much memory as a job, so it counts as one.
+    /// </summary>
     public int Weight => HasProof ? 1 + MaxProofPoints : 1;
 
     UInt128 ITableItem.Key => Id;
@@ -117,16 +121,16 @@ internal readonly record struct JobRecord : ITableItem
     };
 }
 
-/// <summary>The idempotency key of an enqueue. It exists exactly as long as its job.</summary>
-/// <param name="Key">The key.</param>
-/// <param name="Fingerprint">Identifies the first request with this key (<see cref="FingerprintOf"/>).</param>
-/// <param name="Job">The id of its job.</param>
+/// <summary>The idempotency key of an enqueue. It has the same lifetime as its job.</summary>
+/// <param name="Key">A hash of the client's Idempotency-Key.</param>
+/// <param name="Fingerprint">Identifies the original request (see <see cref="FingerprintOf"/>).</param>
+/// <param name="Job">The ID of the job that the request created.</param>
 internal readonly record struct KeyRecord(UInt128 Key, UInt128 Fingerprint, UInt128 Job) : ITableItem
 {
     public UInt128 Hash() =>
         new StateHash(StateHash.ItemKind.IdempotencyKey).Add(Key).Add(Fingerprint).Add(Job).Finish();
 
-    /// <summary>Hashes what a request asks for: the body (as its digest), iterations, priority and proof.</summary>
+    /// <summary>Hashes the request fields that a retry must repeat: body digest, iterations, priority and proof flag.</summary>
     public static UInt128 FingerprintOf(in JobRecord job) => new StateHash(StateHash.ItemKind.Fingerprint)
         .AddBytes(job.Digest)
         .Add(job.Iterations)

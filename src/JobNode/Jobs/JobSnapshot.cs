@@ -5,14 +5,14 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The state at one point in time, and its form on disk. Freezing the state copies only counters and lists of chunks, not
-/// jobs. Writing it may then take any time, while the state continues to change.
+/// A point-in-time view of the state, and its serialization. Taking a snapshot copies only counters and chunk lists, not jobs. It
+/// can then be written in the background while the state machine keeps applying entries.
 /// </summary>
 internal sealed class JobSnapshot
 {
     private readonly SnapshotHeader _header;
 
-    /// <summary>The messages after the header, which are created while they are written.</summary>
+    /// <summary>The messages that follow the header, generated lazily during the write.</summary>
     private readonly IEnumerable<IMessage>[] _sections;
 
     public JobSnapshot(JobTables tables)
@@ -101,7 +101,7 @@ internal sealed class JobSnapshot
         ];
     }
 
-    /// <summary>The number of jobs, and the digest of the whole state.</summary>
+    /// <summary>The job count and the state digest.</summary>
     public (int Jobs, UInt128 Digest) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
 
     public void Write(Stream destination)
@@ -113,8 +113,8 @@ internal sealed class JobSnapshot
         }
     }
 
-    /// <summary>Restores and checks the state.</summary>
-    /// <exception cref="InvalidDataException">This is not a snapshot, or it is damaged.</exception>
+    /// <summary>Deserializes and validates a snapshot.</summary>
+    /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
     public static JobTables Read(Stream source)
     {
         try
@@ -181,7 +181,7 @@ internal sealed class JobSnapshot
             Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
             Require(pull.Client <= Limits.MaxClients, "the client of a pull is out of bounds");
 
-            // The time can be any number: correcting a wrong clock moves the end of a lease by as much as the clock was wrong.
+            // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
             var record = new PullRecord(
                 pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, (ushort)pull.Client);
             Require(tables.Pulls.Restore(record), "a pull has an invalid place");

@@ -4,17 +4,17 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The replicated job queue: log entries in, outcomes and events out. It uses no clock, randomness, I/O or locks, so the same
-/// entries give the same outcomes and the same <see cref="JobTables.Digest"/> on every node. Refusals are ordinary outcomes;
-/// broken invariants stop the process.
+/// The replicated state machine: applies log entries and returns outcomes and events. It uses no clock, randomness, I/O or locks,
+/// so the same log yields the same outcomes and the same <see cref="JobTables.Digest"/> on every node. Rejections are ordinary
+/// outcomes; an invariant violation stops the process.
 /// </summary>
-/// <param name="maxJobs">The most jobs that it holds, including those under retention. Must be the same on all nodes.</param>
+/// <param name="maxJobs">Capacity, including finished jobs that are still retained. Must be the same on all nodes.</param>
 internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 {
-    /// <summary>The events of the entry that is being applied.</summary>
+    /// <summary>Events emitted so far by the entry being applied.</summary>
     private List<JobEvent> _events = [];
 
-    /// <summary>The state. A snapshot replaces it.</summary>
+    /// <summary>The current state. Replaced when a snapshot is installed.</summary>
     public JobTables Tables { get; set; } = new();
 
     public ApplyResult Apply(Entry entry)
@@ -59,9 +59,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private static Outcome Result(Code code) => new() { Code = code };
 
     /// <summary>
-    /// Adds a job. For a known id or idempotency key, the outcome is Duplicate with the id of the first job, or KeyReused if
-    /// the body, iterations, priority or proof differ. A job with one iteration is completed at once, since its body has already
-    /// been hashed.
+    /// Adds a job. A known ID or idempotency key yields Duplicate with the original job's ID, or KeyReused if the key matches but
+    /// the body, iterations, priority or proof flag do not. A single-iteration job completes immediately, since its body has
+    /// already been hashed.
     /// </summary>
     private Outcome Enqueue(Job command, bool hasProof)
     {
@@ -125,8 +125,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     /// <summary>
-    /// Completes a job. If it already has this result, the outcome is Duplicate. If it has another one, that one stays, and the
-    /// outcome is DifferentResult.
+    /// Completes a job. The first result wins: a second one yields Duplicate if it matches and DifferentResult otherwise.
     /// </summary>
     private Code Complete(Job command)
     {
@@ -160,7 +159,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return Code.Ok;
     }
 
-    /// <summary>Changes the progress of a pending job: a checkpoint only increases it, a recall only reduces it.</summary>
+    /// <summary>Sets a pending job's progress. A checkpoint may only move it forward, and a recall only backward.</summary>
     private Code SetProgress(Job command, bool isRecall)
     {
         int slot = Tables.Jobs.Find(command.Id.ToUInt128());
@@ -189,7 +188,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return Code.Ok;
     }
 
-    /// <summary>Delivers results, after those of leases that are over have returned to the queue.</summary>
+    /// <summary>Requeues the results of expired leases, then applies the pull.</summary>
     private Outcome Deliver(Pull pull, uint? leaseMs = null)
     {
         Invariant.That(pull.Top is >= 1 and <= Limits.MaxJobsPerCommand, "a pull is within its limit");
@@ -210,7 +209,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return new Outcome();
     }
 
-    /// <summary>Cancels up to <c>Max</c> pending jobs of a batch. If it cancels fewer, none are left.</summary>
+    /// <summary>Cancels up to <c>Max</c> pending jobs of a batch. A lower count in the outcome means that none remain.</summary>
     private Outcome CancelBatch(CancelBatch command)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a cancellation is within its limit");
@@ -229,8 +228,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return outcome;
     }
 
-    /// <summary>Does the same to many jobs, as far as they are pending.</summary>
-    /// <returns>How many of them are now as they should be, so that a repeated command has the same outcome.</returns>
+    /// <summary>Applies a bulk change, skipping jobs that are no longer pending.</summary>
+    /// <returns>The number of jobs now in the requested state, not the number modified, so a retry has the same
+    /// outcome.</returns>
     private Outcome Change(Change command)
     {
         Invariant.That(command.Jobs.Count <= Limits.MaxJobsPerCommand, "a change is within its limit");
@@ -274,7 +274,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return true;
     }
 
-    /// <summary>Cancels a pending job. If it is already cancelled, the outcome is also Ok.</summary>
+    /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok.</summary>
     private Code Cancel(JobId id)
     {
         int slot = Tables.Jobs.Find(id.Value);
@@ -294,7 +294,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         return Code.Ok;
     }
 
-    /// <summary>Puts a node in quarantine. If it is already there, the first reason stays.</summary>
+    /// <summary>Quarantines a node. A node that is already quarantined keeps its original reason.</summary>
     private Code Quarantine(Quarantine command)
     {
         if (Tables.Quarantined.Exists(existing => existing.Node == command.Node))
@@ -325,7 +325,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     private void Emit(JobEventKind kind, UInt128 id)
     {
-        // New jobs are read with a cursor, so a single event is enough for any number of them.
+        // Subscribers read new jobs through a cursor, so consecutive Added events are coalesced.
         if (kind != JobEventKind.Added || _events.Count == 0 || _events[^1].Kind != JobEventKind.Added)
         {
             _events.Add(new JobEvent(kind, new JobId(id)));

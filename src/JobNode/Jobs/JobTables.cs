@@ -5,15 +5,15 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The replicated state: tables, queues and counters. All changes go through its methods, which keep the tables, queues and
-/// digest consistent.
+/// The replicated state: tables, queues and counters. Jobs are mutated only through its methods, which keep these consistent with
+/// each other and with the digest.
 /// </summary>
 internal sealed class JobTables
 {
-    /// <summary>Number of job queues: pending jobs by client and priority, completed, pulled, cancelled.</summary>
+    /// <summary>The number of job queues: one per client and priority, plus completed, pulled and cancelled.</summary>
     public const int JobQueueCount = PendingQueue.QueueCount + 3;
 
-    /// <summary>Includes the two queues of pulls, and that of results under a lease.</summary>
+    /// <summary>The job queues, plus the two pull queues and the queue of leased results.</summary>
     public const int TotalQueueCount = JobQueueCount + 3;
 
     private readonly int[] _outstandingByClient = new int[Limits.MaxClients];
@@ -37,46 +37,51 @@ internal sealed class JobTables
 
     public Pauses Pauses { get; } = new();
 
-    /// <summary>The clients that have sent jobs.</summary>
+    /// <summary>Names of the clients that have enqueued jobs.</summary>
     public ClientNames Producers { get; } = new();
 
-    /// <summary>The clients that have got results. They are not among the senders, because the jobs of a sender can be changed by
-    /// its name only while no other one has the same number.</summary>
+    /// <summary>
+    /// Names of the clients that have received results. Kept apart from <see cref="Producers"/> because a bulk change can select
+    /// a producer by name only if no other producer shares its number.
+    /// </summary>
     public ClientNames Consumers { get; } = new();
 
     public PendingQueue Pending { get; } = new();
 
-    /// <summary>Jobs with results to pull, in order of completion.</summary>
+    /// <summary>Completed jobs that have not been pulled yet, in completion order.</summary>
     public SequenceQueue Completed { get; } = new();
 
     public SequenceQueue Pulled { get; } = new();
 
     public SequenceQueue Cancelled { get; } = new();
 
-    /// <summary>Nodes that get no work, oldest first.</summary>
+    /// <summary>Nodes excluded from scheduling, oldest first.</summary>
     public List<Quarantine> Quarantined { get; } = [];
 
-    /// <summary>The latest time stamp applied, in Unix ms. It only goes back with <see cref="RewindClock"/>.</summary>
+    /// <summary>The latest applied timestamp, in Unix ms. Monotonic except for <see cref="RewindClock"/>.</summary>
     public long LastTimeMs { get; set; }
 
-    /// <summary>Whether the state began with a backup of version 0.1, whose keys have another form.</summary>
+    /// <summary>
+    /// Whether the state originates from a 0.1 backup, whose keys have a different format. Only written back to snapshots; no
+    /// decision depends on it.
+    /// </summary>
     public bool HasLegacyKeys { get; set; }
 
-    /// <summary>How often a second result differed from the first.</summary>
+    /// <summary>The number of times a job was completed again with a conflicting result.</summary>
     public ulong DifferentResults { get; set; }
 
-    /// <summary>The number of jobs, where those with a proof count more (<see cref="JobRecord.Weight"/>).</summary>
+    /// <summary>The sum of <see cref="JobRecord.Weight"/> over all jobs.</summary>
     public long Weight { get; private set; }
 
-    /// <summary>Whether there is anything in the state that only nodes with leases and proofs understand.</summary>
+    /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => Leases.Active.Next > 0 || Proofs.Points.Count > 0;
 
-    /// <summary>Whether there is anything in the state that only nodes understand that can pause jobs.</summary>
+    /// <summary>Whether the state requires a node that supports pausing.</summary>
     public bool UsesPauses => Pauses.All.Count > 0 || Pending.PausedCount > 0;
 
     /// <summary>
-    /// A hash of everything that affects future outcomes. It does not include the log index, so equal states have the same
-    /// digest even if they come from different logs.
+    /// A hash of everything that affects future outcomes. It excludes the log index, so equal states have equal digests even if
+    /// they were built from different logs.
     /// </summary>
     public UInt128 Digest =>
         Jobs.Digest + Keys.Digest + Pulls.Records.Digest + Labels.Digest + Leases.Records.Digest + Proofs.Points.Digest
@@ -86,16 +91,16 @@ internal sealed class JobTables
         Jobs.RecomputeDigest() + Keys.RecomputeDigest() + Pulls.Records.RecomputeDigest() + Labels.RecomputeDigest()
         + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + HashScalars();
 
-    /// <summary>Memory left by forgotten jobs, which new ones take first.</summary>
+    /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
     public long FreeBytes => Jobs.FreeBytes + Keys.FreeBytes + Pulls.Records.FreeBytes + Labels.FreeBytes
         + Leases.Records.FreeBytes + Proofs.Points.FreeBytes;
 
-    /// <summary>Numbers of the queues that have ever been used.</summary>
+    /// <summary>The indexes of all queues that have ever been used.</summary>
     public IEnumerable<int> UsedQueues => Pending.Used.Concat(
         Enumerable.Range(PendingQueue.QueueCount, TotalQueueCount - PendingQueue.QueueCount)
             .Where(index => QueueAt(index)!.Next > 0));
 
-    /// <summary>Returns the queue with this number, or null if it is for pending jobs and was never used.</summary>
+    /// <summary>Returns the queue at an index, or null for a pending queue that has never been used.</summary>
     public SequenceQueue? QueueAt(int index) => (index - PendingQueue.QueueCount) switch
     {
         < 0 => Pending[index],
@@ -107,10 +112,10 @@ internal sealed class JobTables
         _ => Leases.Active,
     };
 
-    /// <summary>Number of a client's unfinished or unpulled jobs, counted like <see cref="Weight"/>.</summary>
+    /// <summary>The total <see cref="JobRecord.Weight"/> of a client's pending jobs and unpulled results.</summary>
     public int OutstandingOf(int client) => _outstandingByClient[client];
 
-    /// <summary>Number of a client's results that nobody has pulled yet.</summary>
+    /// <summary>The number of a client's unpulled results.</summary>
     public int CompletedOf(int client) => _completedByClient[client];
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
@@ -134,7 +139,7 @@ internal sealed class JobTables
         AddToQueue(slot, job);
     }
 
-    /// <summary>Restores a job from a snapshot. Returns false if its place is invalid.</summary>
+    /// <summary>Restores a job from a snapshot. Returns false if its sequence number is invalid.</summary>
     public bool Restore(JobRecord job, UInt128 key, UInt128 fingerprint)
     {
         if (key != UInt128.Zero)
@@ -155,7 +160,7 @@ internal sealed class JobTables
         return isRestored;
     }
 
-    /// <summary>Moves a job to the queue for its new state, which the record already has.</summary>
+    /// <summary>Stores a job with a new state and moves it to that state's queue.</summary>
     public void Transition(int slot, JobRecord job)
     {
         JobRecord before = Jobs[slot];
@@ -181,8 +186,8 @@ internal sealed class JobTables
         MarkLeased(slot, isLeased: true);
     }
 
-    /// <summary>Ends the lease of a pull. What it still holds can be pulled again, in its old place.</summary>
-    /// <returns>The number of results that it held.</returns>
+    /// <summary>Ends a lease. Its unacknowledged results become available again at their original queue positions.</summary>
+    /// <returns>The number of results released.</returns>
     public int EndLease(int pullSlot)
     {
         PullRecord pull = Pulls.Records[pullSlot];
@@ -213,14 +218,14 @@ internal sealed class JobTables
         }
     }
 
-    /// <summary>Pauses or resumes a pending job, which keeps its place.</summary>
+    /// <summary>Pauses or resumes a pending job without changing its queue position.</summary>
     public void SetPaused(int slot, bool isPaused)
     {
         Update(slot, Jobs[slot] with { IsPaused = isPaused });
         MarkPaused(Jobs[slot]);
     }
 
-    /// <summary>Puts a pending job at the end of the queue for another priority.</summary>
+    /// <summary>Moves a pending job to the back of the queue for its new priority.</summary>
     public void SetPriority(int slot, int priority, bool overtakes)
     {
         JobRecord job = Jobs[slot];
@@ -229,7 +234,7 @@ internal sealed class JobTables
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
-    /// <summary>Removes a finished job, with its idempotency key and label.</summary>
+    /// <summary>Removes a finished job along with its idempotency key, label and proof.</summary>
     public void Evict(int slot)
     {
         JobRecord job = Jobs[slot];
@@ -251,7 +256,9 @@ internal sealed class JobTables
         Jobs.Remove(slot);
     }
 
-    /// <summary>Restores a lease from a snapshot. Returns false if its job is missing or its place is invalid.</summary>
+    /// <summary>
+    /// Restores a lease from a snapshot. Returns false if its job is missing or its sequence number is invalid.
+    /// </summary>
     public bool RestoreLease(LeaseRecord lease)
     {
         int slot = Jobs.Find(lease.Job);
@@ -270,7 +277,7 @@ internal sealed class JobTables
         return isLeased || lease.Sequence == 0;
     }
 
-    /// <summary>Makes this the latest time, and lets nothing be later. Leases keep the time that they have left.</summary>
+    /// <summary>Sets the clock back and clamps all timestamps to the new time. Leases keep their remaining duration.</summary>
     public Outcome RewindClock(long timeMs)
     {
         Pulls.RewindClock(timeMs, aheadMs: LastTimeMs - timeMs);
@@ -292,7 +299,7 @@ internal sealed class JobTables
 
         for (int i = 0; i < Quarantined.Count; i++)
         {
-            // A new one, because a snapshot may still be writing the old one.
+            // Replace rather than mutate: a snapshot being written may still reference the old message.
             Quarantined[i] = new Quarantine(Quarantined[i]) { SinceMs = Math.Min(Quarantined[i].SinceMs, timeMs) };
         }
 
@@ -303,7 +310,7 @@ internal sealed class JobTables
         Jobs.Count == Pending.Count + Completed.Count + Pulled.Count + Cancelled.Count && Keys.Count <= Jobs.Count,
         "every job is in exactly one queue");
 
-    /// <summary>Changes a pending job that stays in its queue.</summary>
+    /// <summary>Updates a pending job without moving it to another queue.</summary>
     private void Update(int slot, JobRecord job)
     {
         UpdateCounts(Jobs[slot], -1);
@@ -323,7 +330,9 @@ internal sealed class JobTables
         return sequence;
     }
 
-    /// <summary>Lets searches for work pass over a paused job, or find it again.</summary>
+    /// <summary>
+    /// Syncs the queue's Hidden tag with the job's paused flag, so that the scheduler's scans skip paused jobs.
+    /// </summary>
     private void MarkPaused(in JobRecord job) =>
         Pending.QueueOf(job).SetState(job.Sequence, job.IsPaused ? SequenceQueue.Hidden : JobState.None);
 

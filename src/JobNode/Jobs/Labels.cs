@@ -4,14 +4,14 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>The names of jobs, and the batches that they belong to.</summary>
+/// <summary>Job names and batch membership.</summary>
 internal sealed class Labels
 {
     private readonly Dictionary<UInt128, Batch> _batches = [];
 
     public Table<Label> Records { get; } = new();
 
-    /// <summary>The ends of the few names that are too long for a label.</summary>
+    /// <summary>Overflow storage for the rare names that do not fit inline in a label.</summary>
     public Table<LongName> LongNames { get; } = new();
 
     public Table<BatchRecord> Batches { get; } = new();
@@ -22,24 +22,24 @@ internal sealed class Labels
 
     public UInt128 RecomputeDigest() => Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest();
 
-    /// <summary>The place of the first job of each batch, by the batch's key.</summary>
+    /// <summary>The sequence number of each batch's first job, by batch key.</summary>
     public Dictionary<UInt128, ulong> FirstSequences => _batches.ToDictionary(pair => pair.Key, pair => pair.Value.Jobs.First);
 
     /// <summary>Returns null if the batch has no jobs.</summary>
     public Batch? FindBatch(UInt128 key) => _batches.GetValueOrDefault(key);
 
-    /// <summary>The key of a job's batch; zero for none.</summary>
+    /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>
     public UInt128 BatchOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].Batch : UInt128.Zero;
 
     public string NameOf(in Label label) =>
         label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Overflow);
 
-    /// <summary>Whether the name in this slot contains a text, in any case.</summary>
+    /// <summary>Case-insensitive substring match on the name of the label in a slot.</summary>
     public bool NameContains(int slot, string text) => Records[slot].Name.HasOverflow
         ? NameOf(Records[slot]).Contains(text, StringComparison.OrdinalIgnoreCase)
         : Records[slot].Name.Contains(text);
 
-    /// <summary>Names a new job, and appends it to its batch. Without a name or batch, it gets no label.</summary>
+    /// <summary>Labels a new job and appends it to its batch. Does nothing if the job has neither a name nor a batch.</summary>
     public void Add(int jobSlot, UInt128 job, string name, UInt128 batchKey, string batch)
     {
         if (name.Length == 0 && batchKey == UInt128.Zero)
@@ -59,7 +59,7 @@ internal sealed class Labels
         });
     }
 
-    /// <summary>Forgets a job's name, and a batch with its last job.</summary>
+    /// <summary>Removes a job's label, and its batch if this was the last job in it.</summary>
     public void Remove(int jobSlot, UInt128 job)
     {
         int slot = Records.Find(job);
@@ -86,7 +86,7 @@ internal sealed class Labels
         }
     }
 
-    /// <summary>Counts a job in its batch: 1 adds it, and -1 takes it out.</summary>
+    /// <summary>Adds a job to its batch's counts (delta = 1) or subtracts it (delta = -1).</summary>
     public void UpdateCounts(in JobRecord job, int delta)
     {
         if (Records.Find(job.Id) is >= 0 and int slot && FindBatch(Records[slot].Batch) is { } batch)
@@ -95,7 +95,7 @@ internal sealed class Labels
         }
     }
 
-    /// <summary>Lets searches for free results in its batch pass over a completed job, or find it again.</summary>
+    /// <summary>Hides a leased result from pulls on its batch, or makes it visible again.</summary>
     public void MarkLeased(UInt128 job, bool isLeased)
     {
         if (Records.Find(job) is >= 0 and int slot && FindBatch(Records[slot].Batch) is { } batch)
@@ -104,7 +104,7 @@ internal sealed class Labels
         }
     }
 
-    /// <summary>Adds a batch without jobs. One from a snapshot already has its places.</summary>
+    /// <summary>Adds an empty batch. When restoring a snapshot, [first, next) is its range of sequence numbers.</summary>
     public Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
     {
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
@@ -115,7 +115,7 @@ internal sealed class Labels
         return batch;
     }
 
-    /// <summary>Restores a label from a snapshot, with its name. Returns false if its place in the batch is invalid.</summary>
+    /// <summary>Restores a label from a snapshot. Returns false if its batch or sequence number is invalid.</summary>
     public bool Restore(Label label, ReadOnlySpan<byte> utf8, int jobSlot, in JobRecord job)
     {
         int longName = utf8.Length <= ShortText.InlineBytes ? 0

@@ -2,10 +2,10 @@ using JobNode.Jobs.Collections;
 
 namespace JobNode.Jobs;
 
-/// <summary>A result that was delivered under a lease. It exists until the result is acknowledged, pulled or forgotten.</summary>
-/// <param name="Job">Its id.</param>
-/// <param name="Sequence">Its place in <see cref="Leases.Active"/> plus 1; 0 if nobody holds it now.</param>
-/// <param name="Deliveries">How often it was delivered.</param>
+/// <summary>Tracks a result from its first lease until it is acknowledged, pulled or evicted.</summary>
+/// <param name="Job">The job ID.</param>
+/// <param name="Sequence">Its sequence number in <see cref="Leases.Active"/> plus 1, or 0 if it is not currently leased.</param>
+/// <param name="Deliveries">The number of times it has been leased.</param>
 internal readonly record struct LeaseRecord(UInt128 Job, ulong Sequence, uint Deliveries) : ITableItem
 {
     UInt128 ITableItem.Key => Job;
@@ -15,20 +15,19 @@ internal readonly record struct LeaseRecord(UInt128 Job, ulong Sequence, uint De
 }
 
 /// <summary>
-/// The results that clients hold until they acknowledge them. These jobs stay in their places among the completed ones, where
-/// searches for free results pass over them.
+/// Leased results awaiting acknowledgement. A leased job keeps its position in the completed queue, but is hidden from pulls.
 /// </summary>
 internal sealed class Leases
 {
     public Table<LeaseRecord> Records { get; } = new();
 
-    /// <summary>The results that are held now, in the order of delivery.</summary>
+    /// <summary>The currently leased results, in delivery order.</summary>
     public SequenceQueue Active { get; } = new();
 
     public uint DeliveriesOf(UInt128 job) =>
         Records.Count > 0 && Records.Find(job) is >= 0 and int leaseSlot ? Records[leaseSlot].Deliveries : 0;
 
-    /// <summary>Whether this pull still holds any results.</summary>
+    /// <summary>Whether a lease still holds any unacknowledged results.</summary>
     public bool HasActive(in PullRecord pull) => Active.TryNext(pull.FirstJob, out ulong sequence, out _) && sequence < pull.EndJob;
 
     public void Acquire(int jobSlot, UInt128 job)
@@ -46,8 +45,8 @@ internal sealed class Leases
         Records.Replace(leaseSlot, Records[leaseSlot] with { Sequence = 0 });
     }
 
-    /// <summary>Forgets a result that leaves the queue, if it was ever delivered under a lease.</summary>
-    /// <returns>Its place in <see cref="Active"/> plus 1; 0 if nobody held it.</returns>
+    /// <summary>Drops the lease record, if any, of a result that is leaving the completed queue.</summary>
+    /// <returns>Its sequence number in <see cref="Active"/> plus 1, or 0 if it was not leased.</returns>
     public ulong Remove(int jobSlot, UInt128 job)
     {
         int leaseSlot = Records.Count == 0 ? -1 : Records.Find(job);

@@ -3,27 +3,27 @@ namespace JobNode.Jobs;
 /// <summary>Limits of the replicated state. They must be the same on all nodes.</summary>
 internal static class Limits
 {
-    /// <summary>At 10 million iterations a second, this takes about 30,000 years.</summary>
+    /// <summary>About 30,000 years at 10 million iterations per second.</summary>
     public const ulong MaxIterations = 10_000_000_000_000_000_000;
 
-    /// <summary>Highest priority; 0 is the default.</summary>
+    /// <summary>The highest priority. The default is 0, the lowest.</summary>
     public const int MaxPriority = 9;
 
-    /// <summary>The most jobs that the cluster holds, including finished ones.</summary>
+    /// <summary>The capacity of the cluster, including finished jobs that are still retained.</summary>
     public const int MaxJobs = 20_000_000;
 
     /// <summary>
-    /// Each client has a number below this, derived from its token or address. Two clients may get the same number, and then
-    /// share their share of the cluster.
+    /// Clients are hashed by token or address into this many numbers. Clients that collide share one quota and one fair share of
+    /// the cluster.
     /// </summary>
     public const int MaxClients = 1024;
 
     /// <summary>
-    /// When the queue is full, pulled jobs are forgotten early, but not before this time, because the pull may be repeated.
+    /// A full queue evicts pulled jobs early, but keeps them at least this long so that the pull can be retried.
     /// </summary>
     public const long MinPulledRetentionMs = 10 * 60 * 1000;
 
-    /// <summary>The most names that are kept of clients that share a number.</summary>
+    /// <summary>The number of names remembered per client number.</summary>
     public const int MaxNamesPerClient = 4;
 
     /// <summary>The end of the year 9999, the latest time that .NET can represent.</summary>
@@ -31,28 +31,27 @@ internal static class Limits
 
     public const int MaxBatches = 10_000;
 
-    /// <summary>Names of jobs and batches, in bytes of UTF-8: the longest name that a file can have.</summary>
+    /// <summary>The maximum length of a job or batch name in UTF-8 bytes, chosen to fit any file name.</summary>
     public const int MaxNameBytes = ShortText.MaxBytes;
 
-    /// <summary>Up to protocol 1, nodes fail if they get a longer name.</summary>
+    /// <summary>Longer names crash nodes that speak protocol 1 or older.</summary>
     public const int MaxLegacyNameBytes = ShortText.InlineBytes;
 
-    /// <summary>The longest lease: 12 hours.</summary>
+    /// <summary>12 hours.</summary>
     public const int MaxLeaseMs = 12 * 60 * 60 * 1000;
 
-    /// <summary>The most points of a proof. Beyond this, every second one is dropped.</summary>
+    /// <summary>A proof that exceeds this many points is downsampled by half.</summary>
     public const int MaxProofPoints = 1024;
 
-    /// <summary>The most jobs that a single command pulls, changes or forgets.</summary>
+    /// <summary>The maximum number of jobs that one command may pull, change or evict.</summary>
     public const int MaxJobsPerCommand = 4096;
 
-    /// <summary>How many pulls that found nothing are remembered. Repetitions come within seconds, so the newest are
-    /// enough.</summary>
+    /// <summary>The number of empty pulls remembered. Retries arrive within seconds, so the most recent ones suffice.</summary>
     public const int MaxEmptyPulls = 65_536;
 
-    /// <summary>The most clients and batches that are paused.</summary>
+    /// <summary>The maximum number of pause rules for clients and batches.</summary>
     public const int MaxPauses = 100;
 
-    /// <summary>The most nodes in quarantine. Beyond this, the oldest entry is dropped.</summary>
+    /// <summary>The maximum number of quarantined nodes. Beyond this, the oldest entry is dropped.</summary>
     public const int MaxQuarantined = 1000;
 }

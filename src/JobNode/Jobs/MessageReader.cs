@@ -3,11 +3,12 @@ using Google.Protobuf;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// Reads messages that are each preceded by their length. (CodedInputStream is limited to two gigabytes.) The fields of a
-/// message can be read without creating an object, because a snapshot has millions of them.
+/// Reads length-prefixed protobuf messages from a stream, without CodedInputStream's 2 GB limit. Fields can be read without
+/// allocating a message, which matters because a snapshot contains millions.
 /// </summary>
-/// <remarks>Throws <see cref="InvariantException"/> if the data is damaged, and <see cref="EndOfStreamException"/> if it ends
-/// early.</remarks>
+/// <remarks>
+/// Throws <see cref="InvariantException"/> on corrupt data and <see cref="EndOfStreamException"/> on truncated data.
+/// </remarks>
 internal sealed class MessageReader(Stream source)
 {
     private const int MaxFieldBytes = 1 << 20;
@@ -26,7 +27,7 @@ internal sealed class MessageReader(Stream source)
         return parser.ParseFrom(_buffer, _position - length, length);
     }
 
-    /// <summary>Reads the fields of the next message. Those that are missing have the default value.</summary>
+    /// <summary>Decodes the next message in place. Missing fields read as their default values.</summary>
     public void ReadFields()
     {
         Array.Clear(_fields);
@@ -57,10 +58,10 @@ internal sealed class MessageReader(Stream source)
 
     public ulong Varint(int field) => _fields[field].Varint;
 
-    /// <summary>The bytes of a field, valid until the next message.</summary>
+    /// <summary>Returns the bytes of a field. The span is valid until the next message is read.</summary>
     public ReadOnlySpan<byte> Bytes(int field) => _buffer.AsSpan(_fields[field].Offset, _fields[field].Length);
 
-    /// <summary>Reads the length of the next message, and all of it into the buffer.</summary>
+    /// <summary>Reads the next length prefix and buffers the entire message.</summary>
     private int ReadLength()
     {
         const int MaxPrefixBytes = 3;
@@ -94,7 +95,7 @@ internal sealed class MessageReader(Stream source)
         throw new InvariantException("a number has no end");
     }
 
-    /// <summary>Ensures that this many bytes are in the buffer.</summary>
+    /// <summary>Ensures that at least this many unread bytes are buffered.</summary>
     private void Fill(int bytes)
     {
         int buffered = _end - _position;

@@ -3,16 +3,16 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>The clients and batches whose new jobs wait until somebody resumes them, oldest first.</summary>
+/// <summary>Pause rules, oldest first. New jobs of a matching client or batch are enqueued in the paused state.</summary>
 internal sealed class Pauses
 {
     private readonly List<Pause> _pauses = [];
 
     public IReadOnlyList<Pause> All => _pauses;
 
-    /// <summary>Whether a job of this client and batch is paused from the start.</summary>
-    /// <param name="client">The number of the client.</param>
-    /// <param name="batch">The key of the batch; zero for none.</param>
+    /// <summary>Whether any rule matches a new job.</summary>
+    /// <param name="client">The job's client number.</param>
+    /// <param name="batch">The job's batch key, or zero if it has none.</param>
     public bool Covers(int client, UInt128 batch) => _pauses.Exists(pause =>
         (!pause.HasClient || pause.Client == client)
             && (pause.BatchKey.IsEmpty || pause.BatchKey.ToUInt128() == batch));
@@ -33,7 +33,7 @@ internal sealed class Pauses
         return Code.Ok;
     }
 
-    /// <summary>Ends this pause, and those of parts of its jobs.</summary>
+    /// <summary>Removes a rule and all narrower rules that it contains.</summary>
     public Code Remove(Pause pause) => _pauses.RemoveAll(existing => IsWithin(existing, pause)) > 0 ? Code.Ok : Code.Duplicate;
 
     public StateHash AddToHash(StateHash hash)

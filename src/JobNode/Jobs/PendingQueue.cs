@@ -3,12 +3,12 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// All pending jobs. There is a first-in-first-out queue for each client and priority, so that a client's jobs can be found
-/// even if another client has a million of them.
+/// All pending jobs, in one FIFO queue per client and priority, so that one client's backlog of a million jobs does not slow down
+/// finding another's.
 /// </summary>
 internal sealed class PendingQueue
 {
-    /// <summary>Number of queues, which are ordered by client, then from the highest priority to the lowest.</summary>
+    /// <summary>Queues are indexed by client, then by descending priority.</summary>
     public const int QueueCount = Limits.MaxClients * QueuesPerClient;
 
     private const int QueuesPerClient = Limits.MaxPriority + 1;
@@ -18,13 +18,13 @@ internal sealed class PendingQueue
 
     public int Count { get; private set; }
 
-    /// <summary>How many of them are paused. Searches for free items pass over these.</summary>
+    /// <summary>The number of paused jobs. They stay in their queues, tagged as hidden.</summary>
     public int PausedCount { get; private set; }
 
-    /// <summary>Iterations left to compute since the last checkpoints, without paused jobs.</summary>
+    /// <summary>Iterations remaining as of the latest checkpoints, excluding paused jobs.</summary>
     public Int128 IterationsLeft { get; private set; }
 
-    /// <summary>Numbers of the queues that have ever been used.</summary>
+    /// <summary>The indexes of all queues that have ever been used.</summary>
     public IReadOnlyList<int> Used => _used;
 
     /// <summary>Null if the queue was never used.</summary>
@@ -35,7 +35,6 @@ internal sealed class PendingQueue
     public static (int Client, int Priority) KeyOf(int queue) =>
         (queue / QueuesPerClient, Limits.MaxPriority - (queue % QueuesPerClient));
 
-    /// <summary>Returns the queue with this number, and creates it if necessary.</summary>
     public SequenceQueue GetOrCreate(int queue)
     {
         if (_queues[queue] is null)
@@ -49,7 +48,7 @@ internal sealed class PendingQueue
 
     public SequenceQueue QueueOf(in JobRecord job) => GetOrCreate(IndexOf(job));
 
-    /// <summary>Counts a job and its work: 1 adds it, and -1 takes it out.</summary>
+    /// <summary>Adds a job and its remaining work to the totals (delta = 1) or subtracts them (delta = -1).</summary>
     public void UpdateCounts(in JobRecord job, int delta)
     {
         Invariant.That(job.Done < job.Iterations, "a pending job has work left");

@@ -2,12 +2,12 @@ using JobNode.Jobs.Collections;
 
 namespace JobNode.Jobs;
 
-/// <summary>A digest of a chain at one position. The points of a job form a list that begins with the newest.</summary>
-/// <param name="Job">The id of the job.</param>
-/// <param name="Position">Number of iterations.</param>
-/// <param name="Previous">The position of the point before this one; 0 for none.</param>
-/// <param name="Digest">The result of so many iterations.</param>
-/// <param name="Count">The number of the job's points up to this one.</param>
+/// <summary>A retained checkpoint of a chain. A job's points form a linked list, newest first.</summary>
+/// <param name="Job">The job ID.</param>
+/// <param name="Position">The number of iterations up to this point.</param>
+/// <param name="Previous">The position of the preceding point, or 0 for the first.</param>
+/// <param name="Digest">The chain state at this position.</param>
+/// <param name="Count">The number of points up to and including this one.</param>
 internal readonly record struct ProofPoint(UInt128 Job, ulong Position, ulong Previous, Digest512 Digest, int Count) : ITableItem
 {
     UInt128 ITableItem.Key => Proofs.KeyOf(Job, Position);
@@ -21,21 +21,22 @@ internal readonly record struct ProofPoint(UInt128 Job, ulong Position, ulong Pr
         .Finish();
 }
 
-/// <summary>The checkpoints that are kept of jobs with a proof, so that anyone can check the pieces between them side by
-/// side.</summary>
+/// <summary>
+/// Checkpoints retained for jobs that request a proof. Anyone can verify the segments between them in parallel.
+/// </summary>
 internal sealed class Proofs
 {
     public Table<ProofPoint> Points { get; } = new();
 
-    /// <summary>The lower half of an id is random, so these keys differ, too.</summary>
+    /// <summary>Mixes the position into the upper half of the ID. The lower half is random, so jobs do not collide.</summary>
     public static UInt128 KeyOf(UInt128 job, ulong position) => job ^ ((UInt128)position << 64);
 
     /// <summary>
-    /// Adds the point that a job has reached. If it was set back, the points from there on are dropped first. In a long chain,
-    /// the last point is dropped if it is close to the one before it, so that all pieces have a similar length.
+    /// Records a job's current position. After a recall, first drops the points at or beyond it. Also drops the previous point if
+    /// it is too close to its own predecessor, which keeps the segments of a long chain similar in length.
     /// </summary>
-    /// <param name="job">The job with its new progress.</param>
-    /// <param name="previous">The position of its last point; 0 for a new job.</param>
+    /// <param name="job">The job, with its updated progress.</param>
+    /// <param name="previous">The position of its latest point, or 0 for a new job.</param>
     public void Add(in JobRecord job, ulong previous)
     {
         while (previous >= job.Done)
@@ -56,7 +57,7 @@ internal sealed class Proofs
         }
     }
 
-    /// <summary>The points of a job, from its data to where it is now.</summary>
+    /// <summary>Returns a job's points in ascending order of position.</summary>
     public List<ProofPoint> Read(in JobRecord job)
     {
         var points = new List<ProofPoint>();
@@ -79,7 +80,7 @@ internal sealed class Proofs
 
     private ProofPoint Find(UInt128 job, ulong position) => Points[Points.Find(KeyOf(job, position))];
 
-    /// <summary>Returns the position of the point before it.</summary>
+    /// <summary>Removes a point and returns the position of its predecessor.</summary>
     private ulong Drop(UInt128 job, ulong position)
     {
         int slot = Points.Find(KeyOf(job, position));
@@ -88,7 +89,7 @@ internal sealed class Proofs
         return previous;
     }
 
-    /// <summary>Keeps the first point, which proves the data, and the last one.</summary>
+    /// <summary>Drops every other point, always keeping the last and the first, which ties the proof to the input.</summary>
     private void Downsample(in JobRecord job)
     {
         List<ProofPoint> points = Read(job);

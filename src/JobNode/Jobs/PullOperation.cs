@@ -5,49 +5,52 @@ namespace JobNode.Jobs;
 
 internal enum PullKeyKind
 {
-    /// <summary>The client sent none, so it cannot retry.</summary>
+    /// <summary>The client sent no key, so it cannot retry.</summary>
     None,
 
-    /// <summary>The client may poll with it until there are results.</summary>
+    /// <summary>The client may poll with the same key until it gets results.</summary>
     Reusable,
 
-    /// <summary>Its first answer is final, even if it is empty.</summary>
+    /// <summary>The first response for the key is final, even if it is empty.</summary>
     Once,
 }
 
 internal enum PullStep
 {
-    /// <summary>Answer the client with the outcome.</summary>
+    /// <summary>Return the outcome to the client.</summary>
     Respond,
 
-    /// <summary>Wait for results, then send the next command.</summary>
+    /// <summary>Wait for results, then propose the next command.</summary>
     Wait,
 
-    /// <summary>Send the next command at once.</summary>
+    /// <summary>Propose the next command immediately.</summary>
     Continue,
 
-    /// <summary>The key has an empty answer, so this call is a new poll or a late copy of an old one. Continue only if its client
-    /// is still connected.</summary>
+    /// <summary>
+    /// The key is fenced, so this request is either a new poll or a delayed duplicate of an old one. Continue only if the client
+    /// is still connected.
+    /// </summary>
     ContinueIfConnected,
 }
 
 /// <summary>
-/// The commands of one call of <c>POST /pullCompleted</c>. After an empty answer, a client goes on with a new key, so whatever a
+/// The command sequence of one <c>POST /pullCompleted</c> request. After an empty response a client moves on to a new key, so
+/// any results dequeued by a delayed duplicate of its request would be lost. Fencing prevents this using log order alone:
 /// delayed copy of its call took would be lost. Only the order of the log prevents that:
 /// <list type="bullet">
-/// <item>Each empty answer to a key is logged with a new number, and a pull takes results only if it names the latest.</item>
-/// <item>A call may name its own, or, with a reusable key, the one that it met at its first attempt.</item>
-/// <item>A call that meets any other takes nothing. It logs a new empty answer, which fences all its copies.</item>
+/// <item>Each empty pull is logged with a new ID. A later pull with that key takes results only if it cites the latest.</item>
+/// <item>A request may cite its own empty pull or, with a reusable key, the one that it found on its first attempt.</item>
+/// <item>A request that finds any other ID takes nothing. It logs a new empty pull, which fences all of its duplicates.</item>
 /// </list>
 /// </summary>
-/// <param name="pull">What the client asks for.</param>
-/// <param name="leaseMs">0 for no lease.</param>
-/// <param name="keyKind">The kind of its key.</param>
+/// <param name="pull">The client's request.</param>
+/// <param name="leaseMs">The lease duration, or 0 for a plain pull.</param>
+/// <param name="keyKind">The retry semantics of the idempotency key.</param>
 internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind)
 {
     public const string OncePrefix = "once:";
 
-    /// <summary>A late copy of a lease only delays results, so only a once: key is worth a log entry for it.</summary>
+    /// <summary>A duplicate lease only delays results, so fencing a lease is worth a log entry only for a "once:" key.</summary>
     private readonly bool _isFenced = keyKind == PullKeyKind.Once || (keyKind == PullKeyKind.Reusable && leaseMs == 0);
 
     private ulong _emptyPull;
@@ -55,7 +58,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
     private bool _isLast;
     private bool _isClosing;
 
-    /// <param name="isLast">Whether the client's wait is over.</param>
+    /// <param name="isLast">Whether the client's long poll has timed out.</param>
     public Command Next(bool isLast)
     {
         _attempts++;
@@ -63,7 +66,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
         var next = new Pull(pull) { Again = _emptyPull, IsOnce = keyKind == PullKeyKind.Once };
         if (_isClosing)
         {
-            // No batch has this key.
+            // No batch has this key, so the pull finds nothing and only logs the fence.
             next.BatchKey = next.Key;
             next.OldBatchKeys.Clear();
             return new Command { Pull = next };
@@ -80,7 +83,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
         return new Command { Lease = lease };
     }
 
-    /// <summary>Decides what follows the outcome of the last command.</summary>
+    /// <summary>Decides the next step from the outcome of the latest command.</summary>
     public PullStep Handle(Outcome outcome)
     {
         if (outcome.Jobs.Count > 0 || (outcome.IsOver && keyKind == PullKeyKind.Once))
@@ -102,7 +105,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
 
         if (_isFenced && _isLast && leaseMs > 0 && !_isClosing)
         {
-            // A lease that finds nothing is never logged.
+            // An empty lease leaves no record, so fence the key with a plain pull.
             _isClosing = true;
             return PullStep.Continue;
         }

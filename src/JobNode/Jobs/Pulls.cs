@@ -3,20 +3,22 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>A pull, or an acknowledgement. Jobs are queued in the order of delivery, so the results of a pull are a range of
-/// places.</summary>
-/// <param name="Key">Under which it can be repeated.</param>
-/// <param name="TimeMs">Unix ms: when it happened, or when its lease ends.</param>
-/// <param name="Sequence">Its place in the queue of pulls; 0 for a lease, which is in none.</param>
-/// <param name="FirstJob">The place of its first job in the queue of pulled jobs, or of those under a lease.</param>
-/// <param name="JobCount">The number of its jobs.</param>
-/// <param name="Kind">What became of them.</param>
-/// <param name="Client">The number of the client that got them, plus 1; 0 if unknown. Not part of the hash, because earlier
-/// versions ignore it.</param>
+/// <summary>
+/// A recorded pull, lease or acknowledgement. Delivered jobs are queued in delivery order, so its results are a contiguous range
+/// of sequence numbers.
+/// </summary>
+/// <param name="Key">The idempotency key.</param>
+/// <param name="TimeMs">When it was applied or, for a lease, when it expires, in Unix ms.</param>
+/// <param name="Sequence">Its sequence number in its pull queue. Active leases are not queued and have 0.</param>
+/// <param name="FirstJob">The sequence number of its first job in the queue of pulled or leased jobs.</param>
+/// <param name="JobCount">The length of the range.</param>
+/// <param name="Kind">Whether the results were dequeued or leased, or the lease has ended.</param>
+/// <param name="Client">The receiving client's number plus 1, or 0 if unknown. Excluded from the hash because older versions
+/// ignore it.</param>
 internal readonly record struct PullRecord(
     UInt128 Key, long TimeMs, ulong Sequence, ulong FirstJob, uint JobCount, PullKind Kind, ushort Client) : ITableItem
 {
-    /// <summary>As an enumeration, it would take four bytes, and the record 64 instead of 48.</summary>
+    /// <summary>Stored in two bytes, because a four-byte enum would pad the record from 48 to 64 bytes.</summary>
     private readonly ushort _kind = (ushort)Kind;
 
     public PullKind Kind
@@ -27,7 +29,7 @@ internal readonly record struct PullRecord(
 
     public ulong EndJob => FirstJob + JobCount;
 
-    /// <summary>Identifies a pull that found nothing; 0 for others.</summary>
+    /// <summary>The fencing ID of an empty pull, or 0 for any other record.</summary>
     public ulong EmptyPullId => JobCount == 0 && Kind == PullKind.Taken ? Sequence + 1 : 0;
 
     public UInt128 Hash() => new StateHash(StateHash.ItemKind.Pull)
@@ -39,7 +41,7 @@ internal readonly record struct PullRecord(
         .Finish();
 }
 
-/// <summary>The pulls and acknowledgements that may be repeated.</summary>
+/// <summary>The deduplication table for pulls, leases and acknowledgements.</summary>
 internal sealed class Pulls
 {
     private readonly SortedSet<(long ExpiryMs, UInt128 Pull)> _leasesByExpiry = [];
@@ -47,19 +49,19 @@ internal sealed class Pulls
 
     public Table<PullRecord> Records { get; } = new();
 
-    /// <summary>Those that took results, oldest first.</summary>
+    /// <summary>Pulls and acknowledgements that dequeued results, oldest first.</summary>
     public SequenceQueue NonEmpty { get; } = new();
 
-    /// <summary>Those that found nothing, and those whose lease has ended, oldest first.</summary>
+    /// <summary>Empty pulls and ended leases, oldest first.</summary>
     public SequenceQueue Empty { get; } = new();
 
-    /// <summary>When the first lease ends, in Unix ms, and the key of its pull; null if there are none.</summary>
+    /// <summary>The earliest lease expiry in Unix ms and that lease's key, or null if there are no leases.</summary>
     public (long ExpiryMs, UInt128 Pull)? NextExpiry => _leasesByExpiry.Count == 0 ? null : _leasesByExpiry.Min;
 
-    /// <summary>When the last lease ends, in Unix ms; 0 if there are none.</summary>
+    /// <summary>The latest lease expiry in Unix ms, or 0 if there are no leases.</summary>
     public long LastExpiryMs => _leasesByExpiry.Max.ExpiryMs;
 
-    /// <summary>Remembers a pull. Of those without results, only the newest are kept.</summary>
+    /// <summary>Records a pull. Only the most recent <see cref="Limits.MaxEmptyPulls"/> empty ones are kept.</summary>
     public void Add(PullRecord pull)
     {
         if (pull.Kind == PullKind.Leased)
@@ -80,7 +82,7 @@ internal sealed class Pulls
         }
     }
 
-    /// <summary>Restores a pull from a snapshot. Returns false if its place is invalid.</summary>
+    /// <summary>Restores a pull from a snapshot. Returns false if its sequence number is invalid.</summary>
     public bool Restore(PullRecord pull)
     {
         int slot = Records.Restore(pull);
@@ -89,11 +91,11 @@ internal sealed class Pulls
             : QueueOf(pull).Restore(pull.Sequence, slot);
     }
 
-    /// <summary>Finds the pull that holds the result at this place among those under a lease.</summary>
+    /// <summary>Returns the slot of the lease that covers a sequence number in <see cref="Leases.Active"/>.</summary>
     public int FindByLease(ulong sequence) =>
         Records.Find(_leasesBySequence.GetViewBetween(default, (sequence, UInt128.MaxValue)).Max.Pull);
 
-    /// <summary>Finds the pull that took the result at this place among the pulled ones; null if it is forgotten.</summary>
+    /// <summary>Finds the pull that covers a sequence number in the pulled queue, or null if it has been evicted.</summary>
     public PullRecord? FindByPulled(ulong sequence)
     {
         (ulong low, ulong high) = (NonEmpty.First, NonEmpty.Next);
@@ -111,7 +113,7 @@ internal sealed class Pulls
         return null;
     }
 
-    /// <summary>Changes when the lease of a pull ends.</summary>
+    /// <summary>Sets a lease's expiry.</summary>
     public void Renew(int slot, long expiryMs)
     {
         PullRecord pull = Records[slot];
@@ -120,7 +122,9 @@ internal sealed class Pulls
         Records.Replace(slot, pull with { TimeMs = expiryMs });
     }
 
-    /// <summary>Ends a lease. Its key finds nothing any more, because the client would not expect other results.</summary>
+    /// <summary>
+    /// Replaces a lease with a tombstone. Retries then return nothing rather than results that the client does not expect.
+    /// </summary>
     public void EndLease(int slot)
     {
         PullRecord pull = Records[slot];
@@ -144,7 +148,7 @@ internal sealed class Pulls
         Records.Remove(slot);
     }
 
-    /// <summary>Lets no pull be later than this. Leases keep the time that they have left.</summary>
+    /// <summary>Clamps pull timestamps to a corrected time. Leases keep their remaining duration.</summary>
     public void RewindClock(long timeMs, long aheadMs)
     {
         for (int slot = 0; slot < Records.SlotCount; slot++)
@@ -160,7 +164,9 @@ internal sealed class Pulls
         }
     }
 
-    /// <summary>After a jump forward to this time, lets leases keep the time that they had left.</summary>
+    /// <summary>
+    /// Extends the leases that were live before a forward clock jump, so that they keep their remaining duration.
+    /// </summary>
     public void ShiftLeases(long timeMs, long jumpMs)
     {
         foreach ((long expiryMs, UInt128 key) in _leasesByExpiry.Where(lease => lease.ExpiryMs > timeMs - jumpMs).ToArray())

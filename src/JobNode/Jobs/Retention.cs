@@ -3,12 +3,11 @@ using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>When finished jobs are forgotten.</summary>
+/// <summary>Eviction of finished jobs.</summary>
 internal static class Retention
 {
     /// <summary>
-    /// Forgets old jobs: first those that were pulled (and the key of each pull after the last of its jobs), then cancelled
-    /// ones, then results that nobody has pulled.
+    /// Evicts expired jobs in this order: pulled jobs (each pull's record after its last job), cancelled jobs, unpulled results.
     /// </summary>
     public static Outcome Expire(this JobTables tables, Expire command)
     {
@@ -44,9 +43,11 @@ internal static class Retention
         || (tables.Completed.TryNext(0, out _, out slot)
             && tables.Jobs[slot].FinishedMs < expire.UnpulledBeforeMs);
 
-    /// <summary>Limits the expiry of unpulled results to those before the first one that a client holds. The later ones wait for
-    /// the end of its lease, because a single command can only forget results in their order. A lease may be over although no
-    /// pull has ended it yet.</summary>
+    /// <summary>
+    /// Lowers the cutoff for unpulled results so that it stops at the first result under a live lease. An Expire command evicts
+    /// in queue order, so later results must wait for that lease to end. Leases are ended lazily by pulls, so the expiry time is
+    /// checked here.
+    /// </summary>
     public static long ClampToLeases(this JobTables tables, long beforeMs, long nowMs)
     {
         for (ulong cursor = 0; tables.Completed.TryNext(cursor, out cursor, out int slot, SequenceQueue.Hidden); cursor++)
@@ -67,8 +68,8 @@ internal static class Retention
         return beforeMs;
     }
 
-    /// <summary>Makes room by forgetting a cancelled job, or else some pulled ones, before their retention ends.</summary>
-    /// <returns>False if there are none.</returns>
+    /// <summary>Frees capacity before retention ends by evicting a cancelled job or, failing that, some pulled jobs.</summary>
+    /// <returns>False if nothing could be evicted.</returns>
     public static bool TryEvictEarly(this JobTables tables)
     {
         if (tables.Cancelled.TryNext(0, out _, out int cancelled))

@@ -5,8 +5,8 @@ using System.Text;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// A name of at most 255 bytes in UTF-8. The first 127 are stored inline, so that records are small and have no references. The
-/// rest of a longer name is a <see cref="TextOverflow"/>.
+/// A name of up to 255 UTF-8 bytes. The length and the first 127 bytes are stored inline, which keeps records small and free of
+/// references. The remainder is stored in a <see cref="TextOverflow"/>.
 /// </summary>
 [InlineArray(1 + InlineBytes)]
 internal struct ShortText
@@ -30,7 +30,7 @@ internal struct ShortText
         return result;
     }
 
-    /// <param name="overflow">The rest of a long name.</param>
+    /// <param name="overflow">The remainder of the name. Ignored unless <see cref="HasOverflow"/> is true.</param>
     public readonly string ToString(TextOverflow overflow)
     {
         if (!HasOverflow)
@@ -44,7 +44,7 @@ internal struct ShortText
         return Encoding.UTF8.GetString(buffer[.._length]);
     }
 
-    /// <summary>Whether a name without a rest contains the text, ignoring case.</summary>
+    /// <summary>Case-insensitive substring match on the inline part only.</summary>
     public readonly bool Contains(string text)
     {
         Span<char> name = stackalloc char[InlineBytes];
@@ -53,7 +53,7 @@ internal struct ShortText
     }
 }
 
-/// <summary>What a <see cref="ShortText"/> does not store inline.</summary>
+/// <summary>The bytes of a <see cref="ShortText"/> that do not fit inline.</summary>
 [InlineArray(ShortText.MaxBytes - ShortText.InlineBytes)]
 internal struct TextOverflow
 {

@@ -6,14 +6,14 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// A 128-bit hash of one item. The digest of the state is the sum of these hashes modulo 2^128: a multiset hash (Clarke et
-/// al., "Incremental Multiset Hash Functions", 2003). So a change costs one subtraction and one addition, and the digest
-/// depends neither on the order of the items nor on their history.
+/// A 128-bit hash of one item. The state digest is the sum of all item hashes modulo 2^128, a multiset hash (Clarke et al.,
+/// "Incremental Multiset Hash Functions", 2003). An update therefore costs one subtraction and one addition, and the digest is
+/// independent of item order and history.
 /// </summary>
 /// <remarks>
-/// Detects divergence caused by bugs and bit flips, but not forgery. For a given word, every step is a bijection of its lane
-/// (xor, odd multiplication and rotation, as in MurmurHash3 x64 128 by Appleby, public domain), and so is the final mix.
-/// Changing any single word therefore always changes the hash.
+/// Detects divergence caused by bugs and bit flips; it is not cryptographic. For a fixed input word, each step is a bijection on
+/// its lane (xor, odd multiply and rotate, as in Appleby's public-domain MurmurHash3 x64 128), and so is the finalizer. Changing
+/// any single word therefore always changes the hash.
 /// </remarks>
 internal readonly struct StateHash
 {
@@ -23,7 +23,7 @@ internal readonly struct StateHash
     private readonly ulong _a;
     private readonly ulong _b;
 
-    /// <summary>Starts a hash. The kind makes items of different tables hash differently.</summary>
+    /// <summary>Starts a hash. The kind provides domain separation between tables.</summary>
     public StateHash(ItemKind kind)
         : this(0x9e3779b97f4a7c15 ^ (ulong)kind, 0xc2b2ae3d27d4eb4f + (ulong)kind)
     {
@@ -54,7 +54,7 @@ internal readonly struct StateHash
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public StateHash Add(UInt128 words) => Add((ulong)words).Add((ulong)(words >> 64));
 
-    /// <summary>Adds a digest or a text, whose size must be a multiple of eight bytes.</summary>
+    /// <summary>Adds the raw bytes of a struct, whose size must be a multiple of eight.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public StateHash AddBytes<T>(in T bytes)
         where T : unmanaged
@@ -81,7 +81,9 @@ internal readonly struct StateHash
     /// <summary>A 64-bit hash of a key, for <see cref="SlotIndex"/>.</summary>
     public static ulong HashKey(UInt128 key) => Mix(((ulong)key * MultiplierA) ^ (ulong)(key >> 64));
 
-    /// <summary>The final mix of MurmurHash3 (Appleby, public domain): every input bit affects half of the output bits.</summary>
+    /// <summary>
+    /// The MurmurHash3 finalizer, fmix64 (Appleby, public domain). Each input bit flips about half the output bits.
+    /// </summary>
     private static ulong Mix(ulong value)
     {
         value = (value ^ (value >> 33)) * 0xff51afd7ed558ccd;

@@ -4,17 +4,20 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace JobNode.Settings;
 
-/// <summary>Reads certificates and their keys as PEM, DER or PKCS#12, in any order and with any text around them.</summary>
+/// <summary>
+/// Loads certificates and private keys from PEM, DER or PKCS#12. PEM blocks may appear in any order, and surrounding text is
+/// ignored.
+/// </summary>
 internal static class CertificateFile
 {
     private static readonly string[] KeyLabels = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
 
-    /// <summary>Reads all certificates of a file; there is at least one.</summary>
-    /// <exception cref="IOException">The file cannot be used; the message says which and what to do.</exception>
+    /// <summary>Reads all certificates in a file. The result is never empty.</summary>
+    /// <exception cref="IOException">The file is unusable. The message names the file and the remedy.</exception>
     public static X509Certificate2Collection Read(string path) => Import(path, ReadPem(path));
 
-    /// <summary>Finds the certificate that belongs to the key. Either file may have both.</summary>
-    /// <returns>The certificate with its key, and all others from the files.</returns>
+    /// <summary>Finds the certificate that matches the private key. Either file may contain both.</summary>
+    /// <returns>The leaf certificate with its key, and all certificates found in the two files.</returns>
     /// <inheritdoc cref="Read"/>
     public static (X509Certificate2 Leaf, X509Certificate2Collection All) ReadPair(string certificate, string key)
     {
@@ -31,8 +34,8 @@ internal static class CertificateFile
                 : $"{key} is not the key of the certificate in {certificate}: name two files that were made together");
     }
 
-    /// <summary>Without OpenSSL, .NET would end the process as soon as it needs a certificate.</summary>
-    /// <exception cref="IOException">It is missing; the message names the package to install.</exception>
+    /// <summary>Checks for OpenSSL up front, because .NET aborts the process if it is missing on first use.</summary>
+    /// <exception cref="IOException">OpenSSL is missing. The message names the package to install.</exception>
     public static void RequireOpenSsl()
     {
         if (!NativeLibrary.TryLoad("libssl.so.3", out _) && !NativeLibrary.TryLoad("libssl.so.1.1", out _))
@@ -77,7 +80,8 @@ internal static class CertificateFile
         RequireOpenSsl();
         byte[] bytes = TextFile.ReadBytes(path);
 
-        // DER begins with a sequence, which is long or contains a number. In JSON, PEM has "\n" instead of line ends.
+        // DER starts with a SEQUENCE that has a long-form length or begins with an INTEGER. Anything else is treated as PEM,
+        // whose newlines may be escaped if it was copied from JSON.
         if (bytes is not ([0x30, > 0x80, ..] or [0x30, _, 0x02, ..]))
         {
             return TextFile.Decode(bytes).Replace("\\n", "\n", StringComparison.Ordinal);
@@ -94,7 +98,7 @@ internal static class CertificateFile
         }
         catch (CryptographicException)
         {
-            // It must be a key. Its kind is not marked, and the wrong ones will not fit the certificate.
+            // Assume a private key. DER does not label the key type, so try each; the wrong ones will not match the certificate.
             return string.Join('\n', KeyLabels.Select(label => PemEncoding.WriteString(label, bytes)));
         }
     }
@@ -120,8 +124,9 @@ internal static class CertificateFile
         }
     }
 
-    /// <summary>Finds what has a beginning and an end, in one pass. .NET would search the whole file for each end that is
-    /// missing.</summary>
+    /// <summary>
+    /// Extracts complete PEM blocks in a single pass. .NET's parser would rescan the file for every missing END line.
+    /// </summary>
     private static IEnumerable<string> FindBlocks(string pem, string labelSuffix) => pem.Split("-----BEGIN ").Skip(1)
         .Select(text => text.Split("-----", 4))
         .Where(parts => parts is [var label, _, var end, _] && label.EndsWith(labelSuffix, StringComparison.Ordinal)

@@ -6,26 +6,26 @@ using System.Text.RegularExpressions;
 namespace JobNode.Settings;
 
 /// <summary>
-/// A host and port: <c>host:port</c>, <c>1.2.3.4:port</c> or <c>[v6]:port</c>. <see cref="ToString"/> is canonical, so that
-/// nodes can compare addresses. Names are not resolved.
+/// An endpoint: <c>host:port</c>, <c>1.2.3.4:port</c> or <c>[v6]:port</c>. <see cref="ToString"/> is canonical, so that nodes can
+/// compare addresses. Host names are not resolved.
 /// </summary>
-/// <param name="Host">A lower-case name or canonical address, without brackets; <c>*</c> means every interface.</param>
-/// <param name="Port">0 to 65535; 0 lets the system choose when listening.</param>
+/// <param name="Host">A lowercase name or canonical IP address, without brackets; <c>*</c> means all interfaces.</param>
+/// <param name="Port">0 to 65535. When listening, 0 requests an ephemeral port.</param>
 internal readonly partial record struct HostPort(string Host, int Port)
 {
     public const int DefaultApiPort = 5000;
 
     public const int DefaultClusterPort = 5001;
 
-    /// <summary>True for every interface (0.0.0.0, [::] or *), to which nobody can connect.</summary>
+    /// <summary>Whether the host is a wildcard (0.0.0.0, [::] or *), which can be bound but not connected to.</summary>
     public bool IsWildcard => Host is "*" or "0.0.0.0" or "::";
 
-    /// <summary>True if only this machine can reach it.</summary>
     public bool IsLoopback =>
         Host is "localhost" || (IPAddress.TryParse(Host, out IPAddress? address) && IPAddress.IsLoopback(address));
 
-    /// <summary>Reads an address, also from a URL without a path. Without a default, as when listening, the text must have a
-    /// port.</summary>
+    /// <summary>
+    /// Parses an endpoint or a URL without a path. The port is required if there is no default, as for listen addresses.
+    /// </summary>
     public static bool TryParse(string text, int? defaultPort, out HostPort endpoint, out string? hint)
     {
         endpoint = default;
@@ -58,7 +58,7 @@ internal readonly partial record struct HostPort(string Host, int Port)
     /// <summary>The canonical form: always with a port, and with brackets around an IPv6 address.</summary>
     public override string ToString() => Host.Contains(':') ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
 
-    /// <summary>Returns true with a hint if the text could mean two addresses.</summary>
+    /// <summary>Splits the text into host and port. If it is ambiguous, returns true and sets the hint.</summary>
     private static bool TrySplit(string text, out string host, out string port, out string? hint)
     {
         hint = null;
@@ -86,7 +86,7 @@ internal readonly partial record struct HostPort(string Host, int Port)
                 return false;
             }
 
-            // "0" and "127.1" are addresses, too. IsWildcard and IsLoopback must recognize them.
+            // Normalize shorthand such as "0" and "127.1", so that IsWildcard and IsLoopback recognize it.
             host = v4.ToString();
         }
 
@@ -106,11 +106,11 @@ internal readonly partial record struct HostPort(string Host, int Port)
         InputParser.RegexTimeoutMs)]
     private static partial Regex UrlRegex();
 
-    // "*" for listening, or a DNS name (RFC 1123). Container networks also use underscores.
+    // "*" for listening, or a DNS name (RFC 1123). Underscores are allowed because container networks use them.
     [GeneratedRegex(@"^(?:\*|[a-z0-9._-]{1,253})$", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex HostNameRegex();
 
-    // .NET takes 5000 for 0.0.19.136, and 010 for 8.
+    // IPAddress parses "5000" as 0.0.19.136 and "010" as octal 8.
     [GeneratedRegex(@"^[1-9]\d*$|\b0\d", RegexOptions.None, InputParser.RegexTimeoutMs)]
     private static partial Regex AmbiguousV4Regex();
 }

@@ -2,12 +2,12 @@ using System.Globalization;
 
 namespace JobNode.Settings;
 
-/// <summary>Numbers in a form that people can read.</summary>
+/// <summary>Formats numbers for display.</summary>
 internal static class HumanFormat
 {
     private static readonly string[] Units = ["", "k", "M", "G", "T", "P", "E"];
 
-    /// <summary>For example 12.3M.</summary>
+    /// <summary>Formats a number with an SI prefix, such as 12.3M.</summary>
     public static string Compact(double value)
     {
         int unit = 0;
@@ -20,7 +20,7 @@ internal static class HumanFormat
         return value.ToString(unit == 0 ? "0" : "0.0", CultureInfo.InvariantCulture) + Units[unit];
     }
 
-    /// <summary>For example 45 s, 12 min, 3.5 h or 6 days.</summary>
+    /// <summary>Formats a duration, such as 45 s, 12 min, 3.5 h or 6 days.</summary>
     public static string Duration(double seconds) => seconds switch
     {
         < 90 => $"{Math.Ceiling(seconds):0} s",
@@ -29,11 +29,11 @@ internal static class HumanFormat
         _ => $"{Compact(seconds / 86_400)} days",
     };
 
-    /// <summary>For example 51.2%. Rounds down, so that only finished work is at 100%.</summary>
+    /// <summary>Formats a percentage, such as 51.2%. Rounds down, so that only finished work shows 100%.</summary>
     public static string Percent(double fraction) =>
         (Math.Floor(fraction * 1000) / 10).ToString("0.0", CultureInfo.InvariantCulture) + "%";
 
-    /// <summary>For example 1 job, 2 jobs.</summary>
+    /// <summary>Formats a count with its noun, such as 1 job or 2 jobs.</summary>
     public static string Count(long count, string singular, string? plural = null) =>
         $"{count} {(count == 1 ? singular : plural ?? singular + "s")}";
 }

@@ -4,19 +4,21 @@ using System.Text.RegularExpressions;
 namespace JobNode.Settings;
 
 /// <summary>
-/// Reads values as people write them, the same in flags, variables, queries and JSON. What could mean two things is refused, with
-/// a hint that says how to write either: the end of a sentence without a full stop.
+/// Lenient parsing of user input, shared by flags, environment variables, query strings and JSON. Ambiguous input is rejected
+/// with a hint on how to disambiguate it. A hint is a clause without a final period, for use at the end of an error message.
 /// </summary>
 internal static partial class InputParser
 {
-    /// <summary>A hundred years.</summary>
+    /// <summary>100 years.</summary>
     public static readonly TimeSpan MaxDuration = TimeSpan.FromDays(36_500);
 
-    /// <summary>All patterns take a time that grows with the text, so they need no limit. While other programs are busy, the
-    /// simplest match may take seconds.</summary>
+    /// <summary>
+    /// The patterns need no timeout, because their running time is bounded by the input length. A timeout would also misfire
+    /// under CPU contention, when even a trivial match can take seconds.
+    /// </summary>
     public const int RegexTimeoutMs = Timeout.Infinite;
 
-    /// <summary>Smaller sizes without a unit are refused: 400 hardly means 400 bytes.</summary>
+    /// <summary>Smaller sizes require a unit, since "400" is unlikely to mean 400 bytes.</summary>
     private const long MinUnitlessSize = 1 << 20;
 
     private static readonly string[] CountUnits = ["", "k", "M", "G", "T", "P", "E"];
@@ -29,7 +31,7 @@ internal static partial class InputParser
         (86_400, "d day"),
         (604_800, "w week"));
 
-    // A single letter is binary, as in systemd and Docker.
+    // Single-letter units are binary, as in systemd and Docker.
     private static readonly Dictionary<string, double> SizeUnits = UnitTable(
         (1, "b byte"),
         (1e3, "kb"),
@@ -41,7 +43,7 @@ internal static partial class InputParser
         (1L << 30, "g gi gib"),
         (1L << 40, "t ti tib"));
 
-    /// <summary>A whole number: 5000000, 5_000_000, 5M or 5e6.</summary>
+    /// <summary>Parses a non-negative integer, such as 5000000, 5_000_000, 5M or 5e6.</summary>
     public static bool TryParseCount(string text, out ulong count, out string? hint)
     {
         hint = null;
@@ -67,7 +69,7 @@ internal static partial class InputParser
         return isValid;
     }
 
-    /// <summary>A percentage, such as 0.1%, as a fraction from 0 to 1. A bare number is ambiguous, unless it is 0.</summary>
+    /// <summary>Parses a percentage, such as 0.1%, into a fraction in [0, 1]. Bare numbers other than 0 are ambiguous.</summary>
     public static bool TryParsePercent(string text, out double fraction, out string? hint)
     {
         (string number, string unit) = Split(text);
@@ -81,8 +83,10 @@ internal static partial class InputParser
         return isValid;
     }
 
-    /// <summary>A time, such as 500ms, 90s, 1h30m or 7 days. A number without a unit means seconds. If it needs one, only 0 can
-    /// do without.</summary>
+    /// <summary>
+    /// Parses a duration, such as 500ms, 90s, 1h30m or 7 days. A bare number means seconds, but if <paramref name="needsUnit"/>
+    /// is set, only 0 may omit the unit.
+    /// </summary>
     public static bool TryParseDuration(string text, bool needsUnit, out TimeSpan duration, out string? hint)
     {
         duration = default;
@@ -124,7 +128,7 @@ internal static partial class InputParser
         return seconds <= MaxDuration.TotalSeconds;
     }
 
-    /// <summary>A size in bytes, such as 64KiB, 10MB or 2G.</summary>
+    /// <summary>Parses a size, such as 64KiB, 10MB or 2G, into bytes.</summary>
     public static bool TryParseSize(string text, out long bytes, out string? hint)
     {
         (string number, string unit) = Split(text);
@@ -145,7 +149,7 @@ internal static partial class InputParser
         return size <= long.MaxValue;
     }
 
-    /// <summary>True or false, yes or no, on or off, 1 or 0.</summary>
+    /// <summary>Parses true/false, yes/no, on/off or 1/0, ignoring case.</summary>
     public static bool TryParseBool(string text, out bool isOn)
     {
         string normalized = text.Trim().ToLowerInvariant();
@@ -154,8 +158,8 @@ internal static partial class InputParser
     }
 
     /// <summary>
-    /// A path. What exists is taken literally. Anything else must not have what is left over when no shell has read the text, or
-    /// a node would start with a new, empty directory.
+    /// Parses a path. An existing path is taken literally. Any other is rejected if it contains unexpanded shell syntax, such as
+    /// ~ or $HOME, because the node would otherwise start with a new, empty data directory.
     /// </summary>
     public static bool TryParsePath(string text, out string path, out string? hint)
     {
@@ -174,13 +178,13 @@ internal static partial class InputParser
         return path.Length > 0 && hint is null;
     }
 
-    /// <summary>Writes a path or another word so that a shell reads it unchanged.</summary>
+    /// <summary>Quotes a word for a POSIX shell, if necessary.</summary>
     public static string ShellQuote(string word) =>
         ShellSafeRegex().IsMatch(word) ? word : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
 
     /// <summary>
-    /// Removes what files of variables and tokens have around a value: white space, Windows line ends, a byte order mark,
-    /// quotation marks, and a comment. "#" starts a comment only between spaces, because a name may be "shop #1".
+    /// Strips what env files and token files leave around a value: whitespace, CRLF, a byte order mark, quotes and a trailing
+    /// comment. "#" starts a comment only when surrounded by whitespace, because "shop #1" is a valid name.
     /// </summary>
     public static string Unwrap(string text)
     {
@@ -192,7 +196,7 @@ internal static partial class InputParser
         .SelectMany(unit => unit.Names.Split(' ').Select(name => (name, unit.Unit)))
         .ToDictionary(StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>Names of units may be plural.</summary>
+    /// <summary>Looks up a unit, accepting plurals.</summary>
     private static double? FindUnit(Dictionary<string, double> units, string name) =>
         units.TryGetValue(name, out double unit) || units.TryGetValue(name.TrimEnd('s', 'S'), out unit) ? unit : null;
 
@@ -204,7 +208,7 @@ internal static partial class InputParser
         return end == text.Length ? (number, unit) : (text, "");
     }
 
-    /// <summary>Takes a number and its unit from a place in the text, and moves that place behind them.</summary>
+    /// <summary>Reads a number and its unit at <paramref name="position"/>, and advances the position past them.</summary>
     private static (string Number, string Unit) Split(string text, ref int position)
     {
         Match match = NumberAndUnitRegex().Match(text, position);
@@ -250,7 +254,7 @@ internal static partial class InputParser
     private static string CommaHint(string number, string unit) =>
         $"it has a comma, so write {number.Replace(',', '.')}{unit}";
 
-    // In quotation marks, or followed by a comment, or both.
+    // A value that is quoted, followed by a comment, or both.
     [GeneratedRegex(
         """
         ^(?:(?<mark>["'])(?<value>.*?)\k<mark>(?:\s+\#(?:\s.*)?)?|(?<value>.+?)(?<=\S)\s+\#(?:\s.*)?)$
@@ -259,7 +263,7 @@ internal static partial class InputParser
         RegexTimeoutMs)]
     private static partial Regex WrappedRegex();
 
-    // A space may separate the unit, and groups of three digits. An E is a unit unless digits follow.
+    // Spaces may precede the unit and separate groups of three digits. "E" is a unit (exa) unless digits follow it.
     [GeneratedRegex(
         @"\G\s*(?<number>\.?\d[\d.,_'’]*(?:[ \u00A0\u2009\u202F]\d{3}(?!\d))*(?:[eE]\+?\d+)?)\s*(?<unit>%|\p{L}*)\s*",
         RegexOptions.ExplicitCapture,

@@ -2,8 +2,9 @@ using JobNode.Jobs;
 
 namespace JobNode.Settings;
 
-/// <summary>The settings of <c>jobnode serve</c>, already checked. Its help describes them; null stands for the default that is
-/// named there.</summary>
+/// <summary>
+/// The validated settings of <c>jobnode serve</c>. Its help text documents each one, including the default that null stands for.
+/// </summary>
 internal sealed record NodeOptions
 {
     /// <summary>Directory for the node's identity, log and snapshots; created if missing.</summary>
@@ -13,7 +14,7 @@ internal sealed record NodeOptions
     public HostPort ClusterListen { get; init; } = new("127.0.0.1", HostPort.DefaultClusterPort);
     public HostPort? Advertise { get; init; }
 
-    /// <summary>With or without this node's own address; empty for a cluster of one.</summary>
+    /// <summary>May include this node's own address. Empty for a single-node cluster.</summary>
     public IReadOnlyList<HostPort> Peers { get; init; } = [];
 
     public int? BootstrapExpect { get; init; }
@@ -24,13 +25,13 @@ internal sealed record NodeOptions
     public string? Isa { get; init; }
     public bool LogJson { get; init; }
 
-    /// <summary>From 0 to 1.</summary>
+    /// <summary>The fraction of work that is spot-checked, from 0 to 1.</summary>
     public double VerifyShare { get; init; } = 0.001;
 
-    /// <summary>Null for plain HTTP/2 between nodes.</summary>
+    /// <summary>Null for cleartext HTTP/2 between nodes.</summary>
     public TlsFiles? ClusterTls { get; init; }
 
-    /// <summary>Null for plain HTTP.</summary>
+    /// <summary>Null for cleartext HTTP.</summary>
     public TlsFiles? ApiTls { get; init; }
 
     public bool ApiAlsoPlain { get; init; }
@@ -49,26 +50,28 @@ internal sealed record NodeOptions
     public TimeSpan DrainTarget { get; init; } = TimeSpan.FromMinutes(10);
     public TimeSpan Retention { get; init; } = TimeSpan.FromDays(1);
 
-    /// <summary>Zero for ever.</summary>
+    /// <summary>Zero retains unpulled results forever.</summary>
     public TimeSpan RetentionUnpulled { get; init; }
 
-    /// <summary>A client that stalls for this long, while it sends a request or reads its answers, is disconnected. Only tests
-    /// change this, and what follows.</summary>
+    /// <summary>
+    /// Disconnects a client that stalls this long while sending a request or reading the response. This setting and the ones
+    /// below are overridden only by tests.
+    /// </summary>
     public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>How many bytes of answers may wait for a client that still sends: those to 700,000 jobs.</summary>
+    /// <summary>The response data buffered for a client that is still sending its request. Enough for 700,000 jobs.</summary>
     public int MaxResponseBufferBytes { get; init; } = 32 << 20;
 
-    /// <summary>Log entries after which the node writes a snapshot, however small they are.</summary>
+    /// <summary>Triggers a snapshot after this many log entries, regardless of their size.</summary>
     public int EntriesPerSnapshot { get; init; } = 200_000;
 
     public long JournalSegmentBytes { get; init; } = 64 << 20;
 }
 
-/// <summary>Paths of PEM files.</summary>
+/// <summary>The paths of the CA, certificate and key files.</summary>
 internal sealed record TlsFiles(string? Ca, string Certificate, string Key)
 {
-    /// <summary>What a certificate may be used for, as its identifier in X.509.</summary>
+    /// <summary>An X.509 extended key usage OID.</summary>
     public const string ServerAuthOid = "1.3.6.1.5.5.7.3.1";
 
     /// <inheritdoc cref="ServerAuthOid"/>

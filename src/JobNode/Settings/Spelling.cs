@@ -1,20 +1,20 @@
 namespace JobNode.Settings;
 
-/// <summary>Compares names of fields, parameters and variables as people remember them.</summary>
+/// <summary>Fuzzy matching of field, parameter and variable names.</summary>
 internal static class Spelling
 {
-    /// <summary>Case, hyphens and underscores do not matter.</summary>
+    /// <summary>Normalizes a name by removing hyphens and underscores and lowercasing it.</summary>
     public static string Canonical(string name) =>
         name.Replace("-", "", StringComparison.Ordinal).Replace("_", "", StringComparison.Ordinal).ToLowerInvariant();
 
-    /// <summary>Returns the name that was probably meant, or null.</summary>
+    /// <summary>Returns the closest name for a "did you mean" hint, or null if none is close enough.</summary>
     public static string? FindNearest(string input, IEnumerable<string> names)
     {
         string canonical = Canonical(input);
         return names
             .Select(name => (Name: name, Canonical: Canonical(name), MaxDistance: Math.Max(1, name.Length / 3)))
 
-            // Each letter more or less is a slip, and a table for a very long text would fill the memory.
+            // The length difference is a lower bound on the distance. Checking it first avoids a huge matrix for long input.
             .Where(name => Math.Abs(canonical.Length - name.Canonical.Length) <= name.MaxDistance)
             .Select(name => (name.Name, name.MaxDistance, Distance: EditDistance(canonical, name.Canonical)))
             .Where(name => name.Distance <= name.MaxDistance)
@@ -23,7 +23,7 @@ internal static class Spelling
             .FirstOrDefault();
     }
 
-    /// <summary>How many letters were added, left out, replaced or swapped (Damerau, 1964).</summary>
+    /// <summary>Counts insertions, deletions, substitutions and adjacent transpositions (Damerau, 1964).</summary>
     private static int EditDistance(string a, string b)
     {
         int[,] distance = new int[a.Length + 1, b.Length + 1];

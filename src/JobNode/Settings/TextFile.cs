@@ -2,13 +2,13 @@ using System.Text;
 
 namespace JobNode.Settings;
 
-/// <summary>Reads small text files, whichever editor and system saved them.</summary>
+/// <summary>Reads small text files and detects their encoding.</summary>
 internal static class TextFile
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
-    /// <param name="path">The path; - is standard input.</param>
-    /// <exception cref="IOException">It cannot be read; the message says what to do.</exception>
+    /// <param name="path">The file path, or "-" for standard input.</param>
+    /// <exception cref="IOException">The file cannot be read. The message names the remedy.</exception>
     public static string Read(string path) => Decode(ReadBytes(path));
 
     /// <inheritdoc cref="Read"/>
@@ -32,7 +32,10 @@ internal static class TextFile
         }
     }
 
-    /// <summary>Reads UTF-16 if there is a byte order mark or a zero, otherwise UTF-8, or Latin-1 if that fails.</summary>
+    /// <summary>
+    /// Decodes as UTF-16 if the first two bytes are its byte order mark or include one NUL; otherwise as UTF-8, falling back to
+    /// Latin-1.
+    /// </summary>
     public static string Decode(byte[] bytes)
     {
         Encoding encoding = bytes switch

@@ -5,8 +5,8 @@ using System.Text.RegularExpressions;
 namespace JobNode.Settings;
 
 /// <summary>
-/// A file of tokens, one per line: <c>TOKEN [SCOPE,SCOPE] [name]</c>. In a file with scopes, the line <c>* SCOPE,SCOPE</c> says
-/// what callers without a token may do.
+/// A file of bearer tokens, one per line: <c>TOKEN [SCOPE,SCOPE] [name]</c>. In a file with scopes, the line <c>* SCOPE,SCOPE</c>
+/// grants scopes to anonymous callers.
 /// </summary>
 internal sealed partial class TokenFile
 {
@@ -17,7 +17,7 @@ internal sealed partial class TokenFile
     private readonly List<Token> _tokens = [];
     private readonly Token? _anonymous;
 
-    /// <exception cref="IOException">The file is invalid. The message names the line, but never shows a token.</exception>
+    /// <exception cref="IOException">The file is invalid. The message names the line but never includes a token.</exception>
     public TokenFile(string path, bool hasScopes)
     {
         string[] lines = TextFile.Read(path).ReplaceLineEndings("\n").Split('\n');
@@ -33,7 +33,7 @@ internal sealed partial class TokenFile
             string token = line.Groups["token"].Value;
             if (token == Anonymous && !hasScopes)
             {
-                // Clients read the nodes' file, too, and need a token from it.
+                // Clients may read the server's token file, and need a real token from it.
                 continue;
             }
 
@@ -79,14 +79,17 @@ internal sealed partial class TokenFile
 
     public IEnumerable<string> All => _tokens.Select(token => Encoding.ASCII.GetString(token.Secret));
 
-    /// <summary>Reads a token outside of a file. Returns null if it cannot be sent. That of a proxy may be longer.</summary>
+    /// <summary>
+    /// Parses a standalone token, or returns null if it is not a valid bearer token. The length is not limited, because a proxy's
+    /// token may be longer than ours.
+    /// </summary>
     public static string? ParseToken(string text)
     {
         string token = LineRegex().Match(InputParser.Unwrap(text)).Groups["token"].Value;
         return IsToken(token) ? token : null;
     }
 
-    /// <summary>Returns null if the token is not in the file. An empty one stands for a caller without a token.</summary>
+    /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
     public Token? Find(string presented)
     {
         if (presented.Length == 0)
@@ -96,7 +99,7 @@ internal sealed partial class TokenFile
 
         byte[] secret = Encoding.UTF8.GetBytes(presented);
         Token? found = null;
-        // Always compares all tokens, so that the time taken reveals nothing.
+        // Compare against every token, to avoid a timing side channel.
         foreach (Token token in _tokens)
         {
             found = CryptographicOperations.FixedTimeEquals(token.Secret, secret) ? token : found;
@@ -105,11 +108,11 @@ internal sealed partial class TokenFile
         return found;
     }
 
-    // The characters of RFC 6750, section 2.1.
+    // The b64token character set of RFC 6750, section 2.1.
     private static bool IsToken(string text) => text.Length > 0
         && text.All(static c => char.IsAsciiLetterOrDigit(c) || "-._~+/=".Contains(c, StringComparison.Ordinal));
 
-    // Spaces may surround the commas between scopes. The name begins with the first word that no comma joins to them.
+    // Commas between scopes may be surrounded by spaces. The name starts at the first word that is not joined by a comma.
     [GeneratedRegex(
         """
         ^(?:(?:authorization:\s*)?bearer\s+)?["']?(?<token>[^\s"']+)["']?(?!\S)
@@ -119,7 +122,7 @@ internal sealed partial class TokenFile
         InputParser.RegexTimeoutMs)]
     private static partial Regex LineRegex();
 
-    /// <summary>One line of the file. If it has no name, the token itself serves as one, but never in the log.</summary>
+    /// <summary>One entry of the file. An unnamed token uses its secret as Name, so logs must use LogName instead.</summary>
     public sealed record Token(byte[] Secret, string[] Scopes, string Name, string LogName)
     {
         public bool HasScope(string scope) => Scopes.Contains(scope) || Scopes.Contains("admin");

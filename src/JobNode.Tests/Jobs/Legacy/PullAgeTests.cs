@@ -3,7 +3,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs.Legacy;
 
-/// <summary>A node of version 0.8.2 sends one command for a pull, and returns its outcome to the client.</summary>
+/// <summary>A 0.8.2 node proposes a single command per pull and returns its outcome to the client.</summary>
 public sealed class PullAgeTests
 {
     private readonly JobStateMachine _machine = new();

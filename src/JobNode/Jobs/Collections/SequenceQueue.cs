@@ -3,17 +3,17 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Collections;
 
 /// <summary>
-/// A queue with permanent numbers for its places: each new item gets the next number, and removed items leave gaps. So a
-/// snapshot can store the order as a number in each record, and a reader's position stays valid when items are removed.
-/// Items can carry the state of their job; a search for one state skips the chunks without it. Completed jobs that a client holds
-/// under a lease are in the state <see cref="Hidden"/>.
+/// A queue of table slots with stable sequence numbers: each item gets the next number, and removals leave gaps. A snapshot can
+/// therefore store the order as one number per record, and cursors survive removals. Items can be tagged with a job state; a scan
+/// for one state skips chunks that do not contain it.
 /// </summary>
 /// <remarks>
-/// Needs 4 bytes per item, in chunks of 256, of which empty ones are dropped. The directory of chunks spans the oldest to the
-/// newest item, so an old item costs another 16 bytes for every 256 items that came after it.
+/// Uses 4 bytes per item, in chunks of 256. Empty chunks are released, but the chunk directory spans the oldest to the newest
+/// item, so a long-lived item costs another 16 bytes per 256 items appended after it.
 /// </remarks>
 internal sealed class SequenceQueue
 {
+    /// <summary>Tags leased results and paused jobs, so that scans can skip them.</summary>
     public const JobState Hidden = JobState.Cancelled + 1;
 
     private const int ChunkShift = 8;
@@ -22,39 +22,41 @@ internal sealed class SequenceQueue
     private const int StateShift = 28;
     private const int CountBits = 10;
 
-    /// <summary>If a restored queue spans more, the snapshot must be damaged: that would be 25 billion jobs.</summary>
+    /// <summary>Sanity limit on the span of a restored queue (about 25 billion jobs). Anything larger is corrupt.</summary>
     private const ulong MaxRestoredChunks = 100_000_000;
 
-    /// <summary>Indexed by chunk number minus <see cref="_directoryBase"/>. Chunks contain slots plus 1, with the state in the
-    /// highest bits, or 0 for gaps.</summary>
+    /// <summary>
+    /// The chunk directory, indexed by chunk number minus <see cref="_directoryBase"/>. Each element of a chunk is (state
+    /// &lt;&lt; StateShift) + slot + 1, or 0 for a gap.
+    /// </summary>
     private int[]?[] _chunks = new int[MinDirectorySize][];
 
-    /// <summary>How many items a chunk has in each state, <see cref="CountBits"/> each.</summary>
+    /// <summary>Per-chunk item counts, packed as <see cref="CountBits"/> bits per state.</summary>
     private ulong[] _counts = new ulong[MinDirectorySize];
     private ulong _directoryBase;
     private int[]? _spare;
 
     /// <summary>
-    /// All items are at or after the first and before the second hint. This makes taking items from either end O(1).
+    /// Invariant: _firstHint &lt;= sequence &lt; _endHint for every item. This makes dequeuing from either end amortized O(1).
     /// </summary>
     private ulong _firstHint;
     private ulong _endHint;
 
     public int Count { get; private set; }
 
-    /// <summary>How many places and chunks all searches have looked at, for tests.</summary>
+    /// <summary>The total number of items and chunks visited by scans. Used by tests.</summary>
     public long ScanSteps { get; private set; }
 
-    /// <summary>The place for the next item. Part of the replicated state.</summary>
+    /// <summary>The sequence number of the next item. Part of the replicated state.</summary>
     public ulong Next { get; private set; }
 
-    /// <summary>The place of the first item, or <see cref="Next"/> if the queue is empty.</summary>
+    /// <summary>The sequence number of the first item, or <see cref="Next"/> if the queue is empty.</summary>
     public ulong First => TryNext(0, out ulong sequence, out _) ? sequence : Next;
 
-    /// <summary>The place after the last item, or <see cref="Next"/> if the queue is empty.</summary>
+    /// <summary>One past the sequence number of the last item, or <see cref="Next"/> if the queue is empty.</summary>
     public ulong End => TryPrevious(ulong.MaxValue, out ulong sequence, out _) ? sequence + 1 : Next;
 
-    /// <summary>Prepares an empty queue for <see cref="Restore"/>, with places from first to next.</summary>
+    /// <summary>Prepares a new queue to <see cref="Restore"/> items in the range [first, next).</summary>
     public void BeginRestore(ulong first, ulong next)
     {
         Invariant.That(Count == 0 && Next == 0, "only a new queue is restored");
@@ -65,7 +67,9 @@ internal sealed class SequenceQueue
         Next = next;
     }
 
-    /// <summary>Restores an item from a snapshot. Returns false if its place is outside the queue or taken.</summary>
+    /// <summary>
+    /// Restores an item from a snapshot. Returns false if its sequence number is out of range or already in use.
+    /// </summary>
     public bool Restore(ulong sequence, int slot)
     {
         ulong chunk = sequence >> ChunkShift;
@@ -77,12 +81,12 @@ internal sealed class SequenceQueue
             return false;
         }
 
-        // Items are restored in any order, so empty chunks at the front may still be needed.
+        // Items are restored in arbitrary order, so leading empty chunks may still be needed.
         Put(sequence, slot, mayDropFront: false);
         return true;
     }
 
-    /// <summary>Appends an item and returns its place.</summary>
+    /// <summary>Appends an item and returns its sequence number.</summary>
     public ulong Append(int slot)
     {
         Invariant.That(slot >= 0, "a queued slot exists");
@@ -92,7 +96,7 @@ internal sealed class SequenceQueue
         return sequence;
     }
 
-    /// <summary>Removes an item, which must be at this place.</summary>
+    /// <summary>Removes an item, asserting that it has the given slot.</summary>
     public void Remove(ulong sequence, int slot)
     {
         Invariant.That(SlotAt(sequence) == slot, "a removed item is where its record says");
@@ -125,7 +129,7 @@ internal sealed class SequenceQueue
         item = SlotOf(item) + 1 + ((int)state << StateShift);
     }
 
-    /// <summary>Returns the slot of the item at this place, or -1.</summary>
+    /// <summary>Returns the slot of the item with this sequence number, or -1.</summary>
     public int SlotAt(ulong sequence)
     {
         ulong chunk = sequence >> ChunkShift;
@@ -138,17 +142,20 @@ internal sealed class SequenceQueue
         return slots is null ? -1 : SlotOf(slots[(int)sequence & (ChunkSlots - 1)]);
     }
 
-    /// <summary>Finds the first item at or after a place: any, or one in the given state. Passes over <see cref="Hidden"/> ones if
-    /// it should be free. Otherwise, they count as completed.</summary>
+    /// <summary>
+    /// Finds the first item at or after a sequence number, optionally filtered by state. <see cref="Hidden"/> items count as
+    /// completed unless <paramref name="skipHidden"/> is set.
+    /// </summary>
     public bool TryNext(ulong from, out ulong sequence, out int slot, JobState state = JobState.None, bool skipHidden = false) =>
         TryFind(isBackward: false, from, out sequence, out slot, state, skipHidden);
 
-    /// <summary>Finds the last item before a place.</summary>
+    /// <summary>Finds the last item before a sequence number.</summary>
     public bool TryPrevious(ulong before, out ulong sequence, out int slot) =>
         TryFind(isBackward: true, before, out sequence, out slot, JobState.None, skipHidden: false);
 
-    /// <summary>Finds the next item in either direction, like <see cref="TryNext"/> or <see cref="TryPrevious"/>, and moves the
-    /// place to where the search continues.</summary>
+    /// <summary>
+    /// Scans like <see cref="TryNext"/> or <see cref="TryPrevious"/>, and moves the cursor past the item found.
+    /// </summary>
     public bool TryStep(bool isBackward, ref ulong cursor, out int slot, JobState state, bool skipHidden = false)
     {
         bool isFound = TryFind(isBackward, cursor, out ulong sequence, out slot, state, skipHidden);
@@ -157,14 +164,14 @@ internal sealed class SequenceQueue
     }
 
     /// <summary>
-    /// There are no items from here on. A damaged snapshot may claim that the queue ends far later, and must not make us search
-    /// all the way.
+    /// Exclusive upper bound of the sequence numbers covered by the directory. It bounds scans when a corrupt snapshot claims a
+    /// far larger <see cref="Next"/>.
     /// </summary>
     private ulong DirectoryEnd => (_directoryBase + (ulong)_chunks.Length) << ChunkShift;
 
     private static JobState StateOf(int item) => (JobState)(item >> StateShift);
 
-    /// <summary>The bits of the counts of all states that a search is for.</summary>
+    /// <summary>Returns a mask that selects the packed counts of all matching states.</summary>
     private static ulong StateMask(JobState state, bool skipHidden)
     {
         ulong mask = state switch
@@ -221,7 +228,7 @@ internal sealed class SequenceQueue
         return slot >= 0;
     }
 
-    /// <summary>Returns null if the chunk has no such items.</summary>
+    /// <summary>Returns the chunk for a sequence number, or null if none of its items match the mask.</summary>
     private int[]? ChunkOf(ulong sequence, ulong mask)
     {
         ulong chunk = (sequence >> ChunkShift) - _directoryBase;
@@ -242,8 +249,9 @@ internal sealed class SequenceQueue
         Count++;
     }
 
-    /// <summary>Returns the chunk's index in the directory. Before the directory grows, empty chunks are dropped from its
-    /// front.</summary>
+    /// <summary>
+    /// Makes room for a chunk and returns its directory index. Prefers dropping leading empty chunks to growing.
+    /// </summary>
     private int EnsureCapacity(ulong chunk, bool mayDropFront)
     {
         if (mayDropFront && chunk - _directoryBase >= (ulong)_chunks.Length)

@@ -4,15 +4,15 @@ using JobNode.Membership;
 namespace JobNode.Jobs.Collections;
 
 /// <summary>
-/// A hash table from 128-bit keys to slots, with open addressing and linear probing (Knuth, TAOCP 3, 6.4, algorithm L, and
-/// algorithm R for deletion without tombstones). Needs 5 to 11 bytes per key.
+/// An open-addressing hash table from 128-bit keys to slots, with linear probing and tombstone-free deletion (Knuth, TAOCP vol.
+/// 3, section 6.4, Algorithms L and R). Uses 5 to 11 bytes per key.
 /// </summary>
 /// <remarks>
-/// Divided into partitions that grow and shrink separately, so that even with ten million keys, only a few thousand are
-/// rehashed at a time. An entry is a slot plus 1, and above it some bits of the hash. So almost every other key is recognized
-/// without reading it, which would be a cache miss.
+/// Partitions resize independently, so a resize rehashes only a few thousand keys even when the index holds ten million. Each
+/// entry packs slot + 1 with a tag taken from the hash. The tag rejects most mismatches without loading the key, which would be a
+/// cache miss.
 /// </remarks>
-/// <param name="keyAt">Looks up the key of a slot, so that the index does not need to store keys.</param>
+/// <param name="keyAt">Returns the key stored in a slot. The index does not store keys itself.</param>
 internal sealed class SlotIndex(Func<int, UInt128> keyAt)
 {
     private const int PartitionBits = 12;
@@ -23,7 +23,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
     private readonly uint[]?[] _partitions = new uint[1 << PartitionBits][];
     private readonly int[] _counts = new int[1 << PartitionBits];
 
-    /// <summary>Number of places for entries, of four bytes each.</summary>
+    /// <summary>The total number of buckets, at four bytes each.</summary>
     public int Capacity => _partitions.Sum(table => table?.Length ?? 0);
 
     /// <summary>Returns the key's slot, or -1.</summary>
@@ -34,10 +34,10 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         return table is null ? -1 : SlotOf(table[Probe(table, hash, key)]);
     }
 
-    /// <summary>Adds the keys of a new table, whose slots are all in use.</summary>
+    /// <summary>Bulk-loads the index from a new table in which slots [0, slots) are all occupied.</summary>
     public void Build(int slots)
     {
-        // In the order of the hashes, one partition after the other is in the cache. That is many times faster.
+        // Inserting in hash order keeps one partition at a time in the CPU cache, which is many times faster.
         const int ChunkSize = 1 << 20;
         uint capacity = BitOperations.RoundUpToPowerOf2((uint)(slots / _partitions.Length / 3 * 4));
         for (int partition = 0; capacity > MinPartitionCapacity && partition < _partitions.Length; partition++)
@@ -62,7 +62,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         }
     }
 
-    /// <summary>Adds a new key, which the slot already contains.</summary>
+    /// <summary>Adds a new key. The slot must already contain it.</summary>
     public void Add(UInt128 key, int slot) => Add(StateHash.HashKey(key), slot);
 
     private void Add(ulong hash, int slot)
@@ -87,7 +87,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         _counts[partition]++;
     }
 
-    /// <summary>Removes a key. Call this while the slot still contains it.</summary>
+    /// <summary>Removes a key. Must be called before the slot is cleared.</summary>
     public void Remove(UInt128 key)
     {
         ulong hash = StateHash.HashKey(key);
@@ -105,7 +105,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         }
     }
 
-    /// <summary>Algorithm R: moves later entries of the run back, unless that would put them before their home.</summary>
+    /// <summary>Backward-shift deletion (Algorithm R). An entry is never moved before its home bucket.</summary>
     private void CloseHole(uint[] table, int hole)
     {
         int mask = table.Length - 1;
@@ -149,7 +149,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
         return resized;
     }
 
-    /// <summary>Returns the place of the key, or the free place where it belongs.</summary>
+    /// <summary>Returns the bucket that holds the key, or the empty bucket where it would be inserted.</summary>
     private int Probe(uint[] table, ulong hash, UInt128 key)
     {
         int mask = table.Length - 1;
@@ -166,7 +166,7 @@ internal sealed class SlotIndex(Func<int, UInt128> keyAt)
 
     private static bool HasTag(uint entry, ulong hash) => ((entry ^ (uint)hash) & ~SlotMask) == 0;
 
-    // From the top, a hash consists of the partition, the home in it, and the tag of the entry.
+    // Hash layout, from the high bits down: partition, home bucket, tag.
     private static int PartitionOf(ulong hash) => (int)(hash >> (64 - PartitionBits));
 
     private static int HomeOf(ulong hash) => (int)(hash >> 32);

@@ -3,25 +3,25 @@ using System.Runtime.CompilerServices;
 
 namespace JobNode.Jobs.Collections;
 
-/// <summary>An item of a <see cref="Table{T}"/>. Its key is never zero.</summary>
+/// <summary>An item of a <see cref="Table{T}"/>. The key must be nonzero; zero marks a free slot.</summary>
 internal interface ITableItem
 {
     UInt128 Key { get; }
 
-    /// <summary>Its part of the state's digest.</summary>
+    /// <summary>The item's contribution to the state digest.</summary>
     UInt128 Hash();
 }
 
 /// <summary>
-/// A table of structs that can be found by slot and by key, and the sum of their hashes. They are stored in fixed-size chunks,
-/// without an object per item. Freezing copies only the list of chunks; a chunk is cloned before its first change after that. A
-/// chunk without items takes no memory.
+/// A copy-on-write table of structs, addressable by slot and by key, that maintains the sum of its items' hashes. Items are
+/// stored inline in fixed-size chunks, and empty chunks take no memory. Freezing copies only the chunk list; a frozen chunk is
+/// cloned on its next write.
 /// </summary>
 /// <remarks>
-/// Freed slots are cleared, so that readers of a frozen copy can recognize them. Chunks are large objects, because the garbage
-/// collector would copy small ones twice, and let other garbage grow in proportion. This way, the heap for ten million jobs is
-/// hardly larger than the jobs themselves. Pinned ones would not be copied either, but their memory would never be returned to
-/// the system.
+/// Freed slots are zeroed so that readers of a frozen view can skip them. Chunks are sized for the large object heap: the GC
+/// would copy smaller ones twice while promoting them, and would let other garbage grow in proportion. As a result, the heap for
+/// ten million jobs is barely larger than the jobs themselves. The pinned object heap also avoids the copies, but never returns
+/// memory to the OS.
 /// </remarks>
 internal sealed class Table<T>
     where T : struct, ITableItem
@@ -31,7 +31,7 @@ internal sealed class Table<T>
 
     private static readonly int _shift = BitOperations.Log2((uint)(LargeObjectBytes / Unsafe.SizeOf<T>())) + 1;
 
-    /// <summary>Stands for all chunks without items. As its generation is never the current one, it is not changed.</summary>
+    /// <summary>Shared by all empty chunks. It is never written, because its generation is never the current one.</summary>
     private static readonly T[] _empty = new T[ChunkSlots];
 
     private readonly SlotIndex _index;
@@ -41,7 +41,7 @@ internal sealed class Table<T>
     private int[] _chunkCounts = [];
     private ulong _generation = 1;
 
-    /// <summary>A bit for each slot that is in use.</summary>
+    /// <summary>Bitmap of occupied slots.</summary>
     private ulong[] _usedBits = [];
 
     public Table() => _index = new SlotIndex(slot => this[slot].Key);
@@ -50,13 +50,13 @@ internal sealed class Table<T>
 
     public int Count { get; private set; }
 
-    /// <summary>All slots ever used are below this number. Free ones hold the default value.</summary>
+    /// <summary>High-water mark: every slot ever used is below this number. Free slots hold the default value.</summary>
     public int SlotCount { get; private set; }
 
-    /// <summary>Memory that the next items take first: free slots in chunks with items.</summary>
+    /// <summary>The size of the free slots in non-empty chunks, which are reused before the table allocates.</summary>
     public long FreeBytes => ((_chunkCounts.LongCount(count => count > 0) * ChunkSlots) - Count) * Unsafe.SizeOf<T>();
 
-    /// <summary>Number of places in the index, of four bytes each.</summary>
+    /// <summary>The number of buckets in the index, at four bytes each.</summary>
     public int IndexCapacity => _index.Capacity;
 
     public UInt128 Digest { get; private set; }
@@ -68,9 +68,10 @@ internal sealed class Table<T>
     /// <summary>Returns the item's slot, or -1.</summary>
     public int Find(UInt128 key) => Count == 0 ? -1 : _index.Find(key);
 
-    /// <summary>Finds an item like <see cref="Find"/>, but looks first beside the slot found last: after it if the step is 1, or
-    /// before it if that is -1. Items that belong together mostly have the same order in their tables, and then this avoids a
-    /// cache miss.</summary>
+    /// <summary>
+    /// Like <see cref="Find"/>, but first tries slot + step, where slot is the previous hit and step is 1 or -1. Related items
+    /// usually have the same order in their tables, so this tends to avoid a cache miss.
+    /// </summary>
     public int FindAdjacent(int slot, int step, UInt128 key) =>
         (uint)(slot + step) < (uint)SlotCount && this[slot + step].Key == key ? slot + step : Find(key);
 
@@ -81,7 +82,7 @@ internal sealed class Table<T>
         return slot;
     }
 
-    /// <summary>Adds an item to a new table. It cannot be found before <see cref="BuildIndex"/>.</summary>
+    /// <summary>Adds an item without indexing it. Lookups by key miss it until <see cref="BuildIndex"/> is called.</summary>
     public int Restore(in T item)
     {
         Invariant.That(item.Key != UInt128.Zero, "a key is not zero");
@@ -142,7 +143,7 @@ internal sealed class Table<T>
         }
     }
 
-    /// <summary>Returns a copy that never changes. Takes time proportional to the number of chunks.</summary>
+    /// <summary>Returns an immutable view in O(chunks) time.</summary>
     public FrozenChunks<T> Freeze()
     {
         int used = (SlotCount + ChunkSlots - 1) >> _shift;
@@ -161,7 +162,9 @@ internal sealed class Table<T>
         return sum;
     }
 
-    /// <summary>A writable reference to an item, valid until the next <see cref="Freeze"/>.</summary>
+    /// <summary>
+    /// Returns a writable reference, cloning the chunk if it is shared. Valid until the next <see cref="Freeze"/>.
+    /// </summary>
     private ref T GetWritable(int slot)
     {
         Invariant.That((uint)slot < (uint)SlotCount, "a changed slot exists");
@@ -199,11 +202,11 @@ internal sealed class Table<T>
     }
 }
 
-/// <summary>The result of <see cref="Table{T}.Freeze"/>. Any thread may read it.</summary>
+/// <summary>An immutable view created by <see cref="Table{T}.Freeze"/>. Safe to read from any thread.</summary>
 internal readonly struct FrozenChunks<T>(T[][] chunks, int slotCount)
     where T : struct, ITableItem
 {
-    /// <summary>Number of slots. Free ones hold the default value.</summary>
+    /// <summary>The number of slots, including free ones, which hold the default value.</summary>
     public int SlotCount => slotCount;
 
     public ref readonly T this[int slot] => ref Table<T>.At(chunks, slot);

@@ -1,11 +1,11 @@
-// Needed for jobs and pulls that versions 0.1 to 0.5 have stored.
+// Compatibility with jobs and pulls stored by versions 0.1 to 0.5.
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;
 
 /// <summary>
-/// Earlier versions stored keys and the names of batches in other forms. A call has them all, and the leader chooses the one
-/// that is known, so that the log needs only one.
+/// Older versions derived idempotency keys and batch keys differently. A request carries every form, and the leader picks the one
+/// that exists in the state, so only one is logged.
 /// </summary>
 internal static class LegacyKeys
 {
@@ -13,7 +13,7 @@ internal static class LegacyKeys
         (command.Enqueue ?? command.EnqueueWithProof)?.OldKeys.Count > 0
         || ((command.Pull ?? command.Lease?.Pull) is { } pull && pull.OldKeys.Count + pull.OldBatchKeys.Count > 0);
 
-    /// <summary>Lets a repeated call find the job or the pull that it means.</summary>
+    /// <summary>Picks the key form under which a retried request's job or pull was stored.</summary>
     public static void ResolveKey(JobTables tables, Command command)
     {
         if ((command.Enqueue ?? command.EnqueueWithProof) is { } job)
@@ -28,7 +28,7 @@ internal static class LegacyKeys
         }
     }
 
-    /// <summary>Lets a command find what it means, before it is in the log.</summary>
+    /// <summary>Resolves the idempotency key and the batch key of a command before it is appended to the log.</summary>
     public static void Resolve(JobTables tables, Command command)
     {
         if (HasAny(command))
@@ -38,7 +38,7 @@ internal static class LegacyKeys
         }
     }
 
-    /// <summary>All keys that the batch of a pull may have.</summary>
+    /// <summary>Returns every form of a pull's batch key.</summary>
     public static UInt128[] BatchKeysOf(Pull pull) => pull.OldBatchKeys.Count == 0
         ? [pull.BatchKey.ToUInt128()]
         : [.. pull.OldBatchKeys.Prepend(pull.BatchKey).Select(batch => batch.ToUInt128())];
@@ -47,7 +47,7 @@ internal static class LegacyKeys
     {
         if (pull is not null)
         {
-            // The results of a batch under its old name come first.
+            // Drain the results stored under a legacy key first.
             pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(batch => tables.HasResults(batch.ToUInt128()), pull.BatchKey);
             pull.OldBatchKeys.Clear();
         }

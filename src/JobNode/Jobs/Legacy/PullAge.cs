@@ -1,15 +1,15 @@
-// Needed for pulls at nodes of versions up to 0.9, during an upgrade.
+// Compatibility with pulls served by versions up to 0.9 during a rolling upgrade.
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;
 
 /// <summary>
-/// These versions leave it to the leader whether a call may pass the empty answer of its key: it may if it is younger than that
-/// answer. This is unsafe if a delay is not counted, but without it, their clients could not poll with one key.
+/// These versions let the leader decide whether a request may pass its key's fence (an earlier empty pull): it may if it started
+/// after that pull. This is unsafe if some delay goes unmeasured, but their clients could not otherwise poll with a single key.
 /// </summary>
 internal static class PullAge
 {
-    /// <summary>Counts a delay on the way to the log.</summary>
+    /// <summary>Adds time spent on the way to the log to the request's age.</summary>
     public static void AddDelay(Command command, TimeSpan delay)
     {
         if (command.Pull is { HasOpenMs: true } pull)
@@ -18,8 +18,8 @@ internal static class PullAge
         }
     }
 
-    /// <summary>Lets a younger call pass the empty answer of its key.</summary>
-    /// <returns>False if the call is older.</returns>
+    /// <summary>Lets a request pass its key's fence if it started after the empty pull.</summary>
+    /// <returns>False if the request predates the fence.</returns>
     public static bool TryPassFence(Command command, in PullRecord existing, long nowMs)
     {
         if (command.Pull is not { HasOpenMs: true } pull || existing.EmptyPullId == 0)
@@ -31,7 +31,6 @@ internal static class PullAge
         return pull.OpenMs <= nowMs - existing.TimeMs;
     }
 
-    /// <summary>A leader of these versions lets the key of an expired lease take other results only if the call has an
-    /// age.</summary>
+    /// <summary>Sets an age, without which a legacy leader does not let the key of an expired lease take new results.</summary>
     public static void Initialize(Lease lease) => lease.Pull.OpenMs = 0;
 }
