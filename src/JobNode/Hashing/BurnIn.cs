@@ -135,7 +135,7 @@ internal static partial class BurnIn
         ulong[] mask = new ulong[MaskWords];
         return GetAffinity(0, MaskWords * sizeof(ulong), mask) == 0
             ? Enumerable.Range(0, MaskWords * WordBits).Where(core => (mask[core / WordBits] >> (core % WordBits) & 1) != 0)
-            : throw new IOException($"cannot find out which cores there are: {Marshal.GetLastPInvokeErrorMessage()}");
+            : throw new IOException($"cannot read the CPU affinity mask: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
     /// <summary>Pins the calling thread to a core. Returns 0 on success, otherwise errno.</summary>

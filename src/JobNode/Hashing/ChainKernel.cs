@@ -43,7 +43,8 @@ internal sealed class ChainKernel
         // Kernels wider than the best path's would be slower on this machine.
         _plan = new([.. paths.SelectMany(path => path.Kernels).Where(kernel => kernel.Lanes <= Best.Lanes)]);
         _fault = fault;
-        MessagePlan = new(KernelCalibration.SelectFastest(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
+        MessagePlan = new(
+            KernelCalibration.SelectFastest(paths.SelectMany(path => path.MessageKernels).Append(MessageKernel.Single)));
     }
 
     /// <summary>The usable paths, simplest first.</summary>
@@ -98,7 +99,7 @@ internal sealed class ChainKernel
             ? new ChainKernel(usable, warnings, fault)
             : throw new PlatformNotSupportedException(
                 $"This machine cannot use {(forcedPath is null ? "any hash kernel" : $"the hash kernel {forcedPath}")}: "
-                + (warnings.Count > 0 ? string.Join("; ", warnings) : "the processor does not support it") + ".");
+                + (warnings.Count > 0 ? string.Join("; ", warnings) : "the CPU does not support it") + ".");
     }
 
     private static unsafe List<KernelPath> FindPaths(List<string> warnings)

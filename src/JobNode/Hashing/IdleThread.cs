@@ -45,7 +45,8 @@ internal sealed unsafe partial class IdleThread : IDisposable
     /// Whether the work is too short to justify two context switches. The caller must also have been idle for at least as long,
     /// which caps inline hashing at a 50% duty cycle even with thousands of short jobs in a row.
     /// </summary>
-    public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) => expected <= MaxInlineDuration && expected <= idleTime;
+    public static bool ShouldRunInline(TimeSpan expected, TimeSpan idleTime) =>
+        expected <= MaxInlineDuration && expected <= idleTime;
 
     /// <summary>Runs a kernel, inline if its expected duration is short, and blocks until it returns.</summary>
     public void Run(KernelCall call, TimeSpan expected)

@@ -83,9 +83,9 @@ internal sealed record TimeLock(
         }
 
         return parsed is not { Format: FormatName, Function: FunctionName }
-            ? throw new InvalidDataException("this is not a lock, or only a part of one, or one for a later version of jobnode.")
+            ? throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.")
             : parsed.IsIntact() ? parsed
-            : throw new InvalidDataException("this lock is damaged, because its sum differs. Use another copy.");
+            : throw new InvalidDataException("this lock is corrupt: its checksum does not match. Use another copy.");
     }
 
     public string ToJson() => JsonSerializer.Serialize(this, LockJson.Default.TimeLock);
@@ -106,7 +106,7 @@ internal sealed record TimeLock(
         byte[] ciphertext = Convert.FromHexString(Sealed);
         return TagOf(end, context, ciphertext) == Tag
             ? XorKeystream(ciphertext, end, context)
-            : throw new InvalidDataException("the secret in this lock was changed after it was made. Try another copy.");
+            : throw new InvalidDataException("the secret in this lock was changed after it was created. Try another copy.");
     }
 
     private bool IsIntact()

@@ -49,8 +49,8 @@ internal sealed class UnlockState(TimeLock timeLock)
         if (!isValid && IsRetrying)
         {
             throw new InvalidDataException(
-                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. Either somebody changed this lock, or a "
-                + "machine miscalculated when it was made. Try another copy.");
+                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. Either this lock was tampered with, or it "
+                + "was created on faulty hardware. Try another copy.");
         }
 
         if (isValid && _chain == timeLock.Chains)

@@ -27,8 +27,8 @@ static void wait_for(sem_t *event) {
     }
 }
 
-static void *repeat(void *own) {
-    struct idle *idle = own;
+static void *thread_main(void *arg) {
+    struct idle *idle = arg;
 
     // Block all signals, so that process-directed ones go to a thread that is not starved.
     sigset_t all;
@@ -58,7 +58,7 @@ struct idle *jobnode_idle_start(int *error) {
 
     sem_init(&idle->begin, 0, 0);
     sem_init(&idle->end, 0, 0);
-    *error = pthread_create(&idle->thread, NULL, repeat, idle);
+    *error = pthread_create(&idle->thread, NULL, thread_main, idle);
     if (*error != 0) {
         free(idle);
         return NULL;

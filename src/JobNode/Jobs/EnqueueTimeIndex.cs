@@ -44,7 +44,7 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
     public void Remove(int slot)
     {
         int block = FindBlock(TimeOf(slot));
-        Invariant.That(_blocks[block].Slots.Remove(slot), "a removed job is where its time says");
+        Invariant.That(_blocks[block].Slots.Remove(slot), "a removed job is indexed under its enqueue time");
         MergeSmallBlocks(block);
     }
 
@@ -71,7 +71,9 @@ internal sealed class EnqueueTimeIndex(Table<JobRecord> jobs)
     private int FindBlock(EnqueueTime time)
     {
         (int low, int high) = (0, _blocks.Count - 1);
-        if (_lastBlock <= high && StartsAtOrBefore(_lastBlock, time) && (_lastBlock == high || !StartsAtOrBefore(_lastBlock + 1, time)))
+        if (_lastBlock <= high
+            && StartsAtOrBefore(_lastBlock, time)
+            && (_lastBlock == high || !StartsAtOrBefore(_lastBlock + 1, time)))
         {
             return _lastBlock;
         }

@@ -73,7 +73,7 @@ internal static class UInt128Extensions
             return UInt128.Zero;
         }
 
-        Invariant.That(bytes.Length == 16, "an id or a key has 16 bytes");
+        Invariant.That(bytes.Length == 16, "an ID or key has 16 bytes");
         return BinaryPrimitives.ReadUInt128BigEndian(bytes);
     }
 

@@ -90,7 +90,8 @@ internal static class JobQueries
     /// </summary>
     public static PullRecord? FindPull(this JobTables tables, in JobRecord job) =>
         job.State == JobState.Pulled ? tables.Pulls.FindByPulled(job.Sequence)
-        : tables.Leases.Records.Find(job.Id) is >= 0 and int lease && tables.Leases.Records[lease].Sequence is > 0 and ulong sequence
+        : tables.Leases.Records.Find(job.Id) is >= 0 and int lease
+            && tables.Leases.Records[lease].Sequence is > 0 and ulong sequence
             ? tables.Pulls.Records[tables.Pulls.FindByLease(sequence - 1)]
             : null;
 

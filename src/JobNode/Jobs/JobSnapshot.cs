@@ -123,7 +123,7 @@ internal sealed class JobSnapshot
         }
         catch (Exception error) when (error is InvalidProtocolBufferException or InvariantException or EndOfStreamException)
         {
-            throw new InvalidDataException($"this is not a snapshot, or it is damaged: {error.Message}", error);
+            throw new InvalidDataException($"this is not a snapshot, or it is corrupt: {error.Message}", error);
         }
     }
 
@@ -156,7 +156,7 @@ internal sealed class JobSnapshot
         foreach ((ClientName client, ClientNames names) in header.Clients.Select(client => (client, tables.Producers))
             .Concat(header.Consumers.Select(client => (client, tables.Consumers))))
         {
-            Require(client.Client < Limits.MaxClients, "the number of a client is out of bounds");
+            Require(client.Client < Limits.MaxClients, "a client number is out of bounds");
             names.Add((int)client.Client, client.Name);
         }
 
@@ -184,7 +184,7 @@ internal sealed class JobSnapshot
             // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
             var record = new PullRecord(
                 pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, (ushort)pull.Client);
-            Require(tables.Pulls.Restore(record), "a pull has an invalid place");
+            Require(tables.Pulls.Restore(record), "a pull has an invalid sequence number");
         }
 
         tables.Pulls.Records.BuildIndex();
@@ -209,7 +209,7 @@ internal sealed class JobSnapshot
             Require(
                 jobSlot >= 0
                     && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
-                "a label has no job, or an invalid place in its batch");
+                "a label has no job, or an invalid sequence number in its batch");
         }
 
         tables.Labels.Records.BuildIndex();
@@ -218,7 +218,7 @@ internal sealed class JobSnapshot
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
             var record = new LeaseRecord(lease.Job.ToUInt128(), lease.Held, lease.Deliveries);
-            Require(tables.RestoreLease(record), "a lease has no result, or an invalid place");
+            Require(tables.RestoreLease(record), "a lease has no result, or an invalid sequence number");
         }
 
         for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
@@ -264,14 +264,14 @@ internal sealed class JobSnapshot
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
-        Require(tables.Restore(record, key, fingerprint), "a job has an invalid place");
+        Require(tables.Restore(record, key, fingerprint), "a job has an invalid sequence number");
     }
 
     private static void Require(bool condition, string reason)
     {
         if (!condition)
         {
-            throw new InvalidDataException($"the snapshot is damaged: {reason}");
+            throw new InvalidDataException($"the snapshot is corrupt: {reason}");
         }
     }
 

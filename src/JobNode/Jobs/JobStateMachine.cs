@@ -52,7 +52,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Release => Result(Release(command.Release)),
             Command.KindOneofCase.TurnBack => Tables.RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
-            _ => throw new InvariantException($"unknown command {command.KindCase} of a newer jobnode; update this node"),
+            _ => throw new InvariantException($"unknown command {command.KindCase} from a newer jobnode; upgrade this node"),
         };
     }
 

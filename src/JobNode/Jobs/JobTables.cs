@@ -168,7 +168,7 @@ internal sealed class JobTables
             (before.State, job.State) is (JobState.Pending, JobState.Completed)
                 or (JobState.Pending, JobState.Cancelled)
                 or (JobState.Completed, JobState.Pulled),
-            "a job's change of state is allowed");
+            "the state transition is valid");
         RemoveFromQueue(slot, before);
         if (job.HasProof && job.Done > before.Done)
         {
@@ -238,7 +238,7 @@ internal sealed class JobTables
     public void Evict(int slot)
     {
         JobRecord job = Jobs[slot];
-        Invariant.That(job.State != JobState.Pending, "an unfinished job is never forgotten");
+        Invariant.That(job.State != JobState.Pending, "a pending job is never evicted");
         RemoveFromQueue(slot, job);
         Weight -= job.Weight;
         if (job.HasProof)

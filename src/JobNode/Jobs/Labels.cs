@@ -108,7 +108,13 @@ internal sealed class Labels
     public Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
     {
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
-        Batches.Add(new BatchRecord { Key = key, Name = ShortText.From(utf8), NameOverflow = TextOverflow.From(utf8), NextSequence = next });
+        Batches.Add(new BatchRecord
+        {
+            Key = key,
+            Name = ShortText.From(utf8),
+            NameOverflow = TextOverflow.From(utf8),
+            NextSequence = next,
+        });
         var batch = new Batch();
         batch.Jobs.BeginRestore(first, next);
         _batches.Add(key, batch);

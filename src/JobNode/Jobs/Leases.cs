@@ -28,7 +28,8 @@ internal sealed class Leases
         Records.Count > 0 && Records.Find(job) is >= 0 and int leaseSlot ? Records[leaseSlot].Deliveries : 0;
 
     /// <summary>Whether a lease still holds any unacknowledged results.</summary>
-    public bool HasActive(in PullRecord pull) => Active.TryNext(pull.FirstJob, out ulong sequence, out _) && sequence < pull.EndJob;
+    public bool HasActive(in PullRecord pull) =>
+        Active.TryNext(pull.FirstJob, out ulong sequence, out _) && sequence < pull.EndJob;
 
     public void Acquire(int jobSlot, UInt128 job)
     {

@@ -43,7 +43,7 @@ internal sealed class MessageReader(Stream source)
                 1 => 8,
                 2 when value <= MaxFieldBytes => (int)value,
                 5 => 4,
-                _ => throw new InvariantException("a field is invalid"),
+                _ => throw new InvariantException("a field has an invalid wire type or length"),
             };
             if (tag >> 3 < MaxFields)
             {
@@ -92,7 +92,7 @@ internal sealed class MessageReader(Stream source)
             }
         }
 
-        throw new InvariantException("a number has no end");
+        throw new InvariantException("a varint is unterminated");
     }
 
     /// <summary>Ensures that at least this many unread bytes are buffered.</summary>

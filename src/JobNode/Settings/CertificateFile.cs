@@ -27,11 +27,11 @@ internal static class CertificateFile
         X509Certificate2? leaf = keys.SelectMany(_ => all, TryAttachKey).OfType<X509Certificate2>().FirstOrDefault();
         return leaf is not null ? (leaf, all) : throw new IOException(
             pem.Contains("ENCRYPTED", StringComparison.Ordinal)
-                ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey -in {InputParser.ShellQuote(key)} "
-                    + $"-out {InputParser.ShellQuote($"{key}.plain")}"
+                ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey "
+                    + $"-in {InputParser.ShellQuote(key)} -out {InputParser.ShellQuote($"{key}.plain")}"
                 : keys.Length == 0
                 ? $"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----"
-                : $"{key} is not the key of the certificate in {certificate}: name two files that were made together");
+                : $"{key} is not the key of the certificate in {certificate}: use a matching certificate and key");
     }
 
     /// <summary>Checks for OpenSSL up front, because .NET aborts the process if it is missing on first use.</summary>
@@ -56,7 +56,7 @@ internal static class CertificateFile
         }
         catch (CryptographicException error)
         {
-            throw new IOException($"{path} has a damaged certificate: copy the file again", error);
+            throw new IOException($"{path} has a corrupt certificate: copy the file again", error);
         }
 
         return found.Count > 0 ? found : throw new IOException(

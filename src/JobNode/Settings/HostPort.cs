@@ -30,7 +30,7 @@ internal readonly partial record struct HostPort(string Host, int Port)
     {
         endpoint = default;
         Match url = UrlRegex().Match(text);
-        string authority = url.Groups["place"].Value;
+        string authority = url.Groups["authority"].Value;
         if (!url.Success || !TrySplit(authority, out string host, out string port, out hint))
         {
             hint = authority.StartsWith(':') && defaultPort is null
@@ -101,7 +101,7 @@ internal readonly partial record struct HostPort(string Host, int Port)
     }
 
     [GeneratedRegex(
-        @"^\s*(?:(?<scheme>https?|tcp)://)?(?<place>[^/\s]+)(?:/(?<path>\S+)?)?\s*$",
+        @"^\s*(?:(?<scheme>https?|tcp)://)?(?<authority>[^/\s]+)(?:/(?<path>\S+)?)?\s*$",
         RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase,
         InputParser.RegexTimeoutMs)]
     private static partial Regex UrlRegex();

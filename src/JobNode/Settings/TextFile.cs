@@ -20,13 +20,13 @@ internal static class TextFile
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
-            throw new IOException($"{path} does not exist: check its name", error);
+            throw new IOException($"{path} does not exist: check the path", error);
         }
         catch (UnauthorizedAccessException error)
         {
             throw new IOException(
                 Directory.Exists(path)
-                    ? $"{path} is a directory: name a file in it"
+                    ? $"{path} is a directory: specify a file in it"
                     : $"the user {Environment.UserName} may not read {path}: change its owner or permissions",
                 error);
         }

@@ -99,7 +99,7 @@ internal sealed class SequenceQueue
     /// <summary>Removes an item, asserting that it has the given slot.</summary>
     public void Remove(ulong sequence, int slot)
     {
-        Invariant.That(SlotAt(sequence) == slot, "a removed item is where its record says");
+        Invariant.That(SlotAt(sequence) == slot, "a removed item is at its recorded sequence number");
         int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
         ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
         _counts[chunk] -= CountUnit(StateOf(item));
@@ -122,7 +122,7 @@ internal sealed class SequenceQueue
 
     public void SetState(ulong sequence, JobState state)
     {
-        Invariant.That(SlotAt(sequence) >= 0, "only an item has a state");
+        Invariant.That(SlotAt(sequence) >= 0, "a tagged item exists");
         int chunk = (int)((sequence >> ChunkShift) - _directoryBase);
         ref int item = ref _chunks[chunk]![(int)sequence & (ChunkSlots - 1)];
         _counts[chunk] += CountUnit(state) - CountUnit(StateOf(item));
@@ -212,7 +212,9 @@ internal sealed class SequenceQueue
             }
             else
             {
-                first = slots is not null ? current + 1 : current >= DirectoryEnd ? end : ((current >> ChunkShift) + 1) << ChunkShift;
+                first = slots is not null ? current + 1
+                    : current >= DirectoryEnd ? end
+                    : ((current >> ChunkShift) + 1) << ChunkShift;
             }
         }
 
