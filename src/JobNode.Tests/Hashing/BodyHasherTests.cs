@@ -29,7 +29,7 @@ public sealed class BodyHasherTests
         Assert.Equal(digest, Convert.ToHexStringLower(Hash(Encoding.ASCII.GetBytes(message), 1000)));
 
     [Fact]
-    public void Every_length_in_pieces_of_any_size_has_the_digest_that_the_platform_computes()
+    public void Every_length_and_chunking_matches_the_platform_digest()
     {
         Random random = new(1);
         int[] lengths = [.. Enumerable.Range(0, 300), 100_000];

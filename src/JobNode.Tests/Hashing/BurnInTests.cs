@@ -7,7 +7,7 @@ namespace JobNode.Tests.Hashing;
 public sealed class BurnInTests
 {
     [Fact]
-    public void The_known_ends_are_those_that_other_programs_compute()
+    public void The_known_answers_match_independent_implementations()
     {
         foreach ((int lane, JsonNode known) in Vectors.ReadList("burnin.json", "lanes").Index())
         {

@@ -54,7 +54,7 @@ public sealed unsafe partial class ChainKernelTests
     }
 
     [Fact]
-    public void The_kernels_for_one_lane_on_Arm_are_right_on_every_processor()
+    public void The_scalar_Arm_kernels_are_correct_on_any_CPU()
     {
         var kernel = new LaneKernel(1, 1, &ArmKernels.Advance1);
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
@@ -117,22 +117,22 @@ public sealed unsafe partial class ChainKernelTests
         (after[2], after[3]) = (0, 1);
         Assert.Equal(0, SetTimer(timer, 0, after, left));
         thread.Join();
-        Assert.True(left[2] > 0, "the collection ended only after the kernel");
+        Assert.True(left[2] > 0, "the GC waited for the kernel");
         using SafeFileHandle closed = new(timer, ownsHandle: true);
     }
 
     [Fact]
-    public void An_unknown_path_is_refused_with_the_names_of_the_known()
+    public void An_unknown_path_is_rejected_with_the_valid_names()
     {
-        var refusal = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("sse"));
-        Assert.Equal("There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512.", refusal.Message);
+        var error = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("sse"));
+        Assert.Equal("There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512.", error.Message);
     }
 
     [Theory]
     [InlineData(832, false)]   // up to AVX2
     [InlineData(2688, true)]
     [InlineData(2696, true)]
-    public void Avx512_is_used_only_if_the_system_saves_its_registers(int bytesSaved, bool isUsed) =>
+    public void Avx512_is_used_only_if_the_OS_saves_its_registers(int bytesSaved, bool isUsed) =>
         Assert.Equal(isUsed, Avx512Library.IsEnabledByOs(
             (leaf, part) => (leaf, part) == (0xD, 7) ? (1024, 1664, 0, 0) : (0, bytesSaved, 0, 0)));
 
@@ -147,8 +147,8 @@ public sealed unsafe partial class ChainKernelTests
             "hash kernel avx2 is disabled: lane 2 of 4 was wrong after 1 steps", Assert.Single(kernel.Warnings));
 
         KernelPath swapped = new("avx2", new LaneKernel(4, 4, &SwapLanes0And1));
-        var refusal = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("avx2", [swapped], []));
-        Assert.Contains("lane 0 of 4 was wrong", refusal.Message, StringComparison.Ordinal);
+        var error = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("avx2", [swapped], []));
+        Assert.Contains("lane 0 of 4 was wrong", error.Message, StringComparison.Ordinal);
     }
 
     [Avx2Fact]

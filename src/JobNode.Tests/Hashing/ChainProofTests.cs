@@ -7,7 +7,7 @@ namespace JobNode.Tests.Hashing;
 public sealed class ChainProofTests
 {
     [Fact]
-    public void Chains_have_the_results_that_other_programs_compute()
+    public void Chain_results_match_independent_implementations()
     {
         foreach (JsonNode chain in Vectors.ReadList("chain.json", "chains"))
         {
@@ -18,7 +18,7 @@ public sealed class ChainProofTests
     }
 
     [Fact]
-    public void A_proof_is_right_or_its_first_wrong_line_is_named()
+    public void A_proof_verifies_or_reports_its_first_wrong_line()
     {
         foreach (JsonNode proof in Vectors.ReadList("proofs.json", "cases"))
         {
@@ -36,11 +36,11 @@ public sealed class ChainProofTests
     [InlineData("jobnode-proof 1 sha512\n1 {0} \n", "2: not a position and a digest")]
     [InlineData("jobnode-proof 1 sha512\n1  {0}\n", "2: not a position and a digest")]
     [InlineData("jobnode-proof 1 sha512\n1 {0}\n", "2: proves 1 iterations, not 5")]
-    public void Anything_else_is_refused(string text, string error) =>
+    public void Malformed_proofs_are_rejected(string text, string error) =>
         Assert.Equal(error, FindError(text.Replace("{0}", $"{BodyHasher.Hash([])}", StringComparison.Ordinal), [], 5));
 
     [Fact]
-    public void A_proof_of_another_result_is_refused_before_any_work()
+    public void A_proof_of_another_result_is_rejected_before_any_work()
     {
         var proof = new ChainProof(Vectors.Read("proofs/good.txt"));
         Digest512 first = BodyHasher.Hash("a chain for everybody to check\n"u8);

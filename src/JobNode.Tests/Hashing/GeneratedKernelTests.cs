@@ -9,16 +9,16 @@ public sealed class GeneratedKernelTests
     [Fact]
     public void Checked_in_kernels_are_what_the_generator_writes()
     {
-        string folder = Repository.PathOf("src/JobNode/Hashing");
+        string directory = Repository.PathOf("src/JobNode/Hashing");
         Dictionary<string, string> written = KernelFiles.All().ToDictionary(file => file.Name, file => file.Text);
         Dictionary<string, string> checkedIn =
-            Directory.GetFiles(folder, "*.g.cs").ToDictionary(file => Path.GetFileName(file), File.ReadAllText);
+            Directory.GetFiles(directory, "*.g.cs").ToDictionary(file => Path.GetFileName(file), File.ReadAllText);
         Assert.Equal(written.Keys.Order(StringComparer.Ordinal), checkedIn.Keys.Order(StringComparer.Ordinal));
         Assert.All(written, file => Assert.True(checkedIn[file.Key] == file.Value, $"run make kernels: {file.Key}"));
     }
 
     [Fact]
-    public void The_generator_computes_the_constants_that_the_readable_hash_lists()
+    public void The_generator_derives_the_constants_of_the_reference_implementation()
     {
         Assert.Equal(Sha512.RoundConstants.ToArray(), Sha512Spec.RoundConstants);
         Assert.Equal(Sha512.InitialState.ToArray(), Sha512Spec.InitialState);

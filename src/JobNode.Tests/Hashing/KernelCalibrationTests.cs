@@ -14,7 +14,7 @@ public sealed class KernelCalibrationTests
     ];
 
     [Fact]
-    public void With_busy_neighbours_the_kernel_wins_that_is_faster_over_time_although_the_other_has_the_best_samples()
+    public void Under_load_the_kernel_with_the_best_mean_beats_the_one_with_the_best_sample()
     {
         double[][][] starts = [.. Recorded.Chunk(2)];
         Assert.True(starts.Count(start => 5 / start[1].Min() > 4 / start[0].Min()) > 0.7 * starts.Length);
@@ -27,7 +27,7 @@ public sealed class KernelCalibrationTests
     [InlineData(16, 3.9 / 5.1, 16)]    // Skylake, AVX-512
     [InlineData(4, 1.23, 5)]           // Zen 5, AVX2
     [InlineData(16, 1.07, 17)]         // Zen 5, AVX-512
-    public void An_extra_lane_is_used_in_every_start_where_it_gains_and_in_none_where_it_loses(int lanes, double gain, int best)
+    public void An_extra_lane_is_used_exactly_when_it_raises_throughput(int lanes, double gain, int best)
     {
         foreach (double[] noise in Recorded.Chunk(2).Select(start => start[0]))
         {
@@ -38,7 +38,7 @@ public sealed class KernelCalibrationTests
     }
 
     [Fact]
-    public void Interruptions_do_not_count() =>
+    public void Outliers_are_excluded() =>
         Assert.Equal(110, KernelCalibration.Estimate([100, 120, 40_000, 100, 9_000, 120, 110]));
 
     private static int ChooseLanes(int lanes, double[] narrower, double[] wider) => KernelCalibration.SelectFastest(

@@ -8,7 +8,7 @@ public sealed class KernelFaultTests
     [InlineData("always", 1000, 1000)]
     [InlineData("1/10", 50, 150)]
     [InlineData("", 0, 0)]
-    public void An_injected_fault_corrupts_its_share_of_the_chains_but_passes_the_tests_at_start(string text, int min, int max)
+    public void An_injected_fault_corrupts_its_share_of_the_chains_but_passes_the_self_test(string text, int min, int max)
     {
         ChainKernel kernel = ChainKernel.Create("scalar", KernelFault.Parse(text));
         Assert.Empty(kernel.Warnings);
@@ -30,7 +30,7 @@ public sealed class KernelFaultTests
     [InlineData("sometimes")]
     [InlineData("1/0")]
     [InlineData("2/10")]
-    public void Invalid_faults_are_refused(string text) =>
+    public void Invalid_faults_are_rejected(string text) =>
         Assert.Contains(text, Assert.Throws<FormatException>(() => KernelFault.Parse(text)).Message,
             StringComparison.Ordinal);
 }

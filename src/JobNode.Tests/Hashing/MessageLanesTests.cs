@@ -31,7 +31,7 @@ public sealed unsafe class MessageLanesTests
             pool.HasOtherWork = random.Next(2) == 0;
             if (!upload.Message.IsCompleted)
             {
-                Assert.True(pool.RunNext(), "bytes wait, but no turn is queued");
+                Assert.True(pool.RunNext(), "bytes are waiting, but no turn is queued");
             }
             else if (upload.Sent == upload.Bytes.Length)
             {

@@ -36,7 +36,7 @@ public sealed class BatchTests
     [InlineData(127)]
     [InlineData(128)]
     [InlineData(255)]
-    public void Names_of_up_to_255_bytes_are_kept_found_and_forgotten(int length)
+    public void Names_of_up_to_255_bytes_are_stored_searched_and_evicted(int length)
     {
         string name = new string('é', length / 2) + (length % 2 == 0 ? "" : "z");
         var command = new Job { Id = Number(1), Digest = Digest(0), Iterations = 1, BatchKey = Number(1) };
@@ -87,16 +87,16 @@ public sealed class BatchTests
         Complete(3);
         Assert.Equal(1, Progress());
 
-        double Progress(params (int Id, double Iterations)[] news)
+        double Progress(params (int Id, double Iterations)[] running)
         {
             (_, Batch batch, double done) = Assert.Single(_machine.Tables.ReadBatches(0, _machine.Tables.SumByBatch(
-                news.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))));
+                running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))));
             return done / (double)batch.Iterations;
         }
     }
 
     [Fact]
-    public void Neither_pulls_nor_cancellations_nor_pages_search_a_large_batch()
+    public void Pulls_cancellations_and_pages_do_not_scan_a_whole_batch()
     {
         const int Jobs = 50_000;
         for (int id = 1; id <= Jobs; id++)
@@ -109,22 +109,22 @@ public sealed class BatchTests
         new Random(1).Shuffle(order);
         foreach (int id in order[..(Jobs / 2)])
         {
-            long before = JobStateMachineTests.LooksOf(_machine.Tables);
+            long before = JobStateMachineTests.ScanStepsOf(_machine.Tables);
             Complete(id);
             Assert.Single(Pull(key: id, batch: 1, isNewest: id % 2 == 0));
-            Assert.InRange(JobStateMachineTests.LooksOf(_machine.Tables) - before, 0, 2 * Jobs / 256 + 512);
+            Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - before, 0, 2 * Jobs / 256 + 512);
         }
 
-        long start = JobStateMachineTests.LooksOf(_machine.Tables);
+        long start = JobStateMachineTests.ScanStepsOf(_machine.Tables);
         while (_machine.Apply(Cancellation(1), 9).Changed > 0)
         {
         }
 
         long cancellations = Jobs / 2 / 10;
-        Assert.InRange(JobStateMachineTests.LooksOf(_machine.Tables) - start, 0, cancellations * (Jobs / 256 + 512));
-        start = JobStateMachineTests.LooksOf(_machine.Tables);
+        Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - start, 0, cancellations * (Jobs / 256 + 512));
+        start = JobStateMachineTests.ScanStepsOf(_machine.Tables);
         Assert.Empty(_machine.Tables.ReadPage(new JobFilter(JobState.Pending, [1]), 10, default).Jobs);
-        Assert.InRange(JobStateMachineTests.LooksOf(_machine.Tables) - start, 0, Jobs / 256 + 1);
+        Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - start, 0, Jobs / 256 + 1);
     }
 
     [Fact]
@@ -162,7 +162,7 @@ public sealed class BatchTests
     }
 
     [Fact]
-    public void A_list_of_given_jobs_has_pages_and_filters_too()
+    public void A_listing_of_given_ids_is_paginated_and_filtered()
     {
         for (int id = 1; id <= 6; id++)
         {

@@ -9,7 +9,7 @@ public sealed class ConsumerTests
     private readonly JobStateMachine _machine = new();
 
     [Fact]
-    public void Every_result_tells_who_got_it()
+    public void Every_result_records_its_consumer()
     {
         Deliver(_machine);
         string[] consumers = NameConsumers(_machine.Tables);
@@ -19,19 +19,19 @@ public sealed class ConsumerTests
 
     /// <summary>During a rolling upgrade, older voters ignore the client field.</summary>
     [Fact]
-    public void Outcomes_and_the_digest_do_not_depend_on_who_gets_the_results()
+    public void Outcomes_and_the_digest_do_not_depend_on_the_consumer()
     {
-        var earlier = new JobStateMachine();
-        Assert.Equal(Deliver(earlier, readsClients: false), Deliver(_machine));
-        Assert.Equal(earlier.Tables.Digest, _machine.Tables.Digest);
-        Assert.All(NameConsumers(Restore(earlier.Tables)), name => Assert.Equal("unknown", name));
+        var legacy = new JobStateMachine();
+        Assert.Equal(Deliver(legacy, readsClients: false), Deliver(_machine));
+        Assert.Equal(legacy.Tables.Digest, _machine.Tables.Digest);
+        Assert.All(NameConsumers(Restore(legacy.Tables)), name => Assert.Equal("unknown", name));
     }
 
     /// <summary>
     /// Otherwise, a consumer whose number collides with a producer's would block bulk changes to that producer's jobs.
     /// </summary>
     [Fact]
-    public void A_client_that_only_gets_results_is_not_taken_for_a_sender()
+    public void A_consumer_is_not_mistaken_for_a_producer()
     {
         Deliver(_machine);
         Assert.Empty(_machine.Tables.FindClients("ana"));

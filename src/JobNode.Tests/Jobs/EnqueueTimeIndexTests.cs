@@ -6,7 +6,7 @@ namespace JobNode.Tests.Jobs;
 public sealed class EnqueueTimeIndexTests
 {
     [Fact]
-    public void It_behaves_like_a_sorted_set_over_many_blocks_in_whatever_order_jobs_come_and_go()
+    public void It_behaves_like_a_sorted_set_under_random_inserts_and_removals()
     {
         for (int seed = 0; seed < 6; seed++)
         {

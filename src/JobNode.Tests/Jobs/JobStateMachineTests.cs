@@ -10,7 +10,7 @@ public sealed class JobStateMachineTests
     private readonly JobStateMachine _machine = new(maxJobs: 5);
 
     [Fact]
-    public void It_answers_as_the_plain_model_and_so_does_what_is_restored_from_its_snapshots()
+    public void It_matches_the_reference_model_across_snapshot_restores()
     {
         var seen = new HashSet<string>();
         for (int seed = 0; seed < 400; seed++)
@@ -33,7 +33,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void A_repeated_key_returns_the_first_job_for_as_long_as_that_is_known()
+    public void A_repeated_key_returns_the_original_job_until_it_is_evicted()
     {
         Assert.Equal(new Outcome(), Enqueue(1, key: 7));
         _machine.Apply(new Command { Checkpoint = new Job { Id = Number(1), Digest = Digest(9), Done = 5 } }, 100);
@@ -48,7 +48,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void A_full_queue_refuses_only_new_jobs()
+    public void A_full_queue_rejects_only_new_jobs()
     {
         for (int id = 1; id <= 5; id++)
         {
@@ -76,7 +76,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void After_a_clock_was_ahead_jobs_get_the_right_time_again_and_are_forgotten()
+    public void After_a_clock_rewind_jobs_get_correct_timestamps_and_expire()
     {
         const long Year = 365L * 86_400_000;
         Enqueue(1);
@@ -92,7 +92,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void The_largest_pulls_follow_one_another_and_are_forgotten_in_parts()
+    public void Maximum_size_pulls_drain_the_queue_and_are_evicted_incrementally()
     {
         var machine = new JobStateMachine();
         Fill(machine, 10_000, iterations: 1);
@@ -101,7 +101,9 @@ public sealed class JobStateMachineTests
         Assert.Equal([4_096, 4_096, 1_808, 0], sizes);
 
         var expire = new Expire { FinishedBeforeMs = 8, Max = Limits.MaxJobsPerCommand };
-        for (int expected = 10_000 - Limits.MaxJobsPerCommand; machine.Tables.HasExpired(expire); expected -= Limits.MaxJobsPerCommand)
+        for (int expected = 10_000 - Limits.MaxJobsPerCommand;
+            machine.Tables.HasExpired(expire);
+            expected -= Limits.MaxJobsPerCommand)
         {
             machine.Apply(new Command { Expire = expire }, 8);
             Assert.InRange(machine.Tables.Jobs.Count, Math.Max(0, expected), Math.Max(0, expected + 3));
@@ -111,7 +113,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void A_late_copy_of_a_pull_that_found_nothing_takes_nothing()
+    public void A_delayed_duplicate_of_an_empty_pull_takes_nothing()
     {
         Assert.Empty(Pull(1).Jobs);
         Enqueue(1);
@@ -121,7 +123,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void Only_a_pull_sent_after_the_empty_answer_looks_again_with_the_same_key()
+    public void Only_a_pull_sent_after_the_empty_response_passes_the_fence()
     {
         Pull(1);
         ulong first = Pull(1).EmptyPull;
@@ -138,7 +140,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void Only_the_newest_pulls_that_found_nothing_are_remembered()
+    public void Only_the_most_recent_empty_pulls_are_remembered()
     {
         for (int key = 1; key <= Limits.MaxEmptyPulls + 1; key++)
         {
@@ -153,7 +155,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void New_jobs_are_announced_once_however_many_they_are()
+    public void Consecutive_added_events_are_coalesced()
     {
         var entry = new Entry();
         entry.Commands.Add(new ulong[] { 2, 2, 1, 2 }.Select((iterations, id) =>
@@ -174,7 +176,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void A_page_does_not_search_queues_that_are_empty()
+    public void A_page_does_not_scan_empty_queues()
     {
         var machine = new JobStateMachine();
         for (int id = 1; id <= PendingQueue.QueueCount; id++)
@@ -185,9 +187,9 @@ public sealed class JobStateMachineTests
             machine.Apply(new Command { Cancel = job.Id }, 5);
         }
 
-        long before = LooksOf(machine.Tables);
+        long before = ScanStepsOf(machine.Tables);
         Assert.Empty(machine.Tables.ReadPage(new JobFilter(JobState.Pending), 10, default).Jobs);
-        Assert.Equal(before, LooksOf(machine.Tables));
+        Assert.Equal(before, ScanStepsOf(machine.Tables));
     }
 
     [Theory]
@@ -201,10 +203,10 @@ public sealed class JobStateMachineTests
     [InlineData("1-99999999999999999999")]
     [InlineData("1-1-x")]
     [InlineData("1-1-1-1")]
-    public void Invalid_cursors_are_refused(string cursor) => Assert.False(PageCursor.TryParse(cursor, out _));
+    public void Invalid_cursors_are_rejected(string cursor) => Assert.False(PageCursor.TryParse(cursor, out _));
 
     [Fact]
-    public void In_a_full_queue_a_cancelled_job_makes_room_at_once()
+    public void A_full_queue_evicts_a_cancelled_job_immediately()
     {
         var machine = new JobStateMachine(maxJobs: 3);
         Fill(machine, 3);
@@ -218,7 +220,7 @@ public sealed class JobStateMachineTests
     }
 
     [Fact]
-    public void In_a_full_queue_jobs_pulled_ten_minutes_ago_make_room_but_no_others()
+    public void A_full_queue_evicts_pulled_jobs_only_after_ten_minutes()
     {
         var machine = new JobStateMachine(maxJobs: 3);
         Fill(machine, 3, iterations: 1);
@@ -249,9 +251,9 @@ public sealed class JobStateMachineTests
         while (next is { } from)
         {
             Assert.True(PageCursor.TryParse(from.ToString(), out from));
-            long before = LooksOf(tables);
+            long before = ScanStepsOf(tables);
             (List<JobRecord> page, next) = tables.ReadPage(filter, limit, from);
-            Assert.InRange(LooksOf(tables) - before, 0, 3 * JobPages.MaxScanned);
+            Assert.InRange(ScanStepsOf(tables) - before, 0, 3 * JobPages.MaxScanned);
             joined.AddRange(page);
         }
 
@@ -259,7 +261,7 @@ public sealed class JobStateMachineTests
     }
 
     /// <summary>Sums the scan steps of all queues, including those of batches.</summary>
-    internal static long LooksOf(JobTables tables) =>
+    internal static long ScanStepsOf(JobTables tables) =>
         tables.UsedQueues.Sum(number => tables.QueueAt(number)!.ScanSteps)
         + Enumerable.Range(0, tables.Labels.Batches.SlotCount).Sum(
             slot => tables.Labels.FindBatch(tables.Labels.Batches[slot].Key)?.Jobs.ScanSteps ?? 0);
@@ -269,9 +271,9 @@ public sealed class JobStateMachineTests
         const int Commands = 120;
         var random = new Random(seed);
         var commands = new RandomCommands(seed);
-        int jobsMax = seed % 3 == 0 ? 10 : 1_000;
-        var model = new PlainJobs(jobsMax);
-        var machine = new JobStateMachine(jobsMax);
+        int maxJobs = seed % 3 == 0 ? 10 : 1_000;
+        var model = new PlainJobs(maxJobs);
+        var machine = new JobStateMachine(maxJobs);
         var unfinished = new HashSet<JobId>();
         var cursor = new PendingCursor();
         var snapshots = new List<(JobSnapshot Frozen, byte[] Bytes)>();
@@ -288,11 +290,11 @@ public sealed class JobStateMachineTests
 
             UInt128 digest = machine.Tables.Digest;
             Assert.True(digest == machine.Tables.RecomputeDigest(), where);
-            bool goesOn = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.CancelBatch;
-            if (random.Next(3) == 0 && !goesOn && outcome.Code != Code.DifferentResult)
+            bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.CancelBatch;
+            if (random.Next(3) == 0 && !isIncremental && outcome.Code != Code.DifferentResult)
             {
                 machine.Apply(command, timeMs);
-                Assert.True(digest == machine.Tables.Digest, $"a repetition changes something: {where}");
+                Assert.True(digest == machine.Tables.Digest, $"a retry changed the state: {where}");
             }
 
             FollowEvents(applied.Events, machine.Tables, cursor, unfinished);
@@ -369,12 +371,12 @@ public sealed class JobStateMachineTests
         List<JobRecord> found = ListAll(tables, filter with { IsNewestFirst = true }, random.Next(1, 8));
         Assert.True(newestFirst.SequenceEqual(found.Select(job => job.ToJob())), where);
 
-        IEnumerable<Job> bySending = batch > 0 ? wanted
+        IEnumerable<Job> byEnqueueTime = batch > 0 ? wanted
             : wanted.OrderBy(job => job.EnqueuedMs).ThenBy(job => JobId.From(job.Id));
         found = ListAll(tables, filter with { IsChronological = true }, random.Next(1, 8));
-        Assert.True(bySending.SequenceEqual(found.Select(job => job.ToJob())), where);
+        Assert.True(byEnqueueTime.SequenceEqual(found.Select(job => job.ToJob())), where);
         found = ListAll(tables, filter with { IsChronological = true, IsNewestFirst = true }, random.Next(1, 8));
-        Assert.True(bySending.Reverse().SequenceEqual(found.Select(job => job.ToJob())), where);
+        Assert.True(byEnqueueTime.Reverse().SequenceEqual(found.Select(job => job.ToJob())), where);
     }
 
     private Outcome Enqueue(int id, int key = 0, ulong iterations = 10) => _machine.Apply(

@@ -11,7 +11,7 @@ public sealed class LeaseTests
     private readonly JobStateMachine _machine = new();
 
     [Fact]
-    public void A_day_in_the_life_of_three_results()
+    public void Leases_pulls_and_acknowledgements_follow_the_recorded_scenario()
     {
         JobStateMachineTests.Fill(_machine, 3, iterations: 1);
         using JsonDocument scenario = JsonDocument.Parse(
@@ -47,7 +47,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void A_result_that_comes_back_is_the_next_to_go_out_and_says_how_often_it_did()
+    public void A_requeued_result_is_redelivered_first_with_its_delivery_count()
     {
         JobStateMachineTests.Fill(_machine, 9, iterations: 1);
         Assert.Equal([(1, 1), (2, 1)], Lease(key: 1, atMs: 1_000, top: 2));
@@ -56,7 +56,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Whoever_renews_too_late_gets_no_other_results_instead()
+    public void Renewing_an_expired_lease_returns_no_other_results()
     {
         JobStateMachineTests.Fill(_machine, 9, iterations: 1);
         Lease(key: 1, atMs: 1_000, top: 2);
@@ -65,7 +65,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void A_repeated_acknowledgement_answers_the_same_again()
+    public void A_retried_acknowledgement_has_the_same_outcome()
     {
         JobStateMachineTests.Fill(_machine, 2, iterations: 1);
         var command = new Command
@@ -79,7 +79,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void When_a_clock_was_ahead_leases_keep_the_time_that_they_have_left()
+    public void Leases_keep_their_remaining_duration_across_a_clock_rewind()
     {
         const long Year = 365L * 86_400_000;
         JobStateMachineTests.Fill(_machine, 1, iterations: 1);
@@ -108,7 +108,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Held_results_cost_the_next_pull_next_to_nothing()
+    public void A_pull_skips_leased_results_without_scanning_them()
     {
         const int Jobs = 100_000;
         JobStateMachineTests.Fill(_machine, Jobs, iterations: 1);
@@ -117,13 +117,13 @@ public sealed class LeaseTests
             Lease(key, atMs: 1_000, top: Limits.MaxJobsPerCommand);
         }
 
-        long before = JobStateMachineTests.LooksOf(_machine.Tables);
+        long before = JobStateMachineTests.ScanStepsOf(_machine.Tables);
         Lease(key: 100, atMs: 1_000, top: 1);
-        Assert.InRange(JobStateMachineTests.LooksOf(_machine.Tables) - before, 1, 1_000);
+        Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - before, 1, 1_000);
     }
 
     [Fact]
-    public void A_lease_ends_with_its_last_acknowledgement_however_long_it_was()
+    public void A_lease_ends_early_with_its_last_acknowledgement()
     {
         JobStateMachineTests.Fill(_machine, 2, iterations: 1);
         Lease(key: 1, atMs: 1_000, top: 2);
@@ -162,7 +162,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void Leases_that_end_together_are_ended_in_parts()
+    public void Leases_that_expire_together_are_ended_incrementally()
     {
         JobStateMachineTests.Fill(_machine, 10_000, iterations: 1);
         for (int key = 1; key <= 10; key++)
@@ -179,22 +179,23 @@ public sealed class LeaseTests
     }
 
     [Fact]
-    public void A_pull_that_finds_nothing_needs_no_log_unless_its_client_may_repeat_it()
+    public void An_empty_pull_is_not_logged_unless_its_client_may_retry()
     {
         var pull = new Pull { Key = Number(1), Top = 1, MayForget = true };
-        Assert.Equal(new Outcome(), AnswerIdle(new Command { Pull = pull }));
-        Assert.Equal(new Outcome(), AnswerIdle(new Command { Lease = new Lease { Pull = pull, DurationMs = 1 } }));
-        Assert.Null(AnswerIdle(new Command { Pull = new Pull(pull) { MayForget = false } }));
-        Assert.Null(AnswerIdle(new Command { Cancel = Number(1) }));
+        Assert.Equal(new Outcome(), ShortCircuit(new Command { Pull = pull }));
+        Assert.Equal(new Outcome(), ShortCircuit(new Command { Lease = new Lease { Pull = pull, DurationMs = 1 } }));
+        Assert.Null(ShortCircuit(new Command { Pull = new Pull(pull) { MayForget = false } }));
+        Assert.Null(ShortCircuit(new Command { Cancel = Number(1) }));
 
         JobStateMachineTests.Fill(_machine, 1, iterations: 1);
-        Assert.Null(AnswerIdle(new Command { Pull = pull }));
+        Assert.Null(ShortCircuit(new Command { Pull = pull }));
         Lease(key: 2, atMs: 1_000, top: 1);
-        Assert.NotNull(AnswerIdle(new Command { Pull = pull }));
-        Assert.Null(AnswerIdle(new Command { Lease = new Lease { Pull = new Pull(pull) { Key = Number(2) }, DurationMs = 1 } }));
+        Assert.NotNull(ShortCircuit(new Command { Pull = pull }));
+        Assert.Null(ShortCircuit(
+            new Command { Lease = new Lease { Pull = new Pull(pull) { Key = Number(2) }, DurationMs = 1 } }));
         Assert.Null(_machine.Tables.ShortCircuit(new Command { Pull = pull }, nowMs: 2_000));
 
-        Outcome? AnswerIdle(Command command) => _machine.Tables.ShortCircuit(command, nowMs: 1_010);
+        Outcome? ShortCircuit(Command command) => _machine.Tables.ShortCircuit(command, nowMs: 1_010);
     }
 
     private (int Id, int Deliveries)[] Lease(int key, long atMs, int top) =>

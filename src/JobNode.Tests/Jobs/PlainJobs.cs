@@ -8,7 +8,7 @@ namespace JobNode.Tests.Jobs;
 /// <summary>
 /// A slow but obviously correct reference model for <see cref="JobStateMachine"/>, built on dictionaries and lists.
 /// </summary>
-internal sealed class PlainJobs(int jobsMax)
+internal sealed class PlainJobs(int maxJobs)
 {
     private readonly Dictionary<ByteString, Job> _jobs = [];
     private readonly Dictionary<ByteString, Job> _firstByKey = [];
@@ -22,7 +22,7 @@ internal sealed class PlainJobs(int jobsMax)
     private readonly HashSet<ByteString> _endedLeases = [];
     private readonly List<(uint? Client, ByteString Batch)> _pauses = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
-    private ulong _emptyPullsEver;
+    private ulong _lastEmptyPullId;
     private long _nowMs;
 
     public ulong DifferentResults { get; private set; }
@@ -98,14 +98,14 @@ internal sealed class PlainJobs(int jobsMax)
             return new Outcome { Code = Code.ClientFull };
         }
 
-        while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > jobsMax)
+        while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > maxJobs)
         {
             if (_cancelled.Count == 0)
             {
                 return new Outcome { Code = Code.QueueFull };
             }
 
-            ForgetFirst(_cancelled);
+            EvictFirst(_cancelled);
         }
 
         if (!command.Key.IsEmpty)
@@ -158,14 +158,14 @@ internal sealed class PlainJobs(int jobsMax)
         return job.Digest == command.Digest ? Code.Duplicate : Code.DifferentResult;
     }
 
-    private static Code Move(Job job, Job command, bool isRightWay)
+    private static Code Move(Job job, Job command, bool isValidDirection)
     {
         if (job.State != JobState.Pending)
         {
             return Code.AlreadyFinished;
         }
 
-        if (!isRightWay || command.Done >= job.Iterations)
+        if (!isValidDirection || command.Done >= job.Iterations)
         {
             return Code.Stale;
         }
@@ -246,7 +246,7 @@ internal sealed class PlainJobs(int jobsMax)
     private Outcome Pull(Pull pull)
     {
         EndLeases();
-        if (Repeat(pull.Key) is { } repeated)
+        if (Replay(pull.Key) is { } repeated)
         {
             return repeated;
         }
@@ -270,14 +270,14 @@ internal sealed class PlainJobs(int jobsMax)
         }
         else
         {
-            _emptyPulls[pull.Key] = ++_emptyPullsEver;
+            _emptyPulls[pull.Key] = ++_lastEmptyPullId;
         }
 
-        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _emptyPullsEver };
+        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _lastEmptyPullId };
     }
 
     /// <summary>Replays the outcome for a key, or returns null if the key has not dequeued anything yet.</summary>
-    private Outcome? Repeat(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
+    private Outcome? Replay(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
         : _pulls.Find(known => known.Key == key).Jobs is { } known ? new Outcome { Jobs = { known.Select(job => job.Clone()) } }
         : null;
 
@@ -308,7 +308,7 @@ internal sealed class PlainJobs(int jobsMax)
     {
         EndLeases();
         Pull pull = command.Pull;
-        if (Repeat(pull.Key) is { } repeated)
+        if (Replay(pull.Key) is { } repeated)
         {
             return repeated;
         }
@@ -330,14 +330,14 @@ internal sealed class PlainJobs(int jobsMax)
 
     private Outcome Acknowledge(Acknowledgement command)
     {
-        if (Repeat(command.Key) is { } repeated)
+        if (Replay(command.Key) is { } repeated)
         {
             return repeated;
         }
 
         List<Job> taken = [.. command.Jobs.Distinct().Select(id => _jobs.GetValueOrDefault(id)).OfType<Job>()
             .Where(_completed.Contains)];
-        LetGo(taken.Contains);
+        RemoveFromLeases(taken.Contains);
         Take(taken);
         if (taken.Count > 0)
         {
@@ -347,7 +347,7 @@ internal sealed class PlainJobs(int jobsMax)
         return new Outcome { Jobs = { taken.Select(job => new Job { Id = job.Id }) } };
     }
 
-    private void LetGo(Predicate<Job> isGone)
+    private void RemoveFromLeases(Predicate<Job> isGone)
     {
         foreach ((_, List<Job> held) in _leases.Values)
         {
@@ -365,7 +365,7 @@ internal sealed class PlainJobs(int jobsMax)
         {
             _leases.Remove(key);
             _endedLeases.Add(key);
-            _emptyPullsEver++;
+            _lastEmptyPullId++;
         }
     }
 
@@ -382,16 +382,16 @@ internal sealed class PlainJobs(int jobsMax)
                 }
                 else
                 {
-                    ForgetFirst(_pulls[0].Jobs);
+                    EvictFirst(_pulls[0].Jobs);
                 }
             }
             else if (_cancelled.Count > 0 && _cancelled[0].FinishedMs < expire.FinishedBeforeMs)
             {
-                ForgetFirst(_cancelled);
+                EvictFirst(_cancelled);
             }
             else if (_completed.Count > 0 && _completed[0].FinishedMs < expire.UnpulledBeforeMs)
             {
-                ForgetFirst(_completed);
+                EvictFirst(_completed);
             }
         }
 
@@ -438,10 +438,10 @@ internal sealed class PlainJobs(int jobsMax)
         (job.State, job.FinishedMs, job.IsPaused) = (state, _nowMs, false);
     }
 
-    private void ForgetFirst(List<Job> queue)
+    private void EvictFirst(List<Job> queue)
     {
         ByteString id = queue[0].Id;
-        LetGo(job => job.Id == id);
+        RemoveFromLeases(job => job.Id == id);
         _jobs.Remove(id);
         _inBatches.RemoveAll(item => item.Job.Id == id);
         foreach (ByteString key in _firstByKey.Where(first => first.Value.Id == id).Select(first => first.Key).ToArray())

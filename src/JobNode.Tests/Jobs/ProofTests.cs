@@ -25,7 +25,7 @@ public sealed class ProofTests
     }
 
     [Fact]
-    public void What_a_faulty_node_computed_leaves_the_proof()
+    public void A_recall_removes_later_points_from_the_proof()
     {
         Enqueue();
         SetProgress(10);
@@ -37,7 +37,7 @@ public sealed class ProofTests
     }
 
     [Fact]
-    public void The_longest_chain_has_at_most_1024_points_with_pieces_of_similar_length()
+    public void A_proof_has_at_most_1024_points_with_segments_of_similar_length()
     {
         Enqueue();
         for (ulong done = 2; done <= 10_000; done++)
@@ -53,7 +53,7 @@ public sealed class ProofTests
     }
 
     [Fact]
-    public void A_forgotten_job_takes_its_proof_along()
+    public void A_proof_is_evicted_with_its_job()
     {
         Enqueue();
         SetProgress(10);
@@ -63,7 +63,7 @@ public sealed class ProofTests
     }
 
     [Fact]
-    public void Jobs_with_proofs_count_as_many_against_the_limits()
+    public void Proof_points_count_against_the_job_limits()
     {
         var machine = new JobStateMachine(maxJobs: 3_000);
         int accepted = 0;

@@ -16,60 +16,61 @@ public sealed class PullOperationTests
         Assert.DoesNotContain(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Once, seesDisconnects: false));
 
     [Fact]
-    public void A_reusable_key_loses_none_if_its_node_sees_that_a_client_has_gone() =>
-        Assert.DoesNotContain(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: true));
+    public void A_reusable_key_loses_no_results_if_its_node_detects_disconnects() =>
+        Assert.DoesNotContain(
+            Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: true));
 
     /// <summary>This is the limitation documented in the manual. It also shows that the random search can find a loss.</summary>
     [Fact]
-    public void Behind_a_proxy_a_late_copy_with_a_reusable_key_looks_like_a_new_poll() =>
+    public void Behind_a_proxy_a_delayed_duplicate_with_a_reusable_key_looks_like_a_new_poll() =>
         Assert.Contains(Enumerable.Range(0, Seeds), seed => LosesResults(seed, PullKeyKind.Reusable, seesDisconnects: false));
 
     [Theory]
     [InlineData(0)]
     [InlineData(1_000)]
-    public void A_program_can_poll_with_a_reusable_key_until_there_are_results(uint leaseMs)
+    public void A_client_can_poll_with_a_reusable_key_until_there_are_results(uint leaseMs)
     {
-        Assert.Empty(Call(PullKeyKind.Reusable, leaseMs));
-        Assert.Empty(Call(PullKeyKind.Reusable, leaseMs));
+        Assert.Empty(Request(PullKeyKind.Reusable, leaseMs));
+        Assert.Empty(Request(PullKeyKind.Reusable, leaseMs));
         Complete();
-        Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs));
+        Assert.Equal([1], Request(PullKeyKind.Reusable, leaseMs));
         Complete();
-        Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs));
+        Assert.Equal([1], Request(PullKeyKind.Reusable, leaseMs));
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(1_000)]
-    public void The_empty_answer_to_a_once_key_is_final(uint leaseMs)
+    public void An_empty_response_to_a_once_key_is_final(uint leaseMs)
     {
-        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
+        Assert.Empty(Request(PullKeyKind.Once, leaseMs));
         Complete();
-        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
-        Assert.Empty(Call(PullKeyKind.Once, leaseMs));
+        Assert.Empty(Request(PullKeyKind.Once, leaseMs));
+        Assert.Empty(Request(PullKeyKind.Once, leaseMs));
     }
 
     [Fact]
     public void Once_its_lease_has_ended_only_a_reusable_key_takes_results_again()
     {
         Complete();
-        Assert.Equal([1], Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_000));
-        Assert.Equal([1], Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_900));
-        Assert.Empty(Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_000));
-        Assert.Empty(Call(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_001));
+        Assert.Equal([1], Request(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_000));
+        Assert.Equal([1], Request(PullKeyKind.Once, leaseMs: 1_000, atMs: 10_900));
+        Assert.Empty(Request(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_000));
+        Assert.Empty(Request(PullKeyKind.Once, leaseMs: 1_000, atMs: 12_001));
         for (long atMs = 20_000; atMs < 50_000; atMs += 10_000)
         {
-            Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs: 1_000, atMs));
-            Assert.Equal([1], Call(PullKeyKind.Reusable, leaseMs: 1_000, atMs + 500));
+            Assert.Equal([1], Request(PullKeyKind.Reusable, leaseMs: 1_000, atMs));
+            Assert.Equal([1], Request(PullKeyKind.Reusable, leaseMs: 1_000, atMs + 500));
         }
     }
 
     [Fact]
-    public void A_waiting_call_that_a_rival_was_faster_than_still_gets_the_next_result()
+    public void A_long_poll_that_loses_a_race_still_gets_the_next_result()
     {
-        var call = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs: 0, PullKeyKind.Once);
-        Assert.Equal(PullStep.Wait, call.Handle(_machine.Apply(call.Next(isLast: false), 1)));
+        var operation = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs: 0, PullKeyKind.Once);
+        Assert.Equal(PullStep.Wait, operation.Handle(_machine.Apply(operation.Next(isLast: false), 1)));
         Complete();
-        Assert.Single(_machine.Apply(call.Next(isLast: false), 1).Jobs);
+        Assert.Single(_machine.Apply(operation.Next(isLast: false), 1).Jobs);
     }
 
     /// <summary>
@@ -83,8 +84,8 @@ public sealed class PullOperationTests
         JobStateMachine machine = test._machine;
         List<Action> steps = [];
         int attempts = 0;
-        int? answer = null;
-        steps.AddRange([test.Complete, test.Complete, Rival, Retry, Retry]);
+        int? response = null;
+        steps.AddRange([test.Complete, test.Complete, CompetingPull, Retry, Retry]);
         Retry();
         while (steps.Count > 0)
         {
@@ -95,27 +96,27 @@ public sealed class PullOperationTests
         }
 
         int slot = machine.Tables.Pulls.Records.Find(1);
-        return answer != (slot < 0 ? 0 : machine.Tables.Pulls.Records[slot].JobCount);
+        return response != (slot < 0 ? 0 : machine.Tables.Pulls.Records[slot].JobCount);
 
-        void Rival() => machine.Apply(new Command { Pull = new Pull { Key = Number(2), Top = 9 } }, 1);
+        void CompetingPull() => machine.Apply(new Command { Pull = new Pull { Key = Number(2), Top = 9 } }, 1);
 
         void Retry()
         {
-            if (answer is null)
+            if (response is null)
             {
                 int attempt = ++attempts;
                 steps.Add(() => Send(new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs: 0, key), attempt));
             }
         }
 
-        void Send(PullOperation call, int attempt)
+        void Send(PullOperation operation, int attempt)
         {
             if (seesDisconnects && attempt < attempts)
             {
                 return;
             }
 
-            Command command = call.Next(isLast: random.Next(2) == 0);
+            Command command = operation.Next(isLast: random.Next(2) == 0);
             if (random.Next(4) == 0)
             {
                 Propose(command.Clone(), _ => { });
@@ -124,23 +125,23 @@ public sealed class PullOperationTests
 
             Propose(command, outcome =>
             {
-                if (call.Handle(outcome) != PullStep.Respond)
+                if (operation.Handle(outcome) != PullStep.Respond)
                 {
-                    Send(call, attempt);
+                    Send(operation, attempt);
                 }
                 else if (attempt == attempts)
                 {
-                    answer = outcome.Jobs.Count;
+                    response = outcome.Jobs.Count;
                 }
             });
         }
 
         void Propose(Command command, Action<Outcome> handle) => steps.Add(() =>
         {
-            Outcome? idle = machine.Tables.ShortCircuit(command, 1);
+            Outcome? shortCircuited = machine.Tables.ShortCircuit(command, 1);
             steps.Add(() =>
             {
-                Outcome outcome = idle ?? machine.Apply(command, 1);
+                Outcome outcome = shortCircuited ?? machine.Apply(command, 1);
                 steps.Add(() => handle(outcome));
             });
         });
@@ -150,15 +151,15 @@ public sealed class PullOperationTests
         _machine.Apply(new Command { Enqueue = new Job { Id = Number(++_jobs), Digest = Digest(0), Iterations = 1 } }, 1);
 
     /// <returns>The IDs of the results.</returns>
-    private int[] Call(PullKeyKind key, uint leaseMs, long atMs = 1)
+    private int[] Request(PullKeyKind key, uint leaseMs, long atMs = 1)
     {
-        var call = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs, key);
+        var operation = new PullOperation(new Pull { Key = Number(1), Top = 9 }, leaseMs, key);
         for (int attempt = 1; ; attempt++)
         {
             Assert.InRange(attempt, 1, 3);
-            Command command = call.Next(isLast: true);
+            Command command = operation.Next(isLast: true);
             Outcome outcome = _machine.Tables.ShortCircuit(command, atMs) ?? _machine.Apply(command, atMs);
-            if (call.Handle(outcome) == PullStep.Respond)
+            if (operation.Handle(outcome) == PullStep.Respond)
             {
                 return [.. outcome.Jobs.Select(job => (int)job.Id.ToUInt128())];
             }

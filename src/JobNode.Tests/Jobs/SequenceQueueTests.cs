@@ -65,7 +65,7 @@ public sealed class SequenceQueueTests
             queue.BeginRestore(first, next);
             foreach (ulong sequence in order)
             {
-                Assert.True(queue.Restore(sequence, (int)sequence), $"seed {seed}: no place at {sequence}");
+                Assert.True(queue.Restore(sequence, (int)sequence), $"seed {seed}: cannot restore {sequence}");
             }
 
             Assert.Equal((living.Count, first, next), (queue.Count, queue.First, queue.Next));

@@ -60,7 +60,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void A_damaged_snapshot_is_refused()
+    public void A_corrupt_snapshot_is_rejected()
     {
         byte[] good = Write(new JobSnapshot(WithOneOfEverything()));
         for (int at = 0; at < good.Length; at++)
@@ -80,11 +80,11 @@ public sealed class SnapshotTests
                 }
 
                 // A queue's First is only an allocation hint, so a bit flip there is harmless.
-                Assert.Equal(HeadWithoutFirstPlaces(good), HeadWithoutFirstPlaces(bad));
+                Assert.Equal(HeaderWithoutFirst(good), HeaderWithoutFirst(bad));
             }
         }
 
-        static string HeadWithoutFirstPlaces(byte[] snapshot)
+        static string HeaderWithoutFirst(byte[] snapshot)
         {
             SnapshotHeader head = SnapshotHeader.Parser.WithDiscardUnknownFields(true)
                 .ParseDelimitedFrom(new MemoryStream(snapshot));
@@ -97,7 +97,7 @@ public sealed class SnapshotTests
     public void Fields_that_only_a_newer_version_knows_are_skipped()
     {
         // Field 100 in each wire type: varint, 64-bit, length-delimited and 32-bit.
-        byte[] news = [0xa0, 6, 1, 0xa1, 6, 1, 2, 3, 4, 5, 6, 7, 8, 0xa2, 6, 1, 65, 0xa5, 6, 1, 2, 3, 4];
+        byte[] unknownFields = [0xa0, 6, 1, 0xa1, 6, 1, 2, 3, 4, 5, 6, 7, 8, 0xa2, 6, 1, 65, 0xa5, 6, 1, 2, 3, 4];
         var old = new MemoryStream(Write(new JobSnapshot(WithOneOfEverything())));
         var newer = new MemoryStream();
         SnapshotHeader header = SnapshotHeader.Parser.ParseDelimitedFrom(old);
@@ -106,7 +106,7 @@ public sealed class SnapshotTests
             output.WriteMessage(header);
             for (uint left = header.Jobs; left > 0; left--)
             {
-                output.WriteBytes(ByteString.CopyFrom([.. Job.Parser.ParseDelimitedFrom(old).ToByteArray(), .. news]));
+                output.WriteBytes(ByteString.CopyFrom([.. Job.Parser.ParseDelimitedFrom(old).ToByteArray(), .. unknownFields]));
             }
         }
 
@@ -135,11 +135,11 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void The_digest_of_a_state_never_changes_because_earlier_snapshots_have_it() =>
+    public void The_state_digest_is_stable_because_existing_snapshots_store_it() =>
         Assert.Equal("37c57d35ed044028247f283fa5647194", WithOneOfEverything().Digest.ToString("x32", null));
 
     [Fact]
-    public void A_backup_with_impossible_times_is_refused()
+    public void A_backup_with_impossible_times_is_rejected()
     {
         var machine = new JobStateMachine();
         machine.Apply(

@@ -40,7 +40,7 @@ public sealed class TableTests
     }
 
     [Fact]
-    public void It_gives_back_the_memory_of_removed_items()
+    public void It_releases_the_memory_of_removed_items()
     {
         const int Items = 200_000;
         var table = new Table<KeyRecord>();

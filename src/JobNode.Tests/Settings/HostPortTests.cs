@@ -17,10 +17,10 @@ public sealed class HostPortTests
     [InlineData("127.1", "127.0.0.1:5001")]
     [InlineData("0", "0.0.0.0:5001")]
     [InlineData("3.example.org", "3.example.org:5001")]
-    public void An_address_is_read_in_every_clear_form(string text, string expected)
+    public void An_address_is_parsed_in_every_unambiguous_form(string text, string expected)
     {
-        Assert.True(HostPort.TryParse(text, 5001, out HostPort place, out string? hint), hint);
-        Assert.Equal(expected, place.ToString());
+        Assert.True(HostPort.TryParse(text, 5001, out HostPort endpoint, out string? hint), hint);
+        Assert.Equal(expected, endpoint.ToString());
     }
 
     [Theory]
@@ -34,15 +34,16 @@ public sealed class HostPortTests
     [InlineData("a b", null)]
     [InlineData("ftp://a", null)]
     [InlineData("", null)]
-    public void An_unclear_address_is_refused(string text, string? expected) => AssertRefused(text, 5001, expected);
+    public void An_invalid_or_ambiguous_address_is_rejected(string text, string? expected) =>
+        AssertRejected(text, 5001, expected);
 
     [Theory]
     [InlineData("a", "has no port, so write a:5000")]
     [InlineData(":5000", "write *:5000 for every interface, or 127.0.0.1:5000")]
     [InlineData("https://0.0.0.0:5000", "depends on the certificates, so write 0.0.0.0:5000")]
-    public void To_listen_a_node_needs_a_host_and_a_port(string text, string expected) => AssertRefused(text, null, expected);
+    public void A_listen_address_needs_a_host_and_a_port(string text, string expected) => AssertRejected(text, null, expected);
 
-    private static void AssertRefused(string text, int? defaultPort, string? expected)
+    private static void AssertRejected(string text, int? defaultPort, string? expected)
     {
         Assert.False(HostPort.TryParse(text, defaultPort, out _, out string? hint));
         Assert.Equal(expected is null, hint is null);

@@ -21,7 +21,7 @@ public sealed class InputParserTests
     [InlineData("5 000 000", 5_000_000)]
     [InlineData("5\u202F000\u202F000", 5_000_000)]
     [InlineData("5'000", 5_000)]
-    public void A_count_is_read_in_every_clear_form(string text, ulong expected)
+    public void A_count_is_parsed_in_every_unambiguous_form(string text, ulong expected)
     {
         Assert.True(InputParser.TryParseCount(text, out ulong count, out string? hint), hint);
         Assert.Equal(expected, count);
@@ -42,7 +42,7 @@ public sealed class InputParserTests
     [InlineData("1:30", null)]
     [InlineData("0x10", null)]
     [InlineData("99999999999999999999", null)]
-    public void An_unclear_count_is_refused(string text, string? expected)
+    public void An_invalid_or_ambiguous_count_is_rejected(string text, string? expected)
     {
         Assert.False(InputParser.TryParseCount(text, out _, out string? hint));
         AssertHint(expected, hint);
@@ -59,7 +59,7 @@ public sealed class InputParserTests
     [InlineData("7d", 604_800)]
     [InlineData("2 weeks", 1_209_600)]
     [InlineData("0", 0)]
-    public void A_time_is_read_in_every_clear_form(string text, double seconds)
+    public void A_duration_is_parsed_in_every_unambiguous_form(string text, double seconds)
     {
         Assert.True(InputParser.TryParseDuration(text, needsUnit: true, out TimeSpan time, out string? hint), hint);
         Assert.Equal(seconds, time.TotalSeconds);
@@ -76,7 +76,7 @@ public sealed class InputParserTests
     [InlineData("soon", null)]
     [InlineData("999999d", null)]
     [InlineData("", null)]
-    public void An_unclear_time_is_refused(string text, string? expected)
+    public void An_invalid_or_ambiguous_duration_is_rejected(string text, string? expected)
     {
         Assert.False(InputParser.TryParseDuration(text, needsUnit: true, out _, out string? hint));
         AssertHint(expected, hint);
@@ -99,7 +99,7 @@ public sealed class InputParserTests
     [InlineData("100B", 100)]
     [InlineData("1073741824", 1_073_741_824)]
     [InlineData("0", 0)]
-    public void A_size_is_read_in_every_clear_form(string text, long expected)
+    public void A_size_is_parsed_in_every_unambiguous_form(string text, long expected)
     {
         Assert.True(InputParser.TryParseSize(text, out long bytes, out string? hint), hint);
         Assert.Equal(expected, bytes);
@@ -111,7 +111,7 @@ public sealed class InputParserTests
     [InlineData("1,5GB", "write 1.5GB")]
     [InlineData("10 parsecs", null)]
     [InlineData("99999999TB", null)]
-    public void An_unclear_size_is_refused(string text, string? expected)
+    public void An_invalid_or_ambiguous_size_is_rejected(string text, string? expected)
     {
         Assert.False(InputParser.TryParseSize(text, out _, out string? hint));
         AssertHint(expected, hint);
@@ -122,7 +122,7 @@ public sealed class InputParserTests
     [InlineData("0.1%", 0.001)]
     [InlineData("12.500 %", 0.125)]
     [InlineData("100%", 1)]
-    public void A_share_is_a_percentage(string text, double expected)
+    public void A_percentage_is_parsed_as_a_fraction(string text, double expected)
     {
         Assert.True(InputParser.TryParsePercent(text, out double share, out string? hint), hint);
         Assert.Equal(expected, share);
@@ -133,7 +133,7 @@ public sealed class InputParserTests
     [InlineData("0.5", "has no unit, so write 0.5%")]
     [InlineData("101%", null)]
     [InlineData("half", null)]
-    public void An_unclear_share_is_refused(string text, string? expected)
+    public void An_invalid_or_ambiguous_percentage_is_rejected(string text, string? expected)
     {
         Assert.False(InputParser.TryParsePercent(text, out _, out string? hint));
         AssertHint(expected, hint);
@@ -145,7 +145,7 @@ public sealed class InputParserTests
     [InlineData("1", true)]
     [InlineData("off", false)]
     [InlineData("0", false)]
-    public void A_switch_has_several_names(string text, bool expected)
+    public void A_boolean_has_several_spellings(string text, bool expected)
     {
         Assert.True(InputParser.TryParseBool(text, out bool isOn));
         Assert.Equal(expected, isOn);
@@ -163,7 +163,7 @@ public sealed class InputParserTests
     [InlineData("shop #1", "shop #1")]
     [InlineData("\"", "\"")]
     [InlineData("", "")]
-    public void What_files_have_around_a_value_is_removed(string text, string expected) =>
+    public void Whitespace_quotes_and_comments_are_stripped(string text, string expected) =>
         Assert.Equal(expected, InputParser.Unwrap(text));
 
     [Theory]
@@ -171,7 +171,7 @@ public sealed class InputParserTests
     [InlineData("\"/nowhere/my data\"", "/nowhere/my data")]
     [InlineData("/nowhere/o'neil", "/nowhere/o'neil")]
     [InlineData("data", "data")]
-    public void A_path_is_read_without_what_is_around_it(string text, string expected)
+    public void A_path_is_unwrapped(string text, string expected)
     {
         Assert.True(InputParser.TryParsePath(text, out string path, out string? hint), hint);
         Assert.Equal(expected, path);
@@ -187,7 +187,7 @@ public sealed class InputParserTests
     [InlineData("/srv/my\\ data", "contains \\")]
     [InlineData("/nowhere #1", "contains #")]
     [InlineData("file:///data", "contains ://")]
-    public void A_path_that_only_a_shell_could_read_is_refused(string text, string? expected)
+    public void A_path_with_unexpanded_shell_syntax_is_rejected(string text, string? expected)
     {
         Assert.False(InputParser.TryParsePath(text, out _, out string? hint));
         AssertHint(expected, hint);

@@ -9,7 +9,7 @@ public sealed class PullAgeTests
     private readonly JobStateMachine _machine = new();
 
     [Fact]
-    public void Its_client_can_poll_with_one_key_and_an_older_call_takes_nothing()
+    public void A_legacy_client_can_poll_with_one_key_and_a_stale_request_takes_nothing()
     {
         Assert.Empty(Pull(openMs: 0, atMs: 1_000).Jobs);
         JobStateMachineTests.Fill(_machine, 1, iterations: 1);
