@@ -8,7 +8,7 @@ namespace JobNode.Tests.Hashing;
 
 public sealed unsafe class MessageLanesTests
 {
-    /// <summary>Blocks that the counting kernel has absorbed on this thread, in all its lanes.</summary>
+    /// <summary>The blocks that the counting kernel has absorbed on this thread, summed over its lanes.</summary>
     [ThreadStatic]
     private static long t_blocksInLanes;
 
@@ -30,7 +30,7 @@ public sealed unsafe class MessageLanesTests
             pool.HasOtherWork = random.Next(2) == 0;
             if (!upload.Message.IsCompleted)
             {
-                Assert.True(pool.RunNext(), "bytes wait, but no turn is queued");
+                Assert.True(pool.RunNext(), "bytes are waiting, but no turn is queued");
             }
             else if (upload.Sent == upload.Bytes.Length)
             {

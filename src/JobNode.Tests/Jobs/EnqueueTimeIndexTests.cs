@@ -6,7 +6,7 @@ namespace JobNode.Tests.Jobs;
 public sealed class EnqueueTimeIndexTests
 {
     [Fact]
-    public void It_behaves_like_a_sorted_set_over_many_blocks_in_whatever_order_jobs_come_and_go()
+    public void It_behaves_like_a_sorted_set_under_random_inserts_and_removals()
     {
         for (int seed = 0; seed < 6; seed++)
         {
@@ -16,7 +16,7 @@ public sealed class EnqueueTimeIndexTests
             var model = new SortedDictionary<EnqueueTime, int>();
             for (int step = 1; step <= 60; step++)
             {
-                // Mostly at the end, like new jobs; sometimes anywhere, like those of a snapshot.
+                // Usually append, as an enqueue does; sometimes insert anywhere, as a snapshot restore does.
                 int ms = random.Next(4) == 0 ? random.Next(step) : step;
                 for (int left = random.Next(1_500); left > 0; left--)
                 {

@@ -5,9 +5,9 @@ using JobNode.Protocol;
 namespace JobNode.Tests.Jobs;
 
 /// <summary>
-/// A slow but obviously correct job queue of dictionaries and lists, to compare <see cref="JobStateMachine"/> with.
+/// A slow but obviously correct reference model for <see cref="JobStateMachine"/>, built on dictionaries and lists.
 /// </summary>
-internal sealed class PlainJobs(int jobsMax)
+internal sealed class PlainJobs(int maxJobs)
 {
     private readonly Dictionary<ByteString, Job> _jobs = [];
     private readonly Dictionary<ByteString, Job> _firstByKey = [];
@@ -21,7 +21,7 @@ internal sealed class PlainJobs(int jobsMax)
     private readonly HashSet<ByteString> _endedLeases = [];
     private readonly List<(uint? Client, ByteString Batch)> _pauses = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
-    private ulong _emptyPullsEver;
+    private ulong _lastEmptyPullId;
     private long _nowMs;
 
     public ulong DifferentResults { get; private set; }
@@ -37,7 +37,7 @@ internal sealed class PlainJobs(int jobsMax)
             .. _cancelled,
         ];
 
-    /// <summary>The jobs of a batch in order of arrival.</summary>
+    /// <summary>Returns the jobs of a batch in enqueue order.</summary>
     public IEnumerable<Job> InBatch(ByteString batch) => _inBatches.Where(item => item.Batch == batch).Select(item => item.Job);
 
     public Outcome Apply(Command command, long timeMs)
@@ -97,14 +97,14 @@ internal sealed class PlainJobs(int jobsMax)
             return new Outcome { Code = Code.ClientFull };
         }
 
-        while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > jobsMax)
+        while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > maxJobs)
         {
             if (_cancelled.Count == 0)
             {
                 return new Outcome { Code = Code.QueueFull };
             }
 
-            ForgetFirst(_cancelled);
+            EvictFirst(_cancelled);
         }
 
         if (!command.Key.IsEmpty)
@@ -157,14 +157,14 @@ internal sealed class PlainJobs(int jobsMax)
         return job.Digest == command.Digest ? Code.Duplicate : Code.DifferentResult;
     }
 
-    private static Code Move(Job job, Job command, bool isRightWay)
+    private static Code Move(Job job, Job command, bool isValidDirection)
     {
         if (job.State != JobState.Pending)
         {
             return Code.AlreadyFinished;
         }
 
-        if (!isRightWay || command.Done >= job.Iterations)
+        if (!isValidDirection || command.Done >= job.Iterations)
         {
             return Code.Stale;
         }
@@ -245,7 +245,7 @@ internal sealed class PlainJobs(int jobsMax)
     private Outcome Pull(Pull pull)
     {
         EndLeases();
-        if (Repeat(pull.Key) is { } repeated)
+        if (Replay(pull.Key) is { } repeated)
         {
             return repeated;
         }
@@ -269,18 +269,18 @@ internal sealed class PlainJobs(int jobsMax)
         }
         else
         {
-            _emptyPulls[pull.Key] = ++_emptyPullsEver;
+            _emptyPulls[pull.Key] = ++_lastEmptyPullId;
         }
 
-        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _emptyPullsEver };
+        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _lastEmptyPullId };
     }
 
-    /// <summary>The same answer as before; null if this key has taken nothing yet.</summary>
-    private Outcome? Repeat(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
+    /// <summary>Replays the outcome for a key, or returns null if the key has not dequeued anything yet.</summary>
+    private Outcome? Replay(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
         : _pulls.Find(known => known.Key == key).Jobs is { } known ? new Outcome { Jobs = { known.Select(job => job.Clone()) } }
         : null;
 
-    /// <summary>What nobody holds.</summary>
+    /// <summary>Selects the results for a pull, skipping leased ones.</summary>
     private List<Job> Find(Pull pull)
     {
         IEnumerable<Job> queue = (pull.BatchKey.IsEmpty ? _completed : InBatch(pull.BatchKey).Where(_completed.Contains))
@@ -307,7 +307,7 @@ internal sealed class PlainJobs(int jobsMax)
     {
         EndLeases();
         Pull pull = command.Pull;
-        if (Repeat(pull.Key) is { } repeated)
+        if (Replay(pull.Key) is { } repeated)
         {
             return repeated;
         }
@@ -329,14 +329,14 @@ internal sealed class PlainJobs(int jobsMax)
 
     private Outcome Acknowledge(Acknowledgement command)
     {
-        if (Repeat(command.Key) is { } repeated)
+        if (Replay(command.Key) is { } repeated)
         {
             return repeated;
         }
 
         List<Job> taken = [.. command.Jobs.Distinct().Select(id => _jobs.GetValueOrDefault(id)).OfType<Job>()
             .Where(_completed.Contains)];
-        LetGo(taken.Contains);
+        RemoveFromLeases(taken.Contains);
         Take(taken);
         if (taken.Count > 0)
         {
@@ -346,7 +346,7 @@ internal sealed class PlainJobs(int jobsMax)
         return new Outcome { Jobs = { taken.Select(job => new Job { Id = job.Id }) } };
     }
 
-    private void LetGo(Predicate<Job> isGone)
+    private void RemoveFromLeases(Predicate<Job> isGone)
     {
         foreach ((_, List<Job> held) in _leases.Values)
         {
@@ -364,7 +364,7 @@ internal sealed class PlainJobs(int jobsMax)
         {
             _leases.Remove(key);
             _endedLeases.Add(key);
-            _emptyPullsEver++;
+            _lastEmptyPullId++;
         }
     }
 
@@ -374,23 +374,23 @@ internal sealed class PlainJobs(int jobsMax)
         {
             if (_pulls.Count > 0 && _pulls[0].TimeMs < expire.FinishedBeforeMs)
             {
-                // A pull itself counts as one more.
+                // Evicting the pull record also counts against the limit.
                 if (_pulls[0].Jobs.Count == 0)
                 {
                     _pulls.RemoveAt(0);
                 }
                 else
                 {
-                    ForgetFirst(_pulls[0].Jobs);
+                    EvictFirst(_pulls[0].Jobs);
                 }
             }
             else if (_cancelled.Count > 0 && _cancelled[0].FinishedMs < expire.FinishedBeforeMs)
             {
-                ForgetFirst(_cancelled);
+                EvictFirst(_cancelled);
             }
             else if (_completed.Count > 0 && _completed[0].FinishedMs < expire.UnpulledBeforeMs)
             {
-                ForgetFirst(_completed);
+                EvictFirst(_completed);
             }
         }
 
@@ -437,10 +437,10 @@ internal sealed class PlainJobs(int jobsMax)
         (job.State, job.FinishedMs, job.IsPaused) = (state, _nowMs, false);
     }
 
-    private void ForgetFirst(List<Job> queue)
+    private void EvictFirst(List<Job> queue)
     {
         ByteString id = queue[0].Id;
-        LetGo(job => job.Id == id);
+        RemoveFromLeases(job => job.Id == id);
         _jobs.Remove(id);
         _inBatches.RemoveAll(item => item.Job.Id == id);
         foreach (ByteString key in _firstByKey.Where(first => first.Value.Id == id).Select(first => first.Key).ToArray())

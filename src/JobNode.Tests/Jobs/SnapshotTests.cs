@@ -8,7 +8,7 @@ namespace JobNode.Tests.Jobs;
 
 public sealed class SnapshotTests
 {
-    /// <summary>A state with large queues that have gaps, reused slots, and jobs that are much older than others.</summary>
+    /// <summary>Covers large queues with gaps, reused slots, and jobs that are much older than the rest.</summary>
     [Fact]
     public void A_state_restored_anywhere_in_a_long_history_continues_exactly_like_the_original()
     {
@@ -60,7 +60,7 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void A_damaged_snapshot_is_refused()
+    public void A_corrupt_snapshot_is_rejected()
     {
         byte[] good = Write(new JobSnapshot(WithOneOfEverything()));
         for (int at = 0; at < good.Length; at++)
@@ -79,12 +79,12 @@ public sealed class SnapshotTests
                     continue;
                 }
 
-                // Where a queue begins only says where to make room.
-                Assert.Equal(HeadWithoutFirstPlaces(good), HeadWithoutFirstPlaces(bad));
+                // A queue's First is only an allocation hint, so a bit flip there is harmless.
+                Assert.Equal(HeaderWithoutFirst(good), HeaderWithoutFirst(bad));
             }
         }
 
-        static string HeadWithoutFirstPlaces(byte[] snapshot)
+        static string HeaderWithoutFirst(byte[] snapshot)
         {
             SnapshotHeader head = SnapshotHeader.Parser.WithDiscardUnknownFields(true)
                 .ParseDelimitedFrom(new MemoryStream(snapshot));
@@ -96,8 +96,8 @@ public sealed class SnapshotTests
     [Fact]
     public void Fields_that_only_a_newer_version_knows_are_skipped()
     {
-        // Field 100 as a number, 64 bits, a text and 32 bits.
-        byte[] news = [0xa0, 6, 1, 0xa1, 6, 1, 2, 3, 4, 5, 6, 7, 8, 0xa2, 6, 1, 65, 0xa5, 6, 1, 2, 3, 4];
+        // Field 100 in each wire type: varint, 64-bit, length-delimited and 32-bit.
+        byte[] unknownFields = [0xa0, 6, 1, 0xa1, 6, 1, 2, 3, 4, 5, 6, 7, 8, 0xa2, 6, 1, 65, 0xa5, 6, 1, 2, 3, 4];
         var old = new MemoryStream(Write(new JobSnapshot(WithOneOfEverything())));
         var newer = new MemoryStream();
         SnapshotHeader header = SnapshotHeader.Parser.ParseDelimitedFrom(old);
@@ -106,7 +106,7 @@ public sealed class SnapshotTests
             output.WriteMessage(header);
             for (uint left = header.Jobs; left > 0; left--)
             {
-                output.WriteBytes(ByteString.CopyFrom([.. Job.Parser.ParseDelimitedFrom(old).ToByteArray(), .. news]));
+                output.WriteBytes(ByteString.CopyFrom([.. Job.Parser.ParseDelimitedFrom(old).ToByteArray(), .. unknownFields]));
             }
         }
 
@@ -115,7 +115,9 @@ public sealed class SnapshotTests
         Assert.Equal(header.Digest.ToUInt128(), JobSnapshot.Read(newer).Digest);
     }
 
-    /// <summary>From a build whose names had at most 127 bytes: two jobs with names and batches, and an empty pull.</summary>
+    /// <summary>
+    /// Written by a build that limited names to 127 bytes. Contains two named jobs in batches, and an empty pull.
+    /// </summary>
     [Fact]
     public void A_backup_of_an_earlier_version_is_restored_with_the_same_digest()
     {
@@ -133,11 +135,11 @@ public sealed class SnapshotTests
     }
 
     [Fact]
-    public void The_digest_of_a_state_never_changes_because_earlier_snapshots_have_it() =>
+    public void The_state_digest_is_stable_because_existing_snapshots_store_it() =>
         Assert.Equal("37c57d35ed044028247f283fa5647194", WithOneOfEverything().Digest.ToString("x32", null));
 
     [Fact]
-    public void A_backup_with_impossible_times_is_refused()
+    public void A_backup_with_impossible_times_is_rejected()
     {
         var machine = new JobStateMachine();
         machine.Apply(
@@ -190,7 +192,7 @@ public sealed class SnapshotTests
         return machine.Tables;
     }
 
-    /// <summary>Adds many jobs, or finishes many: the oldest, the newest or random ones.</summary>
+    /// <summary>Generates a burst of enqueues, or of commands that finish or evict a range of old, middle or new jobs.</summary>
     private static IEnumerable<Command> NextBurst(Random random, int step, ref int jobs)
     {
         int known = jobs;

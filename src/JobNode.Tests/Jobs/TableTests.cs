@@ -40,7 +40,7 @@ public sealed class TableTests
     }
 
     [Fact]
-    public void It_gives_back_the_memory_of_removed_items()
+    public void It_releases_the_memory_of_removed_items()
     {
         const int Items = 200_000;
         var table = new Table<KeyRecord>();
@@ -51,7 +51,7 @@ public sealed class TableTests
             table.Remove(slot);
         }
 
-        // All chunks without items are the same one.
+        // All empty chunks share one array.
         FrozenChunks<KeyRecord> frozen = table.Freeze();
         int chunks = Items / Table<KeyRecord>.ChunkSlots;
         Assert.All(Enumerable.Range(1, chunks - 1), chunk => Assert.True(Unsafe.AreSame(

@@ -5,14 +5,14 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The state at one point in time, and its form on disk. Freezing the state copies only counters and lists of chunks, not
-/// jobs. Writing it may then take any time, while the state continues to change.
+/// A point-in-time view of the state, and its serialization. Taking a snapshot copies only counters and chunk lists, not jobs. It
+/// can then be written in the background while the state machine keeps applying entries.
 /// </summary>
 internal sealed class JobSnapshot
 {
     private readonly SnapshotHeader _header;
 
-    /// <summary>The messages after the header, which are created while they are written.</summary>
+    /// <summary>The messages that follow the header, generated lazily during the write.</summary>
     private readonly IEnumerable<IMessage>[] _sections;
 
     public JobSnapshot(JobTables tables)
@@ -101,7 +101,7 @@ internal sealed class JobSnapshot
         ];
     }
 
-    /// <summary>The number of jobs, and the digest of the whole state.</summary>
+    /// <summary>The job count and the state digest.</summary>
     public (int Jobs, UInt128 Digest) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
 
     public void Write(Stream destination)
@@ -113,8 +113,8 @@ internal sealed class JobSnapshot
         }
     }
 
-    /// <summary>Restores and checks the state.</summary>
-    /// <exception cref="InvalidDataException">This is not a snapshot, or it is damaged.</exception>
+    /// <summary>Deserializes and validates a snapshot.</summary>
+    /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
     public static JobTables Read(Stream source)
     {
         try
@@ -123,7 +123,7 @@ internal sealed class JobSnapshot
         }
         catch (Exception error) when (error is InvalidProtocolBufferException or InvariantException or EndOfStreamException)
         {
-            throw new InvalidDataException($"this is not a snapshot, or it is damaged: {error.Message}", error);
+            throw new InvalidDataException($"this is not a snapshot, or it is corrupt: {error.Message}", error);
         }
     }
 
@@ -156,7 +156,7 @@ internal sealed class JobSnapshot
         foreach ((ClientName client, ClientNames names) in header.Clients.Select(client => (client, tables.Producers))
             .Concat(header.Consumers.Select(client => (client, tables.Consumers))))
         {
-            Require(client.Client < Limits.MaxClients, "the number of a client is out of bounds");
+            Require(client.Client < Limits.MaxClients, "a client number is out of bounds");
             names.Add((int)client.Client, client.Name);
         }
 
@@ -181,10 +181,10 @@ internal sealed class JobSnapshot
             Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
             Require(pull.Client <= Limits.MaxClients, "the client of a pull is out of bounds");
 
-            // The time can be any number: correcting a wrong clock moves the end of a lease by as much as the clock was wrong.
+            // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
             var record = new PullRecord(
                 pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, (ushort)pull.Client);
-            Require(tables.Pulls.Restore(record), "a pull has an invalid place");
+            Require(tables.Pulls.Restore(record), "a pull has an invalid sequence number");
         }
 
         tables.Pulls.Records.BuildIndex();
@@ -209,7 +209,7 @@ internal sealed class JobSnapshot
             Require(
                 jobSlot >= 0
                     && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
-                "a label has no job, or an invalid place in its batch");
+                "a label has no job, or an invalid sequence number in its batch");
         }
 
         tables.Labels.Records.BuildIndex();
@@ -218,7 +218,7 @@ internal sealed class JobSnapshot
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
             var record = new LeaseRecord(lease.Job.ToUInt128(), lease.Held, lease.Deliveries);
-            Require(tables.RestoreLease(record), "a lease has no result, or an invalid place");
+            Require(tables.RestoreLease(record), "a lease has no result, or an invalid sequence number");
         }
 
         for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
@@ -264,14 +264,14 @@ internal sealed class JobSnapshot
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
-        Require(tables.Restore(record, key, fingerprint), "a job has an invalid place");
+        Require(tables.Restore(record, key, fingerprint), "a job has an invalid sequence number");
     }
 
     private static void Require(bool condition, string reason)
     {
         if (!condition)
         {
-            throw new InvalidDataException($"the snapshot is damaged: {reason}");
+            throw new InvalidDataException($"the snapshot is corrupt: {reason}");
         }
     }
 
