@@ -1,28 +1,28 @@
 #!/usr/bin/env bash
-# Runs artifacts/jobnode as a cluster of hosts in network namespaces, under load and with injected faults, and checks what
-# its clients saw. Needs root.
+# Runs artifacts/jobnode as a cluster in network namespaces, injects faults under load, and checks the history that the
+# clients recorded. Needs root.
 # Usage: scripts/chaos.sh TIME        (90s, 10m or 2h)
-#        scripts/chaos.sh obstacle    (prints why it cannot run on this machine, if so)
-# Environment: SEED, NODES (3 to 9), VOTERS (how many of them should vote; default: 5 of five or more nodes, otherwise 3),
-# FAULTS (all, or a comma-separated list), JOBNODE_BINARY. With EARLIER_BINARY, it upgrades from that instead (upgrade.sh).
+#        scripts/chaos.sh obstacle    (prints why it cannot run on this machine, or an empty line if it can)
+# Environment: SEED, NODES (3 to 9), VOTERS (default: 5 with five or more nodes, otherwise 3), FAULTS (all, or a
+# comma-separated list), JOBNODE_BINARY. With EARLIER_BINARY, runs a rolling upgrade from that binary instead (upgrade.sh).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 time=${1:?usage: scripts/chaos.sh TIME, for example 10m}
-why_not=
+skip_reason=
 if [ "$(id -u)" -ne 0 ]; then
-    why_not="only root can create network namespaces"
+    skip_reason="only root can create network namespaces"
 elif [ ! -c /dev/net/tun ]; then
-    why_not="/dev/net/tun does not exist"
+    skip_reason="/dev/net/tun does not exist"
 elif ! unshare --net --mount --pid --fork true 2>/dev/null; then
-    why_not="namespaces cannot be created on this machine"
+    skip_reason="namespaces cannot be created on this machine"
 fi
 
 if [ "$time" = obstacle ]; then
-    echo "$why_not"
+    echo "$skip_reason"
     exit 0
-elif [ -n "$why_not" ]; then
-    echo "chaos: $why_not." >&2
+elif [ -n "$skip_reason" ]; then
+    echo "chaos: $skip_reason." >&2
     exit 1
 fi
 
@@ -37,14 +37,14 @@ program=artifacts/chaos-program
 dotnet publish src/JobNode.Chaos -c Release -o $program --disable-build-servers -v quiet --nologo
 gcc -std=c11 -O2 -Wall -Wextra -Werror -fPIC -shared -o $program/shim.so src/JobNode.Chaos/shim.c
 
-# In its own namespaces: however their first process ends, the kernel then ends everything else in them.
+# The harness is PID 1 of its own namespaces, so the kernel kills everything in them however it exits.
 setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child \
     dotnet $program/jobnode-chaos.dll "${JOBNODE_BINARY:-artifacts/jobnode}" $program/shim.so artifacts/chaos \
     "$seconds" "${SEED:-$RANDOM}" "$nodes" "${VOTERS:-$((nodes < 5 ? 3 : 5))}" "${FAULTS:-all}" \
     ${EARLIER_BINARY:+"$EARLIER_BINARY"} &
 harness=$!
 
-# unshare ignores signals. Its child stops gracefully on the first one, and at once on the second.
+# unshare ignores signals, so forward them to its child, which stops gracefully on the first and immediately on the second.
 trap 'kill -TERM "$(tr -d " " <"/proc/$harness/task/$harness/children")"' INT TERM
 
 code=0

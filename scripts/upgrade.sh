@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Starts a cluster of an earlier commit, and upgrades it node by node to artifacts/jobnode, under the load and the judge of
-# chaos.sh. Keeps the earlier binary in artifacts/earlier. Needs root.
+# Starts a cluster built from an earlier commit and upgrades it node by node to artifacts/jobnode, with the load and the
+# history checker of chaos.sh. Caches the earlier binary in artifacts/earlier. Needs root.
 # Usage: scripts/upgrade.sh COMMIT
-# Environment: FROM_BINARY (a ready binary instead of COMMIT), JOBNODE_BINARY, SEED, NODES, VOTERS.
+# Environment: FROM_BINARY (a prebuilt binary instead of COMMIT), JOBNODE_BINARY, SEED, NODES, VOTERS.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,17 +14,17 @@ fail() {
 from=${1:-}
 earlier=${FROM_BINARY:-}
 if [ -n "$earlier" ]; then
-    [[ -f $earlier && -x $earlier ]] || fail "FROM_BINARY is '$earlier', which is not a program."
+    [[ -f $earlier && -x $earlier ]] || fail "FROM_BINARY is '$earlier', which is not an executable file."
 elif [ -z "$from" ]; then
-    fail "name the commit to upgrade from, for example: make upgrade FROM=68c7e3b"
+    fail "specify the commit to upgrade from, for example: make upgrade FROM=68c7e3b"
 elif commit=$(git rev-parse --quiet --verify --end-of-options "$from^{commit}" 2>/dev/null); then
     earlier=$PWD/artifacts/earlier/$commit/jobnode
 else
-    fail "this clone has no commit '$from'. If it is shallow, run 'git fetch --unshallow'. Or name a binary with FROM_BINARY."
+    fail "this clone has no commit '$from'. If it is shallow, run 'git fetch --unshallow', or set FROM_BINARY."
 fi
 
-why_not=$(bash scripts/chaos.sh obstacle)
-[ -z "$why_not" ] || fail "$why_not."
+skip_reason=$(bash scripts/chaos.sh obstacle)
+[ -z "$skip_reason" ] || fail "$skip_reason."
 
 if [ ! -x "$earlier" ]; then
     echo "upgrade: building $from" >&2

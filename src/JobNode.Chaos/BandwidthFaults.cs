@@ -3,19 +3,20 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos;
 
-/// <summary>Links between hosts with limited bandwidth.</summary>
+/// <summary>Faults that throttle the links between hosts.</summary>
 internal static class BandwidthFaults
 {
     private const int BytesPerMbit = 125_000;
 
-    /// <summary>A link is fast enough to carry all that a voter may need in this time, however large the state has
-    /// grown.</summary>
+    /// <summary>A throttled link is kept fast enough for a voter to catch up in this time, however large the state is.</summary>
     private const int MaxTransferSeconds = 15;
 
-    /// <summary>Several times what the load needs, and less than half of the slowest link.</summary>
+    /// <summary>
+    /// Below this rate a link counts as idle: several times the load's traffic, under half the slowest link's rate.
+    /// </summary>
     private const int IdleBytesPerSecond = 400 << 10;
 
-    /// <summary>Each change of leader may start a transfer anew.</summary>
+    /// <summary>Each leader change may restart the transfer.</summary>
     private const int MaxTransfers = 4;
 
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(20);
@@ -24,14 +25,16 @@ internal static class BandwidthFaults
     public static async Task ThrottleAllAsync(FaultContext context)
     {
         int mbits = context.Random.Next(2, 20);
-        context.Log($"every link carries {mbits} Mbit/s");
+        context.Log($"all links throttled to {mbits} Mbit/s");
         context.Cluster.Network.Degrade(context.Hosts, context.Hosts, new LinkFault { BytesPerSecond = mbits * BytesPerMbit });
         await context.WaitAsync();
         context.Cluster.Network.Heal();
     }
 
-    /// <summary>A voter that has missed megabytes of entries, or lost its disk, must catch up behind a slow link. Then
-    /// the leader must stop sending them.</summary>
+    /// <summary>
+    /// A voter that missed megabytes of entries, or lost its disk, must catch up over a slow link. Afterward the leader must stop
+    /// sending them.
+    /// </summary>
     public static async Task CatchUpAsync(FaultContext context)
     {
         Host slow = (await context.ChooseAsync(1))[0];
@@ -60,20 +63,21 @@ internal static class BandwidthFaults
         long bytesBefore = context.Cluster.Network.ThrottledBytes(slow);
         slow.AllowStart();
 
-        // If there are more nodes than voters, another one may get its vote. Then it needs no log.
+        // With more nodes than voters, a worker may be promoted in its place. It then needs no log.
         long begin = Stopwatch.GetTimestamp();
-        if (!await Poll.UntilAsync(CatchUpTimeout, intervalMs: 500, condition: async () => await slow.GetStatusAsync() is { } status
+        if (!await Poll.UntilAsync(CatchUpTimeout, intervalMs: 500, condition: async () =>
+            await slow.GetStatusAsync() is { } status
             && (status.AppliedIndex >= index || (status.Role == "worker" && context.Cluster.HasAllVoters(status, except: slow)))))
         {
-            context.Report.Fail(Anomaly.Other, $"{subject}, has not caught up in {CatchUpTimeout.TotalSeconds} s");
+            context.Report.Fail(Anomaly.Other, $"{subject}, did not catch up within {CatchUpTimeout.TotalSeconds} s");
             return;
         }
 
-        context.Report.Log($"  it has caught up after {Stopwatch.GetElapsedTime(begin).TotalSeconds:F1} s");
+        context.Report.Log($"  caught up after {Stopwatch.GetElapsedTime(begin).TotalSeconds:F1} s");
         long currentRate = 0;
         bool isIdle = await Poll.UntilAsync(IdleTimeout, intervalMs: 0, condition: IsIdleAsync);
         long total = context.Cluster.Network.ThrottledBytes(slow) - bytesBefore;
-        string traffic = $"has got {total >> 20} MiB, and now gets {currentRate >> 10} KiB/s";
+        string traffic = $"received {total >> 20} MiB and is now receiving {currentRate >> 10} KiB/s";
         if (isIdle && total < (MaxTransfers * bytes) + (IdleBytesPerSecond * Stopwatch.GetElapsedTime(begin).TotalSeconds))
         {
             context.Report.Log($"  it {traffic}");

@@ -2,12 +2,12 @@ namespace JobNode.Chaos;
 
 /// <summary>The settings of <c>make chaos</c>.</summary>
 /// <param name="Binary">The jobnode binary to test.</param>
-/// <param name="Shim">A library that is preloaded into it, to inject faults of the disk and the clock.</param>
+/// <param name="Shim">The library preloaded into it to inject disk and clock faults.</param>
 /// <param name="ResultsDir">Parent directory for the results of this run.</param>
 /// <param name="Duration">How long to inject faults.</param>
-/// <param name="Seed">Determines the faults.</param>
+/// <param name="Seed">Seeds the choice of faults.</param>
 /// <param name="Nodes">Number of nodes.</param>
-/// <param name="Voters">How many of them the cluster lets vote.</param>
+/// <param name="Voters">Target number of voters.</param>
 /// <param name="Faults">Names of the faults to use; empty for all.</param>
 /// <param name="UpgradeFrom">The binary from which to upgrade instead of injecting faults, or null.</param>
 internal sealed record ChaosOptions(
@@ -27,7 +27,7 @@ internal sealed record ChaosOptions(
         string[] known = [.. Chaos.Faults.All.Select(fault => fault.Name)];
         if (names.Except(known).FirstOrDefault() is { } unknown)
         {
-            throw new FormatException($"there is no fault '{unknown}'; choose from {string.Join(',', known)}");
+            throw new FormatException($"unknown fault '{unknown}'; choose from {string.Join(',', known)}");
         }
 
         return new ChaosOptions(

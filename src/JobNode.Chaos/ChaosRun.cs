@@ -5,8 +5,8 @@ using JobNode.Chaos.Load;
 namespace JobNode.Chaos;
 
 /// <summary>
-/// Injects rounds of faults under load, heals each before the next, and checks the results. scripts/chaos.sh runs this
-/// program in its own namespaces, so that all processes, mounts and devices disappear when it ends.
+/// Injects rounds of faults under load, heals each round before the next, and checks the history. scripts/chaos.sh runs this
+/// program in its own namespaces, so all processes, mounts and devices are cleaned up when it exits.
 /// </summary>
 internal sealed class ChaosRun(ChaosOptions options, Report report)
 {
@@ -19,14 +19,14 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
     private readonly Random _random = new(options.Seed);
     private readonly Queue<Fault> _faultQueue = new();
 
-    /// <summary>Ends when the time is up, when the cluster does not recover from a round, or when it is stopped.</summary>
+    /// <summary>Runs until the duration elapses, the cluster fails to recover from a round, or the run is canceled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         string plan = options.UpgradeFrom is null ? $"{options.Duration}" : $"upgrade from {options.UpgradeFrom}";
         report.Log($"seed {options.Seed}, {options.Nodes} nodes, {plan}; results in {report.OutputDir}");
         var cluster = new Cluster(options, report);
 
-        // A leader of version 0.9 or earlier moves the time of the log up to its calendar, which shortens all leases.
+        // A leader of version 0.9 or earlier advances log time to its wall clock, which shortens all leases.
         History history = options.UpgradeFrom is null ? new(report) : new(report) { LeaseSlack = 1 };
         await cluster.StartAsync();
         var load = new LoadGenerator(cluster, history, report, options.Seed);
@@ -49,7 +49,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
                 await cluster.CompareStatesAsync(ConvergenceTimeout);
                 if (history.Now > nextCheck)
                 {
-                    // Less often as the history grows, because each time takes longer.
+                    // Check less often as the history grows, because each check takes longer.
                     history.CheckOps(quiet, load.Elections.Intervals);
                     nextCheck = history.Now + Math.Max(CheckIntervalSeconds, history.Now / 10);
                 }
@@ -63,7 +63,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
 
         if (!isHealthy)
         {
-            report.Log("the cluster cannot finish its jobs, so their results are not checked; its data is kept");
+            report.Log("the cluster cannot finish its jobs, so results are not checked; saving its data");
             history.CheckOps(quiet, load.Elections.Intervals);
             cluster.SaveData();
             return;
@@ -98,7 +98,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
             return true;
         }
 
-        report.Fail(Anomaly.Other, $"the cluster has not recovered after {RecoveryTimeout.TotalSeconds} s: {reason}");
+        report.Fail(Anomaly.Other, $"the cluster did not recover within {RecoveryTimeout.TotalSeconds} s: {reason}");
         return false;
     }
 
@@ -122,7 +122,7 @@ internal sealed class ChaosRun(ChaosOptions options, Report report)
         cluster.Heal();
     }
 
-    /// <summary>Every fault is used equally often. Half of the rounds have a second fault at the same time.</summary>
+    /// <summary>Picks every fault equally often. Half of the rounds add a second, concurrent fault if it is compatible.</summary>
     private Fault[] ChooseFaults()
     {
         Fault first = NextFault();

@@ -2,22 +2,23 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos;
 
-/// <summary>Jumps of the wall clocks. All stay far below <c>--retention</c>, so no job may be forgotten.</summary>
+/// <summary>Wall clock jumps. All are far shorter than <c>--retention</c>, so no job may expire.</summary>
 internal static class ClockFaults
 {
-    /// <summary>Sets clocks wrong by more than a minute, because nodes take smaller steps for corrections.</summary>
+    /// <summary>Skews clocks by more than a minute, because nodes treat smaller steps as corrections.</summary>
     public static async Task SkewAsync(FaultContext context)
     {
         Host[] hosts = await context.ChooseAsync(context.Random.Next(1, 4));
         TimeSpan skew = TimeSpan.FromSeconds(context.Random.Next(70, 7_200)) * (context.Random.Next(2) == 0 ? 1 : -1);
-        context.Log($"the clock is wrong by {skew} at", hosts);
+        context.Log($"clock skewed by {skew} on", hosts);
         Array.ForEach(hosts, host => host.Disk.SetFaults(clockOffset: skew));
         await context.WaitAsync();
         Array.ForEach(hosts, host => host.Disk.Heal());
     }
 
-    /// <summary>Lets clocks jump, and jump back. Meanwhile, the leader is restarted, and every second time again
-    /// afterwards.</summary>
+    /// <summary>
+    /// Steps clocks and later steps them back. Restarts the leader in between and, half of the time, again afterward.
+    /// </summary>
     public static async Task JumpAndRestartAsync(FaultContext context)
     {
         Random random = context.Random;
@@ -33,7 +34,7 @@ internal static class ClockFaults
             _ => [leader, .. others],
         };
 
-        // Nodes believe a jump that has lasted for ten seconds.
+        // Nodes accept a jump once it has persisted for ten seconds.
         int durationMs = random.Next(4) == 0 ? random.Next(11_000, 15_000) : random.Next(300, 4_000);
         TimeSpan sharedJump = RandomJump(random);
         bool isShared = random.Next(3) > 0;
@@ -68,11 +69,14 @@ internal static class ClockFaults
         }
     }
 
-    /// <summary>Seconds, less than a minute, or up to two hours. More go forward, which is what can shorten a lease.</summary>
-    private static TimeSpan RandomJump(Random random) => (random.Next(3) == 0 ? -1 : 1) * TimeSpan.FromSeconds(random.Next(3) switch
-    {
-        0 => random.Next(1, 10),
-        1 => random.Next(10, 60),
-        _ => random.Next(61, 7_200),
-    });
+    /// <summary>
+    /// A few seconds, under a minute, or up to two hours. Biased forward, the direction that can shorten a lease.
+    /// </summary>
+    private static TimeSpan RandomJump(Random random) =>
+        (random.Next(3) == 0 ? -1 : 1) * TimeSpan.FromSeconds(random.Next(3) switch
+        {
+            0 => random.Next(1, 10),
+            1 => random.Next(10, 60),
+            _ => random.Next(61, 7_200),
+        });
 }

@@ -2,20 +2,20 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos;
 
-/// <summary>Faults of the disks, and of the data on them.</summary>
+/// <summary>Disk failures and data corruption.</summary>
 internal static class DiskFaults
 {
-    /// <summary>Kills hosts, and randomly loses pages that were not synced.</summary>
+    /// <summary>Kills hosts and drops a random subset of their unsynced pages.</summary>
     public static async Task CutPowerAsync(FaultContext context, int count)
     {
         Host[] hosts = await context.ChooseAsync(count);
 
-        // Slow disks still have pending writes when the power fails. Otherwise there would be hardly anything to lose.
+        // Slow the disks first, so that writes are pending when the power fails. Otherwise there is almost nothing to lose.
         Array.ForEach(hosts, host => host.Disk.SetFaults(syncDelayMs: 30));
         await Task.Delay(context.Random.Next(300, 1_000));
         await Task.WhenAll(hosts.Select(host => host.StopAsync()));
         int lost = hosts.Sum(host => host.Disk.LoseUnsynced(context.Random));
-        context.Log($"power failure ({lost} pages lost) at", hosts);
+        context.Log($"power failure ({lost} pages lost) on", hosts);
         Array.ForEach(hosts, host => host.Disk.Heal());
         await context.WaitAsync();
         Array.ForEach(hosts, host => host.AllowStart());
@@ -25,7 +25,7 @@ internal static class DiskFaults
     {
         Host[] hosts = await context.ChooseAsync(context.Random.Next(1, context.Hosts.Count + 1));
         int delayMs = context.Random.Next(100, 401);
-        context.Log($"every sync takes {delayMs} ms at", hosts);
+        context.Log($"every sync takes {delayMs} ms on", hosts);
         Array.ForEach(hosts, host => host.Disk.SetFaults(syncDelayMs: delayMs));
         await context.WaitAsync();
         Array.ForEach(hosts, host => host.Disk.Heal());
@@ -35,16 +35,16 @@ internal static class DiskFaults
     {
         Host[] hosts = await context.ChooseAsync(count);
         long free = context.Random.Next(3) == 0 ? context.Random.Next(1 << 21) : 0;
-        context.Log($"disk full ({free >> 10} KiB free) at", hosts);
+        context.Log($"disk full ({free >> 10} KiB free) on", hosts);
         Array.ForEach(hosts, host => host.Disk.Fill(free));
         await context.WaitAsync();
         Array.ForEach(hosts, host => host.Disk.Heal());
     }
 
-    /// <summary>Lets one sync fail. What was not written is missing after a later power failure.</summary>
+    /// <summary>Fails one sync. The power failure that follows loses the pages that it did not write.</summary>
     public static Task FailOneSyncAsync(FaultContext context) => FailSyncsAsync(context, 1, isPowerLost: true);
 
-    /// <summary>Lets all syncs fail for some time, as on a dying disk or a full thin pool.</summary>
+    /// <summary>Fails all syncs for a while, as a dying disk or a full thin pool does.</summary>
     public static Task FailSyncsAsync(FaultContext context) =>
         FailSyncsAsync(context, long.MaxValue, isPowerLost: context.Random.Next(2) == 0);
 
@@ -53,7 +53,7 @@ internal static class DiskFaults
         Host[] hosts = await context.ChooseMinorityAsync();
         bool isFull = context.Random.Next(2) == 0;
         string error = isFull ? "no space left" : "input/output error";
-        context.Log($"{(count == 1 ? "one sync fails" : "all syncs fail")} ({error}) at", hosts);
+        context.Log($"{(count == 1 ? "one sync fails" : "all syncs fail")} ({error}) on", hosts);
         Array.ForEach(hosts, host => host.Disk.SetFaults(
             failingSyncs: count, syncError: isFull ? Posix.NoSpaceLeft : Posix.InputOutputError));
         await context.WaitAsync();
@@ -61,7 +61,7 @@ internal static class DiskFaults
         {
             await Task.WhenAll(hosts.Select(host => host.StopAsync()));
             int lost = hosts.Sum(host => host.Disk.LoseUnsynced(context.Random));
-            context.Log($"then the power fails ({lost} pages lost) at", hosts);
+            context.Log($"then the power fails ({lost} pages lost) on", hosts);
             Array.ForEach(hosts, host => host.AllowStart());
         }
 
@@ -69,8 +69,8 @@ internal static class DiskFaults
     }
 
     /// <summary>
-    /// Lets syncs fail on as many voters as may fail, just before a power failure of all hosts. As many others have slow disks,
-    /// so a job is only safe if the failing disks do not count. Those that have everything come back last.
+    /// Fails syncs on f voters (the most that may fail) just before all hosts lose power. Another f have slow disks, so a job
+    /// survives only if the failing disks did not count toward its quorum. The up-to-date hosts restart last.
     /// </summary>
     public static async Task FailSyncsAndPowerAsync(FaultContext context)
     {
@@ -87,14 +87,14 @@ internal static class DiskFaults
         await Task.Delay(context.Random.Next(200));
         await Task.WhenAll(context.Hosts.Select(host => host.StopAsync()));
         int lost = context.Hosts.Sum(host => host.Disk.LoseUnsynced(context.Random));
-        context.Log($"power failure ({lost} pages lost) of all hosts, just after a sync failed at", failing);
+        context.Log($"power failure ({lost} pages lost) on all hosts, just after a sync failed on", failing);
         Array.ForEach([.. context.Hosts], host => host.Disk.Heal());
         Array.ForEach([.. failing, .. lagging], host => host.AllowStart());
         await context.WaitAsync();
         Array.ForEach(upToDate, host => host.AllowStart());
     }
 
-    /// <summary>Changes a bit in the data of hosts that are down, or that notice it at their next start.</summary>
+    /// <summary>Flips a bit in the data of stopped hosts, or of running hosts, which detect it on their next start.</summary>
     public static Task FlipBitsAsync(FaultContext context) =>
         CorruptAsync(context, context.Random.Next(2) == 0, disk => disk.FlipBit(context.Random));
 
@@ -102,8 +102,8 @@ internal static class DiskFaults
         CorruptAsync(context, isRunning: false, disk => disk.LoseFiles(context.Random));
 
     /// <summary>
-    /// Damages the log of as many voters as may fail, while as many others lag behind, and keeps those down that have everything.
-    /// The cluster must wait for them: the damaged ones do not remember for what they voted, and what they confirmed.
+    /// Corrupts the log of f voters (the most that may fail) while another f lag, and keeps the up-to-date hosts down. The
+    /// cluster must wait for those: the corrupt voters have lost track of their votes and of the entries that they acknowledged.
     /// </summary>
     public static async Task CorruptWhileLaggingAsync(FaultContext context)
     {
@@ -117,7 +117,7 @@ internal static class DiskFaults
             string description = isMissing
                 ? host.Disk.LoseFiles(context.Random, "journal")
                 : host.Disk.FlipBit(context.Random, "journal");
-            context.Log($"{description} at {host.Name}; behind are {Names(lagging)}; down are {Names(upToDate)}");
+            context.Log($"{description} on {host.Name}; lagging: {Names(lagging)}; down: {Names(upToDate)}");
         }
 
         context.Cluster.Network.Heal();

@@ -4,15 +4,17 @@ using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos;
 
-/// <summary>Disks that stop answering. Meanwhile, jobs are sent to every node, and it is asked how it is.</summary>
+/// <summary>Disks that hang. Meanwhile, every node is sent jobs and probed for its health.</summary>
 internal static class DiskHangFaults
 {
     private const int PollIntervalMs = 500;
 
-    /// <summary>For this long, a healthy majority may accept no job, and a node that accepts none may say that it can.</summary>
+    /// <summary>
+    /// How long a healthy majority may go without accepting a job, and a node that accepts none may still report itself ready.
+    /// </summary>
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(18);
 
-    /// <summary>A node may look ready for a moment after each election.</summary>
+    /// <summary>A node may briefly report itself ready after each election.</summary>
     private static readonly TimeSpan ReadyTolerance = TimeSpan.FromSeconds(3);
 
     public static async Task HangMinorityAsync(FaultContext context)
@@ -22,7 +24,8 @@ internal static class DiskHangFaults
         if (context.Random.Next(3) == 0)
         {
             await Task.WhenAll(hung.Select(host => host.StopAsync()));
-            context.Report.Log($"  then their power fails ({hung.Sum(host => host.Disk.LoseUnsynced(context.Random))} pages lost)");
+            int lost = hung.Sum(host => host.Disk.LoseUnsynced(context.Random));
+            context.Report.Log($"  then their power fails ({lost} pages lost)");
         }
     }
 
@@ -37,7 +40,7 @@ internal static class DiskHangFaults
         context = context with { Duration = Grace + ReadyTolerance + (context.Duration / 3) };
         HangMode mode = context.Random.Next(2) == 0 ? HangMode.Syncs : HangMode.SyncsAndWrites;
         Host leader = await context.GetLeaderAsync();
-        context.Log($"{leader.Name} leads; {(mode == HangMode.Syncs ? "syncs" : "syncs and writes")} hang at", hung);
+        context.Log($"{leader.Name} is the leader; {(mode == HangMode.Syncs ? "syncs" : "syncs and writes")} hang on", hung);
         Array.ForEach(hung, host => host.Disk.SetFaults(hang: mode));
         await Task.WhenAll(context.Hosts.Select(host => WatchAsync(context, host, mustAccept.Contains(host))));
     }
@@ -48,7 +51,7 @@ internal static class DiskHangFaults
         long begin = Stopwatch.GetTimestamp();
         long acceptedAt = begin;
 
-        // When it last did not claim to be ready or well.
+        // The last time that it reported neither ready nor healthy.
         long unhealthyAt = begin;
         var problems = new HashSet<string>();
         for (; Stopwatch.GetElapsedTime(begin) < context.Duration; await Task.Delay(PollIntervalMs))
@@ -64,12 +67,12 @@ internal static class DiskHangFaults
 
             if (mustAccept)
             {
-                FailOnce("although it and most voters have healthy disks");
+                FailOnce("although it and a majority of voters have healthy disks");
             }
 
             if (Stopwatch.GetElapsedTime(unhealthyAt) > ReadyTolerance)
             {
-                FailOnce(isReady ? "but /readyz says that it is ready" : "but its status says that all is well");
+                FailOnce(isReady ? "but /readyz reports it ready" : "but /status reports it healthy");
             }
         }
 

@@ -4,7 +4,7 @@ using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos;
 
-/// <summary>Faults of different groups may be combined, except with those in <see cref="Exclusive"/>.</summary>
+/// <summary>Faults of different groups may run concurrently. <see cref="Exclusive"/> faults always run alone.</summary>
 internal enum FaultGroup
 {
     Exclusive = 0,
@@ -13,20 +13,20 @@ internal enum FaultGroup
     Disk = 3,
 }
 
-/// <summary>A kind of fault. It lasts until its task ends.</summary>
+/// <summary>A kind of fault, which lasts until its task completes.</summary>
 /// <param name="Name">Its name in FAULTS.</param>
-/// <param name="Group">What it disturbs.</param>
-/// <param name="RunAsync">Injects it.</param>
-/// <param name="LosesData">Whether nodes may lose what they had stored. Only one such fault is possible at a time, because the
-/// data of most voters must stay whole.</param>
+/// <param name="Group">The resource that it affects.</param>
+/// <param name="RunAsync">Injects the fault.</param>
+/// <param name="LosesData">Whether nodes may lose persisted data. At most one such fault runs at a time, because a majority of
+/// voters must keep their data intact.</param>
 internal sealed record Fault(string Name, FaultGroup Group, Func<FaultContext, Task> RunAsync, bool LosesData = false);
 
-/// <summary>What a fault has to work with.</summary>
+/// <summary>The cluster, load and parameters of one fault injection.</summary>
 internal sealed record FaultContext(Cluster Cluster, LoadGenerator Load, Report Report, Random Random, TimeSpan Duration)
 {
     public IReadOnlyList<Host> Hosts => Cluster.Hosts;
 
-    /// <summary>Chooses random hosts, voters first. Every second time, the leader is among them.</summary>
+    /// <summary>Chooses random hosts, voters first. Half of the time, the leader is guaranteed to be among them.</summary>
     public async Task<Host[]> ChooseAsync(int count)
     {
         Host? leader = Random.Next(2) == 0 ? await Cluster.FindLeaderAsync() : null;
@@ -35,11 +35,13 @@ internal sealed record FaultContext(Cluster Cluster, LoadGenerator Load, Report 
         return [.. voters.OrderByDescending(host => host == leader).Concat(Hosts).Distinct().Take(count)];
     }
 
-    /// <summary>Chooses so few hosts that most voters are not among them.</summary>
+    /// <summary>Chooses a minority of the voters.</summary>
     public Task<Host[]> ChooseMinorityAsync() => ChooseAsync(Random.Next(1, Cluster.MaxFailures + 1));
 
-    /// <summary>Chooses as many voters as may fail, and as many others. Neither are a majority, but together they are.</summary>
-    /// <returns>Both, and the remaining hosts.</returns>
+    /// <summary>
+    /// Chooses two disjoint groups of f voters, where f is the most that may fail. Only together are they a majority.
+    /// </summary>
+    /// <returns>The two groups and the remaining hosts.</returns>
     public async Task<(Host[] Some, Host[] Others, Host[] Remaining)> SplitAsync()
     {
         int count = Cluster.MaxFailures;
@@ -56,7 +58,7 @@ internal sealed record FaultContext(Cluster Cluster, LoadGenerator Load, Report 
     /// <summary>Returns the leader, or any voter if there is none.</summary>
     public async Task<Host> GetLeaderAsync() => await Cluster.FindLeaderAsync() ?? (await ChooseAsync(1))[0];
 
-    /// <summary>Kills a node or stops it gracefully, and lets it start again within a second.</summary>
+    /// <summary>Kills a node or stops it gracefully, and allows it to restart within a second.</summary>
     public Task RestartAsync(Host host, string role)
     {
         bool isKilled = Random.Next(2) == 0;
@@ -87,9 +89,11 @@ internal static class Faults
         new("cut-one-way", FaultGroup.Network, PartitionOneWayAsync),
         new("isolate", FaultGroup.Network, context => DegradeAllAsync(context, "all hosts are isolated", LinkFault.Cut)),
         new("loss", FaultGroup.Network, context => DegradeAllAsync(
-            context, "packets get lost", new LinkFault { Loss = context.Random.Next(1, 20) / 100.0 })),
+            context, "packet loss", new LinkFault { Loss = context.Random.Next(1, 20) / 100.0 })),
         new("delay", FaultGroup.Network, context => DegradeAllAsync(
-            context, "packets are delayed", new LinkFault { DelayMs = context.Random.Next(5, 150), JitterMs = context.Random.Next(50) })),
+            context,
+            "packet delay",
+            new LinkFault { DelayMs = context.Random.Next(5, 150), JitterMs = context.Random.Next(50) })),
         new("wipe", FaultGroup.Process, WipeAsync, LosesData: true),
         new("move", FaultGroup.Process, ChangeAddressesAsync),
         new("disk-slow", FaultGroup.Disk, DiskFaults.SlowAsync),
@@ -114,8 +118,8 @@ internal static class Faults
     ];
 
     /// <summary>
-    /// Kills several leaders in a row, with as many other voters as the cluster can spare every second time, and measures the
-    /// time until the next job is accepted.
+    /// Kills several leaders in a row and measures the time until the next job is accepted. Every other kill also takes down as
+    /// many other voters as the cluster can tolerate.
     /// </summary>
     private static async Task KillLeadersAsync(FaultContext context)
     {
@@ -130,8 +134,8 @@ internal static class Faults
             IEnumerable<Host> others = (await context.Cluster.FindVotersAsync()).Where(host => host != leader);
             Host[] victims = [leader, .. others.Take(i % 2 == 0 ? 0 : context.Cluster.MaxFailures - 1)];
 
-            // At first, the dying process may still accept calls. Its connections are only closed when its last thread ends,
-            // which can take seconds because hash threads have the lowest priority.
+            // The dying process may still accept requests at first. Its connections close only when its last thread exits, which
+            // can take seconds because hash threads run at the lowest priority.
             long killedAt = Stopwatch.GetTimestamp();
             Task killing = Task.WhenAll(victims.Select(host => host.StopAsync()));
             await Task.Delay(100);
@@ -154,7 +158,7 @@ internal static class Faults
         Array.ForEach(hosts, host => host.AllowStart());
     }
 
-    /// <summary>Kills a voter for long enough to be replaced, if there is another node.</summary>
+    /// <summary>Keeps a voter down long enough to be replaced, if there is a spare node.</summary>
     private static async Task KillUntilReplacedAsync(FaultContext context)
     {
         Host[] hosts = await context.ChooseAsync(1);
@@ -173,13 +177,12 @@ internal static class Faults
         Array.ForEach(hosts, host => host.Signal(Posix.Continue));
     }
 
-    /// <summary>Restarts all nodes one by one, as for an upgrade.</summary>
     private static async Task RollingRestartAsync(FaultContext context)
     {
         context.Log("rolling restart of", [.. context.Hosts]);
         foreach (Host host in context.Hosts)
         {
-            context.Report.Count(await host.StopAsync(Posix.Terminate) ? "stopped on SIGTERM" : "killed, it ignored SIGTERM");
+            context.Report.Count(await host.StopAsync(Posix.Terminate) ? "stopped on SIGTERM" : "killed after ignoring SIGTERM");
             host.AllowStart();
             await context.Cluster.WaitUntilHealthyAsync(context.Duration);
         }
@@ -187,7 +190,7 @@ internal static class Faults
 
     private static async Task TransferAsync(FaultContext context)
     {
-        context.Log("leadership is transferred, twice");
+        context.Log("two leadership transfers");
         context.Report.Log($"  {await context.Hosts[0].TransferAsync()}");
         await context.WaitAsync();
         context.Report.Log($"  {await context.Hosts[^1].TransferAsync()}");
@@ -196,7 +199,7 @@ internal static class Faults
     private static async Task PartitionAsync(FaultContext context)
     {
         Host[] hosts = await context.ChooseAsync(1);
-        context.Log("disconnected from the others:", hosts);
+        context.Log("partitioned from the others:", hosts);
         context.Cluster.Network.Degrade(hosts, context.Hosts, LinkFault.Cut);
         await context.WaitAsync();
         context.Cluster.Network.Heal();
@@ -214,13 +217,13 @@ internal static class Faults
 
     private static async Task DegradeAllAsync(FaultContext context, string message, LinkFault fault)
     {
-        context.Log($"{message} ({fault.Loss:P0} lost, {fault.DelayMs} to {fault.DelayMs + fault.JitterMs} ms late):");
+        context.Log($"{message} ({fault.Loss:P0} lost, {fault.DelayMs} to {fault.DelayMs + fault.JitterMs} ms delay):");
         context.Cluster.Network.Degrade(context.Hosts, context.Hosts, fault);
         await context.WaitAsync();
         context.Cluster.Network.Heal();
     }
 
-    /// <summary>Empties a disk. If there is another fault, it disturbs the snapshot that the leader sends.</summary>
+    /// <summary>Wipes a disk. A concurrent fault then interferes with the snapshot transfer from the leader.</summary>
     private static async Task WipeAsync(FaultContext context)
     {
         Host[] hosts = await context.ChooseAsync(1);
@@ -231,7 +234,7 @@ internal static class Faults
         await context.WaitAsync();
     }
 
-    /// <summary>Kills hosts, and restarts them with other addresses. Those that keep running are not told.</summary>
+    /// <summary>Kills hosts and restarts them at new addresses, without reconfiguring the others.</summary>
     private static async Task ChangeAddressesAsync(FaultContext context)
     {
         Host[] hosts = await context.ChooseAsync(context.Random.Next(1, context.Hosts.Count + 1));
@@ -244,11 +247,11 @@ internal static class Faults
 
     private static async Task DeliverLateAsync(FaultContext context)
     {
-        context.Log("a proxy loses connections of clients, and delivers their calls seconds later");
+        context.Log("a proxy drops client connections and delivers their requests seconds later");
         Task delivered = context.Load.Proxy.InjectDelaysAsync(context.Duration);
         await Task.WhenAll(delivered, context.Load.NewClient().PauseAndResumeAsync(delivered), PullAsync(), PullAsync());
 
-        // Eager consumers, so that many of the late copies are of pulls that have found nothing.
+        // Poll eagerly, so that many of the late duplicates belong to pulls that returned nothing.
         async Task PullAsync()
         {
             Consumer consumer = context.Load.NewClient().Consumer;

@@ -3,8 +3,8 @@ using JobNode.Chaos.Hosts;
 namespace JobNode.Chaos;
 
 /// <summary>
-/// Another cluster appears at the address of a voter that is down, or has this cluster in its <c>--peers</c>, or both. Neither
-/// may lose data, set it aside, or get that of the other. The ledger notices jobs that went to the other cluster or came from it.
+/// A second cluster takes over the address of a stopped voter, lists this cluster in its <c>--peers</c>, or both. Neither cluster
+/// may lose or archive its data, or receive the other's. The history detects jobs that leak in either direction.
 /// </summary>
 internal static class ForeignFault
 {
@@ -38,7 +38,7 @@ internal static class ForeignFault
             foreign.Start(node, addresses[node], peers);
         }
 
-        // A node without a leader asks all addresses that it knows. Only a voter can tell which cluster is its own.
+        // A node without a leader probes every address that it knows. Only a voter can tell which cluster is its own.
         await Task.Delay(2_000);
         if (context.Random.Next(2) == 0)
         {
@@ -53,7 +53,7 @@ internal static class ForeignFault
 
         foreach (string archive in FindArchives().Except(before))
         {
-            context.Report.Fail(Anomaly.Lost, $"a node has set its data aside while there was a foreign cluster: {archive}");
+            context.Report.Fail(Anomaly.Lost, $"a node archived its data while a foreign cluster was running: {archive}");
         }
 
         string[] FindArchives() => [.. context.Hosts.SelectMany(member => Disk.FindArchives(member.Disk.DataDir))];

@@ -2,13 +2,13 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos;
 
-/// <summary>Restarts while a node becomes a voter.</summary>
+/// <summary>Restarts that interrupt a node's promotion to voter.</summary>
 internal static class JoinFaults
 {
     private static readonly TimeSpan PromotionTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan StageTimeout = TimeSpan.FromSeconds(8);
 
-    /// <summary>A voter loses its disk, and joins again.</summary>
+    /// <summary>A voter loses its disk and rejoins.</summary>
     public static async Task RejoinAsync(FaultContext context)
     {
         Host joiner = (await context.ChooseAsync(1))[0];
@@ -19,39 +19,39 @@ internal static class JoinFaults
         await InterruptJoinAsync(context, joiner);
     }
 
-    /// <summary>All nodes but one leave for good. One joins it as the second voter, and then the others do.</summary>
+    /// <summary>All nodes but one leave the cluster. One rejoins as the second voter, and then the rest follow.</summary>
     public static async Task ShrinkAndRegrowAsync(FaultContext context)
     {
-        // If the first three were all empty, they would found a new cluster.
+        // If the first three nodes were all empty, they would bootstrap a new cluster.
         Host survivor = context.Hosts[context.Random.Next(3)];
         Host[] others = [.. context.Hosts.Where(host => host != survivor)];
         context.Random.Shuffle(others);
-        context.Report.Log($"  all but {survivor.Name} leave for good, and {others[0].Name} joins it with an empty disk");
+        context.Report.Log($"  all but {survivor.Name} leave the cluster, and {others[0].Name} joins it with an empty disk");
         foreach (Host host in others)
         {
             await host.LeaveAsync();
             if (!await Poll.UntilAsync(StageTimeout, async () =>
                 await survivor.GetStatusAsync() is { State: "ready" } status && !status.Voters.Contains(host.ClusterAddress)))
             {
-                // A node that cannot give up its vote in time stops with it. The cluster may need its data.
-                context.Report.Log($"  {host.Name} has kept its vote");
+                // A node that cannot leave the voter set in time stops as a voter, and the cluster may still need its data.
+                context.Report.Log($"  {host.Name} is still a voter");
                 return;
             }
         }
 
         if (!await HasVotersAsync(survivor, 1) || !await context.Load.NewClient([survivor]).TryEnqueueAsync(survivor.Api))
         {
-            context.Report.Log($"  {survivor.Name} is not on its own");
+            context.Report.Log($"  {survivor.Name} is not serving as the only voter");
             return;
         }
 
         Array.ForEach(others, host => host.Disk.Wipe());
         others[0].AllowStart();
         await InterruptJoinAsync(context, others[0]);
-        if (await AwaitPromotionAsync("while it joined"))
+        if (await AwaitPromotionAsync("during the join"))
         {
             await context.RestartAsync(others[0], "the second voter");
-            await AwaitPromotionAsync("once it had joined");
+            await AwaitPromotionAsync("after the join");
         }
 
         async Task<bool> AwaitPromotionAsync(string when)
@@ -71,8 +71,10 @@ internal static class JoinFaults
     private static async Task<bool> HasVotersAsync(Host host, int count) =>
         await host.GetStatusAsync() is { State: "ready", Role: not "worker" } status && status.Voters.Count == count;
 
-    /// <summary>Restarts the joining node or the leader a few times: once the node knows the leader, has a part of the log, or
-    /// votes.</summary>
+    /// <summary>
+    /// Restarts the joining node or the leader up to three times, each at a random stage: once the node knows the leader, has
+    /// applied part of the log, or is a voter.
+    /// </summary>
     private static async Task InterruptJoinAsync(FaultContext context, Host joiner)
     {
         for (int left = context.Random.Next(1, 4); left > 0; left--)

@@ -4,7 +4,7 @@ namespace JobNode.Chaos;
 
 internal static class Poll
 {
-    /// <returns>False if the condition did not come true in time.</returns>
+    /// <returns>False on timeout.</returns>
     public static async Task<bool> UntilAsync(TimeSpan timeout, Func<Task<bool>> condition, int intervalMs = 100)
     {
         for (long begin = Stopwatch.GetTimestamp(); !await condition(); await Task.Delay(intervalMs))

@@ -20,12 +20,13 @@ internal static class Program
             return UsageError;
         }
 
-        // The first signal ends the run gracefully, the second at once.
+        // The first signal stops the run gracefully, the second immediately.
         using var stop = new CancellationTokenSource();
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
+        string prefix = options.UpgradeFrom is null ? "" : "upgrade-";
         using var report = new Report(
-            Path.Join(options.ResultsDir, $"{(options.UpgradeFrom is null ? "" : "upgrade-")}seed-{options.Seed}-nodes-{options.Nodes}"),
+            Path.Join(options.ResultsDir, $"{prefix}seed-{options.Seed}-nodes-{options.Nodes}"),
             $"seed {options.Seed}, {options.Nodes} nodes");
         await new ChaosRun(options, report).RunAsync(stop.Token);
         report.Summarize();

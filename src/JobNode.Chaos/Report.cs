@@ -3,23 +3,22 @@ using System.Text;
 
 namespace JobNode.Chaos;
 
-/// <summary>Kinds of failures.</summary>
 internal enum Anomaly
 {
-    /// <summary>An acknowledged job is gone, or was never finished.</summary>
+    /// <summary>An acknowledged job disappeared or never finished.</summary>
     Lost = 0,
 
-    /// <summary>One key created two jobs, or two consumers had the same result.</summary>
+    /// <summary>One key created two jobs, or two consumers held the same result.</summary>
     Doubled = 1,
 
-    /// <summary>A result is not the right SHA-512.</summary>
+    /// <summary>A result does not match the expected digest.</summary>
     Wrong = 2,
 
-    /// <summary>Voters with different states, stale reads, nodes that crash, a cluster that does not recover.</summary>
+    /// <summary>Diverging voter states, stale reads, crashes, or a cluster that does not recover.</summary>
     Other = 3,
 }
 
-/// <summary>Reports the events of a run on the screen and in run.log, and figures at the end.</summary>
+/// <summary>Logs a run's events to the console and to run.log, and prints a summary at the end.</summary>
 internal sealed class Report : IDisposable
 {
     private const int MaxLoggedAnomalies = 20;
@@ -31,8 +30,8 @@ internal sealed class Report : IDisposable
     private readonly int[] _anomalies = new int[Enum.GetValues<Anomaly>().Length];
     private readonly SortedDictionary<string, int> _counts = new(StringComparer.Ordinal);
 
-    /// <param name="outputDir">The directory for the results of this run, which is emptied.</param>
-    /// <param name="title">The first line of the figures.</param>
+    /// <param name="outputDir">The run's output directory. Existing contents are deleted.</param>
+    /// <param name="title">The first line of the summary.</param>
     public Report(string outputDir, string title)
     {
         (OutputDir, _title) = (outputDir, title);
@@ -49,7 +48,7 @@ internal sealed class Report : IDisposable
 
     public bool IsClean => _anomalies.Sum() == 0;
 
-    /// <summary>How often the states of all voters were compared and equal.</summary>
+    /// <summary>How many times the states of all voters were compared and found equal.</summary>
     public int StatesCompared { get; set; }
 
     /// <summary>Times from killing a leader to the next accepted job.</summary>
@@ -65,7 +64,7 @@ internal sealed class Report : IDisposable
         }
     }
 
-    /// <summary>Reports a failure. Shows only the first ones, because a single bug can cause a million of them.</summary>
+    /// <summary>Records an anomaly. Logs only the first few of each kind, because a single bug can cause millions.</summary>
     public void Fail(Anomaly kind, string message)
     {
         lock (_lock)
@@ -85,7 +84,7 @@ internal sealed class Report : IDisposable
         }
     }
 
-    /// <summary>Prints the figures, and writes them to summary.txt.</summary>
+    /// <summary>Prints the summary and writes it to summary.txt.</summary>
     public void Summarize()
     {
         var text = new StringBuilder();

@@ -2,13 +2,15 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos;
 
-/// <summary>The rounds of <c>make upgrade</c>: one node after the other gets the new binary, and in each mixed state, a node of
-/// each version leads.</summary>
+/// <summary>
+/// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
+/// turn as leader.
+/// </summary>
 internal static class Upgrade
 {
     private static readonly TimeSpan StepTimeout = TimeSpan.FromSeconds(90);
 
-    /// <summary>Longer than a lease, so that each leader also ends those that the last one granted.</summary>
+    /// <summary>Longer than a lease, so that each leader also expires the leases that its predecessor granted.</summary>
     private static readonly TimeSpan MinTermLength = TimeSpan.FromSeconds(6);
 
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)
@@ -21,7 +23,8 @@ internal static class Upgrade
         {
             yield return [new("upgrade", FaultGroup.Exclusive, UpgradeAsync)];
 
-            // Leadership goes both ways. The version that has it last decides whether the next node is upgraded as the leader.
+            // Transfer leadership in both directions. The version that leads last decides whether the next node is upgraded while
+            // it is the leader.
             Fault[] terms = left == 0 ? [newLeads]
                 : random.Next(2) == 0 ? [oldLeads, newLeads, oldLeads]
                 : [newLeads, oldLeads, newLeads];
@@ -49,7 +52,9 @@ internal static class Upgrade
         }
     }
 
-    /// <summary>Lets a voter of one version lead, until the poller has got results at every node in its term.</summary>
+    /// <summary>
+    /// Makes a voter of one version the leader, until the poller has received results from every node in its term.
+    /// </summary>
     private static async Task LeadAsync(FaultContext context, Func<Host, bool> hasVersion)
     {
         if (!(await context.Cluster.FindVotersAsync()).Any(hasVersion))
@@ -79,17 +84,17 @@ internal static class Upgrade
             await Task.Delay(MinTermLength);
             if (!await Poll.UntilAsync(StepTimeout, () => Task.FromResult(!FindStarved().Any())))
             {
-                reason = $"no polled key has got results after an empty answer at {string.Join(' ', FindStarved())}";
+                reason = $"no polled key returned results after an empty response on {string.Join(' ', FindStarved())}";
                 return false;
             }
 
-            reason = "no leader of that version has stayed in office";
+            reason = "no leader of that version kept its leadership";
             if ((await leader.GetStatusAsync())?.Term != before.Term)
             {
                 return false;
             }
 
-            context.Report.Log($"  {leader.Name}, version {before.Version}, has led; polled keys got results at every node");
+            context.Report.Log($"  {leader.Name}, version {before.Version}, was the leader; polling succeeded on every node");
             return true;
 
             IEnumerable<string> FindStarved() =>

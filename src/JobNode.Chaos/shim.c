@@ -1,8 +1,8 @@
 /*
- * Preloaded into jobnode. Lets syncs be slow, hang or fail, and shifts the wall clock, as set in the file CHAOS_CONTROL
- * (Hosts/Disk.cs). Keeps a copy of all synced data, so that everything else can be lost in a simulated power failure: each
- * file on the disk CHAOS_DISK has a twin in the directory CHAOS_SYNCED, named by its inode, and a map of the pages that have
- * changed since. These files outlive the process, as Linux's page cache does. Does not see writes to mapped memory.
+ * Preloaded into jobnode. Delays, hangs or fails syncs and shifts the wall clock, as directed by the file CHAOS_CONTROL (see
+ * Hosts/Disk.cs). Also keeps a copy of all synced data, so that a simulated power failure can drop the rest: each file on the
+ * disk CHAOS_DISK has a shadow file in the directory CHAOS_SYNCED, named after its inode, and a map of its dirty pages. Like
+ * the page cache, these files outlive the process. Writes through mmap are not intercepted.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -27,21 +27,21 @@
 struct control {
     volatile int64_t clock_offset_ms;
     volatile int64_t sync_delay_ms;
-    /* How many of the next syncs fail, and with which error. */
+    /* How many of the next syncs fail, and with which errno. */
     int64_t failing_syncs;
     volatile int64_t sync_error;
-    /* What blocks for as long as this is set. */
+    /* Which calls block while this is set: 0 or a HANG_ level. */
     volatile int64_t hang;
 };
 
-enum { HANG_SYNCS = 1, HANG_WRITES_TOO = 2 };
+enum { HANG_SYNCS = 1, HANG_SYNCS_AND_WRITES = 2 };
 
-static struct control nothing;
-static struct control *control = &nothing;
+static struct control no_faults;
+static struct control *control = &no_faults;
 static const char *synced;
 static dev_t disk;
 
-/* Guards the twins and maps, and the files that they belong to. */
+/* Guards the shadow files, the dirty maps, and the files that they track. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 __attribute__((constructor)) static void start(void) {
@@ -52,21 +52,21 @@ __attribute__((constructor)) static void start(void) {
         close(file);
         control = map == MAP_FAILED ? control : map;
     }
-    struct stat facts;
-    if (path != NULL && stat(path, &facts) == 0) {
-        disk = facts.st_dev;
+    struct stat info;
+    if (path != NULL && stat(path, &info) == 0) {
+        disk = info.st_dev;
         synced = getenv("CHAOS_SYNCED");
     }
 }
 
-static bool is_on_disk(int file, struct stat *facts) {
-    return synced != NULL && file >= 0 && fstat(file, facts) == 0 && facts->st_dev == disk;
+static bool is_on_disk(int file, struct stat *info) {
+    return synced != NULL && file >= 0 && fstat(file, info) == 0 && info->st_dev == disk;
 }
 
-/* Opens the twin of a file (""), or its map (".changed"), which has a byte for each page. */
-static int open_copy(const struct stat *facts, const char *kind) {
+/* Opens a file's shadow (suffix "") or its dirty map (".changed"), which has one byte per page. */
+static int open_sidecar(const struct stat *info, const char *suffix) {
     char path[256];
-    snprintf(path, sizeof path, "%s/%lu%s", synced, (unsigned long)facts->st_ino, kind);
+    snprintf(path, sizeof path, "%s/%lu%s", synced, (unsigned long)info->st_ino, suffix);
     int copy = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (copy < 0) {
         abort();
@@ -80,10 +80,10 @@ static void write_all(int file, const void *bytes, size_t length, off_t offset) 
     }
 }
 
-static void note_change(const struct stat *facts, off_t begin, off_t end) {
+static void mark_dirty(const struct stat *info, off_t begin, off_t end) {
     char ones[PAGE];
     memset(ones, 1, sizeof ones);
-    int map = open_copy(facts, ".changed");
+    int map = open_sidecar(info, ".changed");
     off_t pages = (end + PAGE - 1) / PAGE;
     for (off_t page = begin / PAGE; page < pages; page += PAGE) {
         write_all(map, ones, (size_t)(pages - page < PAGE ? pages - page : PAGE), page);
@@ -92,21 +92,21 @@ static void note_change(const struct stat *facts, off_t begin, off_t end) {
 }
 
 /*
- * Marks all pages of a file as clean, and copies those that have changed to its twin. After a failed sync, Linux marks them
- * as clean, too, but they are not on disk: a later sync only writes those that have changed again.
+ * Marks all pages of a file clean and, if the sync succeeded, copies the dirty ones to its shadow. Linux also marks pages clean
+ * after a failed sync, although they never reached the disk: a later sync writes only those that were dirtied again.
  */
 static void clean_pages(int file, bool are_written) {
-    struct stat facts;
+    struct stat info;
     char path[64], changed[PAGE], clean[PAGE] = { 0 }, bytes[PAGE];
     pthread_mutex_lock(&lock);
     /* The file may be open for writing only. */
     snprintf(path, sizeof path, "/proc/self/fd/%d", file);
     int readable = open(path, O_RDONLY | O_CLOEXEC);
-    if (readable < 0 || fstat(readable, &facts) != 0) {
+    if (readable < 0 || fstat(readable, &info) != 0) {
         abort();
     }
-    int twin = open_copy(&facts, ""), map = open_copy(&facts, ".changed");
-    if (are_written && syscall(SYS_ftruncate, twin, facts.st_size) != 0) {
+    int shadow = open_sidecar(&info, ""), map = open_sidecar(&info, ".changed");
+    if (are_written && syscall(SYS_ftruncate, shadow, info.st_size) != 0) {
         abort();
     }
     ssize_t count;
@@ -118,13 +118,13 @@ static void clean_pages(int file, bool are_written) {
             off_t at = (first + i) * PAGE;
             ssize_t length = changed[i] ? pread(readable, bytes, sizeof bytes, at) : 0;
             if (length > 0) {
-                write_all(twin, bytes, (size_t)length, at);
+                write_all(shadow, bytes, (size_t)length, at);
             }
         }
         write_all(map, clean, (size_t)count, first);
     }
     close(map);
-    close(twin);
+    close(shadow);
     close(readable);
     pthread_mutex_unlock(&lock);
 }
@@ -144,8 +144,8 @@ static void hang_if(int64_t level) {
 }
 
 static int sync_file(int file, int call) {
-    struct stat facts;
-    if (!is_on_disk(file, &facts)) {
+    struct stat info;
+    if (!is_on_disk(file, &info)) {
         return (int)syscall(call, file);
     }
     hang_if(HANG_SYNCS);
@@ -153,7 +153,7 @@ static int sync_file(int file, int call) {
         usleep((useconds_t)control->sync_delay_ms * 1000);
     }
     bool fails = must_fail();
-    if (S_ISREG(facts.st_mode)) {
+    if (S_ISREG(info.st_mode)) {
         clean_pages(file, !fails);
     }
     errno = fails ? (int)control->sync_error : 0;
@@ -164,36 +164,36 @@ int fsync(int file) { return sync_file(file, SYS_fsync); }
 
 int fdatasync(int file) { return sync_file(file, SYS_fdatasync); }
 
-/* Takes the lock if it is a file on the disk, so that no sync comes between the note and the change itself. */
+/* For a file on the simulated disk, takes the lock, so that no sync runs between marking pages dirty and writing them. */
 static bool begin_change(int file, off_t begin, off_t end) {
-    struct stat facts;
-    if (!is_on_disk(file, &facts) || !S_ISREG(facts.st_mode)) {
+    struct stat info;
+    if (!is_on_disk(file, &info) || !S_ISREG(info.st_mode)) {
         return false;
     }
-    hang_if(HANG_WRITES_TOO);
+    hang_if(HANG_SYNCS_AND_WRITES);
     pthread_mutex_lock(&lock);
-    note_change(&facts, begin, end < 0 ? facts.st_size : end);
+    mark_dirty(&info, begin, end < 0 ? info.st_size : end);
     return true;
 }
 
-static void end_change(bool has_begun) {
+static void end_change(bool is_locked) {
     int error = errno;
-    if (has_begun) {
+    if (is_locked) {
         pthread_mutex_unlock(&lock);
     }
     errno = error;
 }
 
-/* Ends a write, which is synced if the file was opened with O_SYNC. */
-static ssize_t end_write(int file, bool has_begun, ssize_t written) {
-    end_change(has_begun);
-    bool is_synced = has_begun && written > 0 && fcntl(file, F_GETFL) & O_DSYNC;
+/* Completes a write, and syncs it if the file was opened with O_SYNC or O_DSYNC. */
+static ssize_t end_write(int file, bool is_locked, ssize_t written) {
+    end_change(is_locked);
+    bool is_synced = is_locked && written > 0 && fcntl(file, F_GETFL) & O_DSYNC;
     return is_synced && sync_file(file, SYS_fdatasync) != 0 ? -1 : written;
 }
 
 ssize_t pwrite64(int file, const void *bytes, size_t length, off_t offset) {
-    bool has_begun = begin_change(file, offset, offset + (off_t)length);
-    return end_write(file, has_begun, syscall(SYS_pwrite64, file, bytes, length, offset));
+    bool is_locked = begin_change(file, offset, offset + (off_t)length);
+    return end_write(file, is_locked, syscall(SYS_pwrite64, file, bytes, length, offset));
 }
 
 ssize_t pwrite(int file, const void *bytes, size_t length, off_t offset) {
@@ -205,8 +205,8 @@ ssize_t pwritev64(int file, const struct iovec *parts, int count, off_t offset) 
     for (int i = 0; i < count; i++) {
         end += (off_t)parts[i].iov_len;
     }
-    bool has_begun = begin_change(file, offset, end);
-    return end_write(file, has_begun, syscall(SYS_pwritev, file, parts, count, offset, 0));
+    bool is_locked = begin_change(file, offset, end);
+    return end_write(file, is_locked, syscall(SYS_pwritev, file, parts, count, offset, 0));
 }
 
 ssize_t pwritev(int file, const struct iovec *parts, int count, off_t offset) {
@@ -215,15 +215,15 @@ ssize_t pwritev(int file, const struct iovec *parts, int count, off_t offset) {
 
 ssize_t write(int file, const void *bytes, size_t length) {
     off_t begin = lseek(file, 0, fcntl(file, F_GETFL) & O_APPEND ? SEEK_END : SEEK_CUR);
-    bool has_begun = begin >= 0 && begin_change(file, begin, begin + (off_t)length);
-    return end_write(file, has_begun, syscall(SYS_write, file, bytes, length));
+    bool is_locked = begin >= 0 && begin_change(file, begin, begin + (off_t)length);
+    return end_write(file, is_locked, syscall(SYS_write, file, bytes, length));
 }
 
 /* Growing a file, as fallocate does, changes only its size, which every sync copies. */
 int ftruncate64(int file, off_t length) {
-    bool has_begun = begin_change(file, length, -1);
+    bool is_locked = begin_change(file, length, -1);
     int result = (int)syscall(SYS_ftruncate, file, length);
-    end_change(has_begun);
+    end_change(is_locked);
     return result;
 }
 
@@ -238,7 +238,7 @@ static void find_dlsym(void) {
     shim = dladdr((void *)start, &self) == 0 ? NULL : dlopen(self.dli_fname, RTLD_NOW | RTLD_NOLOAD);
 }
 
-/* .NET looks up the functions of a DllImport in libc itself, and would miss those above. */
+/* .NET resolves a DllImport directly in libc, which would bypass the overrides above. */
 void *dlsym(void *restrict library, const char *restrict name) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, find_dlsym);

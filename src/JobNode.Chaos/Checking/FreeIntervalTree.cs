@@ -1,7 +1,8 @@
 namespace JobNode.Chaos.Checking;
 
-/// <summary>Free results by their places in the queue. A Fenwick tree, in which each node has the one that is free the longest
-/// among some neighbours.</summary>
+/// <summary>
+/// A Fenwick tree over free intervals, indexed by completion order. Each node holds the interval in its range that ends last.
+/// </summary>
 internal sealed class FreeIntervalTree(int size)
 {
     private readonly FreeInterval?[] _nodes = new FreeInterval?[size + 1];
@@ -14,7 +15,7 @@ internal sealed class FreeIntervalTree(int size)
         }
     }
 
-    /// <summary>Returns the one of the first results that is free the longest, or null if there is none.</summary>
+    /// <summary>Returns the interval that ends last among the first <paramref name="count"/> indexes, or null.</summary>
     public FreeInterval? PrefixMax(int count)
     {
         FreeInterval? found = null;

@@ -1,21 +1,24 @@
 namespace JobNode.Chaos.Checking;
 
 /// <summary>
-/// Checks the answers of many clients against each other. Takes a call with an unknown outcome for one that may have taken
-/// effect at any time since it was sent, or never, and so reports only what no order of events can explain. Its time is that of
-/// sorting the calls.
+/// Checks a history of concurrent client requests for consistency, in O(n log n). A request with an unknown outcome may have
+/// taken effect at any time after it was sent, or never, so only anomalies that no order of events can explain are reported.
 /// </summary>
 internal sealed class HistoryChecker
 {
-    /// <summary>A lease lasts at least its duration. This many seconds allow for rounding.</summary>
+    /// <summary>Allowance for rounding, in seconds. Otherwise a lease lasts at least its duration.</summary>
     public const double DefaultSlack = 0.02;
 
-    /// <summary>A connection between nodes that was interrupted may deliver a copy of a call this many seconds later, which then
-    /// renews its lease.</summary>
+    /// <summary>
+    /// An interrupted connection between nodes may deliver a duplicate of a request this many seconds late, which renews its
+    /// lease.
+    /// </summary>
     private const double MaxDuplicateDelay = 4;
 
-    /// <summary>A node may take this many seconds to notice that a client has given up a call. Until then, that call may make the
-    /// next poll with its key end empty.</summary>
+    /// <summary>
+    /// A node may take this many seconds to notice that a client has aborted a request. Until then, that request may cause the
+    /// next poll with the same key to return empty.
+    /// </summary>
     private const double MaxDisconnectDelay = 0.5;
 
     private readonly Dictionary<string, JobTimeline> _jobs = [];
@@ -23,11 +26,11 @@ internal sealed class HistoryChecker
     private readonly LeaseBounds _leases;
     private readonly IntervalSet _elections;
 
-    /// <summary>When results may have been held by calls whose answers nobody saw.</summary>
+    /// <summary>Intervals in which results may have been held by requests whose responses no client saw.</summary>
     private readonly IntervalSet _indeterminate;
 
-    /// <param name="ops">The calls of all clients.</param>
-    /// <param name="elections">Disjoint periods that contain all changes of leader; null if there were none.</param>
+    /// <param name="ops">The requests of all clients.</param>
+    /// <param name="elections">Disjoint intervals that cover all leader changes; null if there were none.</param>
     public HistoryChecker(IEnumerable<ClientOp> ops, IReadOnlyCollection<(double From, double To)>? elections = null)
     {
         var unobserved = new List<(double From, double To, double Lease)>();
@@ -44,13 +47,16 @@ internal sealed class HistoryChecker
         _indeterminate = new IntervalSet(unobserved.Select(held => (held.From, _leases.ExpiredBy(held.To, held.Lease))));
     }
 
-    /// <summary>Finds results that two consumers had at the same time, or that came back after an acknowledgement.</summary>
-    /// <param name="slack">How many seconds before its time a lease may end.</param>
+    /// <summary>
+    /// Finds results that two consumers held at the same time, or that were redelivered after an acknowledgment.
+    /// </summary>
+    /// <param name="slack">How many seconds early a lease may expire.</param>
     public IEnumerable<string> FindDuplicates(double slack = DefaultSlack)
     {
         foreach (JobTimeline job in _jobs.Values)
         {
-            Delivery[] deliveries = [.. job.Deliveries.Where(delivery => delivery.Op.IsCompleted).OrderBy(delivery => delivery.From)];
+            Delivery[] deliveries =
+                [.. job.Deliveries.Where(delivery => delivery.Op.IsCompleted).OrderBy(delivery => delivery.From)];
             for (int i = 0; i < deliveries.Length; i++)
             {
                 Delivery first = deliveries[i];
@@ -60,7 +66,7 @@ internal sealed class HistoryChecker
                         && !CouldFollow(first, second, slack)
                         && !CouldFollow(second, first, slack))
                     {
-                        yield return $"two consumers had the result of {job.Id}: {first.Op} and {second.Op}";
+                        yield return $"two consumers held the result of {job.Id}: {first.Op} and {second.Op}";
                         i = deliveries.Length;
                         break;
                     }
@@ -69,11 +75,13 @@ internal sealed class HistoryChecker
         }
     }
 
-    /// <summary>Finds pulls that passed over a result, although it was there during the whole call, and nobody had it.</summary>
+    /// <summary>Finds pulls that skipped a result that was available for the whole duration of the request.</summary>
     public IEnumerable<string> FindSkipped() => _pulls.GroupBy(pull => pull.Op.Batch).SelectMany(FindSkipped);
 
-    /// <summary>Finds answers in which a result comes before an older one. Those of a batch are in the order in which its jobs
-    /// were sent, and not of their results.</summary>
+    /// <summary>
+    /// Finds responses that list a result before an older one. Pulls from a batch are exempt: they are in enqueue order, not
+    /// completion order.
+    /// </summary>
     public IEnumerable<string> FindOutOfOrder()
     {
         foreach (Pull pull in _pulls.Where(pull => pull.Op.Batch.Length == 0))
@@ -83,7 +91,7 @@ internal sealed class HistoryChecker
             {
                 if (job.Latest < earliest)
                 {
-                    yield return $"{pull.Op} has the older result of {job.Id} after a newer one";
+                    yield return $"{pull.Op} returned the older result of {job.Id} after a newer one";
                     break;
                 }
 
@@ -92,9 +100,9 @@ internal sealed class HistoryChecker
         }
     }
 
-    /// <summary>Finds pulls that went on waiting, although there was a result that nobody took.</summary>
-    /// <param name="quiet">The periods in which nothing disturbed the cluster.</param>
-    /// <param name="maxDelay">How many seconds after a result the answer may come.</param>
+    /// <summary>Finds long polls that kept waiting although a result was available.</summary>
+    /// <param name="quiet">The intervals without faults.</param>
+    /// <param name="maxDelay">How many seconds the response may lag behind the result.</param>
     public IEnumerable<string> FindStalled(IReadOnlyCollection<(double From, double To)> quiet, double maxDelay = 1) => _pulls
         .Where(pull => pull.Op.Wait > 0 && pull.From == pull.Op.Begin)
         .GroupBy(pull => pull.Op.Batch)
@@ -103,12 +111,13 @@ internal sealed class HistoryChecker
             var free = new IntervalSet(FreeIntervals(group.Key)
                 .Where(interval => interval.To - interval.From > maxDelay)
                 .Select(interval => (interval.From + maxDelay, interval.To)));
-            return group.SelectMany(pull => quiet.Select(period => FindStalled(pull, free, period, maxDelay)).OfType<string>().Take(1));
+            return group.SelectMany(
+                pull => quiet.Select(period => FindStalled(pull, free, period, maxDelay)).OfType<string>().Take(1));
         });
 
-    /// <summary>Notes the calls with one key, or all without a key.</summary>
-    /// <param name="ops">In the order in which they were sent.</param>
-    /// <param name="unobserved">Gets the periods in which they may have been granted leases that nobody saw.</param>
+    /// <summary>Adds the requests that share one key, or all requests without a key.</summary>
+    /// <param name="ops">The requests, in the order in which they were sent.</param>
+    /// <param name="unobserved">Receives the intervals in which they may have been granted leases that no client saw.</param>
     private void AddOps(ClientOp[] ops, List<(double From, double To, double Lease)> unobserved)
     {
         double? lostSince = null;
@@ -134,8 +143,8 @@ internal sealed class HistoryChecker
                 continue;
             }
 
-            // If the answer to an earlier copy got lost, that one may have held other results until its lease ended.
-            // While there is no leader, nodes keep such copies, too, and a lease may end before they get an answer.
+            // An earlier attempt whose response was lost may have held other results until its lease expired. Nodes also queue
+            // such attempts while there is no leader, and a lease may expire before the response arrives.
             if (from < op.Begin && double.IsFinite(op.Lease))
             {
                 unobserved.Add((from, op.End + MaxDuplicateDelay, op.Lease));
@@ -151,7 +160,7 @@ internal sealed class HistoryChecker
 
             fencedUntil = from < op.Begin ? op.End + MaxDisconnectDelay : fencedUntil;
 
-            // From now on, this key gets the same results again, or those that are left of them.
+            // From now on, this key replays the same results, or what remains of them.
             isFinal = op.Jobs.Count > 0 || op.Key.StartsWith(ClientOp.OncePrefix, StringComparison.Ordinal);
         }
 
@@ -171,14 +180,14 @@ internal sealed class HistoryChecker
 
         if (free.Overlaps(begin + maxDelay, end))
         {
-            return $"{pull.Op} did not return a result that nobody took";
+            return $"{pull.Op} did not return an available result";
         }
 
-        // Its own results are not free while it waits.
+        // The results that it returned do not count as free while it waits, so check them separately.
         double readyAt = pull.Op.Jobs.Select(id => GetJob(id).FreeSince(pull.Op, _leases))
             .DefaultIfEmpty(double.PositiveInfinity).Min();
         return end == pull.Op.End && end - Math.Max(begin, readyAt) > maxDelay
-            ? $"{pull.Op} returned a result only {end - Math.Max(begin, readyAt):F1} s after it came"
+            ? $"{pull.Op} returned a result {end - Math.Max(begin, readyAt):F1} s after it became available"
             : null;
     }
 
@@ -195,7 +204,7 @@ internal sealed class HistoryChecker
                 tree.Add(Array.BinarySearch(completions, free[next].Job.Latest), free[next]);
             }
 
-            // If there were as many results as it wanted, only older ones count, and none of a batch.
+            // A full response may only have skipped older results. For a batch, the order proves nothing.
             double cutoff = pull.Op.Jobs.Count < pull.Op.Top ? double.PositiveInfinity
                 : pull.Op.Batch.Length > 0 ? double.NegativeInfinity
                 : pull.Op.Jobs.Max(id => GetJob(id).Earliest);
@@ -204,7 +213,7 @@ internal sealed class HistoryChecker
                 && skipped.To >= pull.Op.End
                 && !_indeterminate.Overlaps(pull.From, pull.Op.End))
             {
-                yield return $"{pull.Op} with {pull.Op.Jobs.Count} results passed over {skipped.Job.Id}, which was there from "
+                yield return $"{pull.Op} with {pull.Op.Jobs.Count} results skipped {skipped.Job.Id}, which was available from "
                     + $"{skipped.From:F3} to {skipped.To:F3} s";
             }
         }
@@ -214,7 +223,7 @@ internal sealed class HistoryChecker
         .Where(job => batch.Length == 0 || job.Batch == batch)
         .SelectMany(job => job.FreeIntervals(_leases));
 
-    /// <summary>Whether the second call may have got the result after the first one had it.</summary>
+    /// <summary>Whether the second request can have received the result after the first one.</summary>
     private static bool CouldFollow(Delivery first, Delivery second, double slack) => double.IsFinite(first.Op.Lease)
         && first.From < second.Op.End
         && (second.Op.Kind == OpKind.Acknowledge
@@ -230,7 +239,7 @@ internal sealed class HistoryChecker
         return job;
     }
 
-    /// <param name="Op">The call that was answered.</param>
-    /// <param name="From">When the first call with this key was sent of which that may be the answer.</param>
+    /// <param name="Op">The attempt that got a response.</param>
+    /// <param name="From">When the earliest attempt with this key was sent whose outcome the response may replay.</param>
     private sealed record Pull(ClientOp Op, double From);
 }

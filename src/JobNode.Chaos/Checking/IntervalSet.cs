@@ -1,11 +1,11 @@
 namespace JobNode.Chaos.Checking;
 
-/// <summary>A set of periods, which may overlap.</summary>
+/// <summary>An immutable set of possibly overlapping intervals.</summary>
 internal sealed class IntervalSet
 {
     private readonly (double From, double To)[] _intervals;
 
-    /// <summary>The latest end of each period and those before it.</summary>
+    /// <summary>Prefix maxima: <c>_maxEnds[i] = max(_intervals[0..i].To)</c>, inclusive.</summary>
     private readonly double[] _maxEnds;
 
     public IntervalSet(IEnumerable<(double From, double To)> intervals)
@@ -18,7 +18,7 @@ internal sealed class IntervalSet
         }
     }
 
-    /// <summary>Whether one of them overlaps with this one.</summary>
+    /// <summary>Whether any interval in the set overlaps [from, to].</summary>
     public bool Overlaps(double from, double to)
     {
         int first = 0;

@@ -1,22 +1,22 @@
 namespace JobNode.Chaos.Checking;
 
-/// <summary>What the calls prove about the result of a job.</summary>
+/// <summary>What the history proves about one job's result.</summary>
 internal sealed class JobTimeline(string id)
 {
     public string Id => id;
 
     public string Batch { get; private set; } = "";
 
-    /// <summary>There was no result before this time.</summary>
+    /// <summary>Lower bound on the completion time.</summary>
     public double Earliest { get; private set; } = double.NegativeInfinity;
 
-    /// <summary>There was a result at this time.</summary>
+    /// <summary>Upper bound on the completion time.</summary>
     public double Latest { get; private set; } = double.PositiveInfinity;
 
-    /// <summary>The answers with this result, and the acknowledgements.</summary>
+    /// <summary>The pulls that returned the result, and its acknowledgments.</summary>
     public List<Delivery> Deliveries { get; } = [];
 
-    /// <summary>Notes a call that does not take the result.</summary>
+    /// <summary>Records an enqueue or a read, neither of which takes the result.</summary>
     public void Record(ClientOp op)
     {
         if (op.Kind == OpKind.Enqueue)
@@ -41,14 +41,14 @@ internal sealed class JobTimeline(string id)
         Latest = Math.Min(Latest, delivery.Op.End);
     }
 
-    /// <summary>Returns since when anybody could certainly have had the result that this call got.</summary>
+    /// <summary>Returns the time from which the result that <paramref name="op"/> received was certainly available.</summary>
     public double FreeSince(ClientOp op, LeaseBounds leases) => Deliveries
         .Where(delivery => delivery.Op.Key != op.Key && delivery.From < op.End)
         .Select(delivery => leases.ExpiredBy(delivery.Op.End, delivery.Op.Lease))
         .Append(Latest)
         .Max();
 
-    /// <summary>Returns the periods in which anybody could certainly have pulled the result.</summary>
+    /// <summary>Returns the intervals in which the result was certainly available to any pull.</summary>
     public IEnumerable<FreeInterval> FreeIntervals(LeaseBounds leases)
     {
         double free = Latest;
@@ -69,10 +69,10 @@ internal sealed class JobTimeline(string id)
     }
 }
 
-/// <summary>A call that took a result.</summary>
-/// <param name="Op">The one that was answered.</param>
-/// <param name="From">When the first call with this key was sent. The answer to that one may have got lost.</param>
+/// <summary>A request that took a result.</summary>
+/// <param name="Op">The attempt that got a response.</param>
+/// <param name="From">When the first attempt with this key was sent. Its response may have been lost.</param>
 internal readonly record struct Delivery(ClientOp Op, double From);
 
-/// <summary>A period in which a result was there, and nobody had it.</summary>
+/// <summary>An interval in which a result existed and no consumer held it.</summary>
 internal readonly record struct FreeInterval(JobTimeline Job, double From, double To);

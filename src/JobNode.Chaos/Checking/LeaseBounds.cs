@@ -1,22 +1,21 @@
 namespace JobNode.Chaos.Checking;
 
 /// <summary>
-/// When leases are over at the latest. A node cannot know how old an entry is that it reads from disk or gets late, so a new
-/// leader may count every lease in full again, from when it took office, unless the log says that the lease is over.
+/// Upper bounds on lease expiry. A node cannot know the age of an entry that it reads from disk or receives late, so a new leader
+/// may restart every lease at its election, unless the log already records the lease as expired.
 /// </summary>
 internal sealed class LeaseBounds
 {
-    /// <summary>How much later than promised a lease may end, in seconds.</summary>
+    /// <summary>How many seconds late a lease may expire.</summary>
     public const double Tolerance = 1;
 
     private readonly (double From, double To)[] _elections;
 
-    /// <summary>The pulls that are certainly in the log, by their begin. Each has the earliest end of it and the later
-    /// ones.</summary>
+    /// <summary>The pulls known to be committed, sorted by start time. End is the suffix minimum of their end times.</summary>
     private readonly (double Begin, double End)[] _committed;
 
-    /// <param name="elections">Disjoint periods that contain all changes of leader, until the winner has applied the log.</param>
-    /// <param name="committed">The pulls that took results. Each has ended the leases that were over.</param>
+    /// <param name="elections">Disjoint intervals that cover every leader change, until the winner has applied the log.</param>
+    /// <param name="committed">The pulls that returned results. Each one expired the leases that were due.</param>
     public LeaseBounds(IEnumerable<(double From, double To)> elections, IEnumerable<(double Begin, double End)> committed)
     {
         _committed = [.. committed.Order()];
@@ -28,9 +27,9 @@ internal sealed class LeaseBounds
         _elections = [.. elections.Order()];
     }
 
-    /// <summary>Returns when a lease is certainly over.</summary>
-    /// <param name="grantedAt">When it was granted or renewed at the latest.</param>
-    /// <param name="duration">Infinite for results that were taken for good.</param>
+    /// <summary>Returns the time by which a lease has certainly expired.</summary>
+    /// <param name="grantedAt">The latest time at which it can have been granted or renewed.</param>
+    /// <param name="duration">In seconds; infinite for results pulled without a lease.</param>
     public double ExpiredBy(double grantedAt, double duration)
     {
         double end = grantedAt + duration + Tolerance;
@@ -49,12 +48,15 @@ internal sealed class LeaseBounds
         return end;
     }
 
-    /// <summary>Returns by when a pull that began after this time was in the log; infinite if none is known.</summary>
-    private double NextCommit(double time) => FindFirst(_committed, pull => pull.Begin >= time) is var next && next < _committed.Length
-        ? _committed[next].End
-        : double.PositiveInfinity;
+    /// <summary>
+    /// Returns the time by which some pull that started after <paramref name="time"/> was committed, or infinity.
+    /// </summary>
+    private double NextCommit(double time) =>
+        FindFirst(_committed, pull => pull.Begin >= time) is var next && next < _committed.Length
+            ? _committed[next].End
+            : double.PositiveInfinity;
 
-    /// <summary>A binary search for the first item with a property that all later ones have, too.</summary>
+    /// <summary>Binary search for the first item that satisfies a monotonic predicate.</summary>
     private static int FindFirst<T>(T[] items, Func<T, bool> predicate)
     {
         int first = 0;

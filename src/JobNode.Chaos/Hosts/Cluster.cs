@@ -4,8 +4,9 @@ using System.Text;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>All hosts and the network between them. Like systemd, restarts nodes that are down, unless a fault keeps them
-/// down.</summary>
+/// <summary>
+/// All hosts and the network between them. Like systemd, restarts nodes that exit, unless a fault is holding them down.
+/// </summary>
 internal sealed class Cluster
 {
     private const int PollIntervalMs = 200;
@@ -29,18 +30,18 @@ internal sealed class Cluster
 
     public Network Network { get; } = new();
 
-    /// <summary>Whether results can be leased. Earlier versions only deliver them for good.</summary>
+    /// <summary>Whether the initial binary supports leases. Legacy versions deliver each result only once.</summary>
     public bool SupportsLeases { get; private set; }
 
-    /// <summary>Whether jobs can be paused, which is newer.</summary>
+    /// <summary>Whether the initial binary can pause jobs, a later feature than leases.</summary>
     public bool SupportsPause { get; private set; }
 
-    /// <summary>How many voters may fail without stopping the cluster.</summary>
+    /// <summary>How many voter failures the cluster tolerates.</summary>
     public int MaxFailures => (_voters - 1) / 2;
 
     /// <summary>
-    /// Starts all nodes, the first one from a backup. So the log begins with a snapshot, which the leader sends to every new or
-    /// wiped voter.
+    /// Starts all nodes, the first from a backup. The log therefore begins with a snapshot, which the leader must send to every
+    /// new or wiped voter.
     /// </summary>
     public async Task StartAsync()
     {
@@ -90,7 +91,7 @@ internal sealed class Cluster
     public async Task<Host?> FindLeaderAsync() =>
         (await GetStatusesAsync()).FirstOrDefault(response => response.Status is { Role: "leader", State: "ready" }).Host;
 
-    /// <summary>Returns the current voters, or all hosts if none answers.</summary>
+    /// <summary>Returns the current voters, or all hosts if none responds.</summary>
     public async Task<IReadOnlyList<Host>> FindVotersAsync()
     {
         IReadOnlyList<string>? voters = (await GetStatusesAsync())
@@ -100,11 +101,10 @@ internal sealed class Cluster
         return voters is null ? Hosts : [.. Hosts.Where(host => voters.Contains(host.ClusterAddress))];
     }
 
-    /// <summary>Whether a node sees as many voters as there should be, without this host.</summary>
+    /// <summary>Whether the status shows a full voter set that does not include <paramref name="except"/>.</summary>
     public bool HasAllVoters(NodeStatus status, Host except) =>
         status.Voters.Count == _voters && !status.Voters.Contains(except.ClusterAddress);
 
-    /// <summary>Ends all faults.</summary>
     public void Heal()
     {
         Network.Heal();
@@ -115,7 +115,7 @@ internal sealed class Cluster
         }
     }
 
-    /// <summary>Copies the nodes' data to the results, to be inspected after the run.</summary>
+    /// <summary>Copies the nodes' data directories to the output directory for later inspection.</summary>
     public void SaveData()
     {
         foreach (Host host in Hosts.Where(host => Directory.Exists(host.Disk.DataDir)))
@@ -124,8 +124,8 @@ internal sealed class Cluster
         }
     }
 
-    /// <summary>Waits until all nodes are ready, agree on the leader, and as many vote as should.</summary>
-    /// <returns>What is still missing, or null.</returns>
+    /// <summary>Waits until all nodes are ready, agree on the leader, and see a full voter set.</summary>
+    /// <returns>Null on success, otherwise the condition that is still unmet.</returns>
     public Task<string?> WaitUntilHealthyAsync(TimeSpan timeout) => WaitAsync(timeout, responses =>
     {
         foreach ((Host host, NodeStatus? status) in responses)
@@ -133,22 +133,22 @@ internal sealed class Cluster
             if (status is not { State: "ready", Leader: not null })
             {
                 return status is null
-                    ? $"{host.Name} does not answer"
+                    ? $"{host.Name} is unreachable"
                     : $"{host.Name} is {status.State}, its leader is {status.Leader ?? "unknown"}. {status.Warnings}";
             }
 
             if (status.Voters.Count != _voters || status.Alive != Hosts.Count)
             {
-                return $"{host.Name} sees {status.Alive} nodes alive, and the voters {string.Join(' ', status.Voters)}";
+                return $"{host.Name} sees {status.Alive} live nodes and the voters {string.Join(' ', status.Voters)}";
             }
         }
 
-        string[] discovery = [.. responses.Select(response => response.Status!.Leader!).Distinct()];
-        return discovery.Length == 1 ? null : $"the nodes disagree on the leader: {string.Join(' ', discovery)}";
+        string[] leaders = [.. responses.Select(response => response.Status!.Leader!).Distinct()];
+        return leaders.Length == 1 ? null : $"the nodes disagree on the leader: {string.Join(' ', leaders)}";
     });
 
     /// <summary>
-    /// With the load paused, waits until all voters have applied the same entries, and compares their states.
+    /// Waits until all voters have applied the same entries, then compares their states. The load must be paused.
     /// </summary>
     public async Task CompareStatesAsync(TimeSpan timeout)
     {
@@ -161,12 +161,12 @@ internal sealed class Cluster
             if (voters.Length < _voters
                 || voters.Select(voter => voter.Status!.AppliedIndex).Distinct().Count() > 1)
             {
-                return $"the voters do not reach the same log entry: {seen}";
+                return $"the voters did not converge on one applied index: {seen}";
             }
 
-            // The index and the digest in an answer may be one entry apart, so only a lasting difference counts.
+            // The index and the digest in a response may be one entry apart, so only a persistent difference counts.
             differences = voters.Select(voter => voter.Status!.Digest).Distinct().Count() == 1 ? 0 : differences + 1;
-            return differences == 0 ? null : $"the states of the voters differ: {seen}";
+            return differences == 0 ? null : $"the voters' states diverge: {seen}";
         });
         if (reason is null)
         {

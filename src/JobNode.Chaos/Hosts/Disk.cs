@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>Which calls block on a disk that does not answer. The numbers are those of shim.c.</summary>
+/// <summary>Which system calls block on a hung disk. The values must match shim.c.</summary>
 internal enum HangMode
 {
     None = 0,
@@ -12,8 +12,8 @@ internal enum HangMode
 }
 
 /// <summary>
-/// A small disk in memory. The preloaded library (shim.c) keeps a copy of all synced data, and reads from a control file what
-/// to do to syncs and to the clock.
+/// A small in-memory disk. The preloaded library (shim.c) keeps a shadow copy of all synced data, and reads the sync and clock
+/// faults to inject from a control file.
 /// </summary>
 internal sealed class Disk
 {
@@ -45,11 +45,11 @@ internal sealed class Disk
     /// <summary>How many of the next syncs will fail.</summary>
     public long FailingSyncs => BitConverter.ToInt64(File.ReadAllBytes(_control), FailingSyncsOffset);
 
-    /// <param name="clockOffset">How far the clock is ahead.</param>
-    /// <param name="syncDelayMs">How much longer each sync takes.</param>
+    /// <param name="clockOffset">How far the wall clock is ahead.</param>
+    /// <param name="syncDelayMs">Latency added to each sync.</param>
     /// <param name="failingSyncs">How many of the next syncs fail.</param>
-    /// <param name="syncError">With which error they do.</param>
-    /// <param name="hang">What blocks until the disk is healed.</param>
+    /// <param name="syncError">The errno that they fail with.</param>
+    /// <param name="hang">Which calls block until the disk is healed.</param>
     public void SetFaults(
         TimeSpan clockOffset = default,
         int syncDelayMs = 0,
@@ -62,10 +62,10 @@ internal sealed class Disk
         control.Write(MemoryMarshal.AsBytes(settings.AsSpan()));
     }
 
-    /// <summary>Returns the logs that the node in this data directory has set aside.</summary>
+    /// <summary>Returns the logs that a node has archived in this data directory.</summary>
     public static string[] FindArchives(string directory) => Directory.GetDirectories(directory, "set-aside-*");
 
-    /// <summary>Returns the size of a part of the data, which the node may be changing.</summary>
+    /// <summary>Returns the size of a subdirectory of the data directory. The node may be modifying it.</summary>
     public long SizeOf(string part)
     {
         var directory = new DirectoryInfo(Path.Join(DataDir, part));
@@ -86,7 +86,7 @@ internal sealed class Disk
         }
         catch (IOException)
         {
-            // Full.
+            // The disk is full.
         }
     }
 
@@ -108,10 +108,12 @@ internal sealed class Disk
         Directory.CreateDirectory(_synced);
     }
 
-    /// <summary>Changes a bit of a random file, which the node may have open. Every second time, it is one of the last.</summary>
+    /// <summary>
+    /// Flips a bit in a random file, which the node may have open. Half of the flips are near the end of the data.
+    /// </summary>
     /// <param name="random">Chooses the bit.</param>
-    /// <param name="part">The file or directory to damage, or null for any.</param>
-    /// <returns>What has changed.</returns>
+    /// <param name="part">The file or directory to corrupt, or null for any.</param>
+    /// <returns>A description of the change.</returns>
     public string FlipBit(Random random, string? part = null)
     {
         const int TailBytes = 200;
@@ -130,18 +132,18 @@ internal sealed class Disk
                 RandomAccess.Write(file, changed, offset);
             }
 
-            return $"a bit in byte {offset} of {Path.GetRelativePath(DataDir, path)} has changed";
+            return $"flipped a bit in byte {offset} of {Path.GetRelativePath(DataDir, path)}";
         }
         catch (IOException error)
         {
-            return $"no bit has changed, because the node is just writing the file ({error.Message})";
+            return $"flipped no bit, because the node is writing the file ({error.Message})";
         }
     }
 
     /// <summary>Deletes or empties a random file or directory. The node must not be running.</summary>
-    /// <param name="random">Chooses it.</param>
-    /// <param name="part">The file or directory to damage, or null for any.</param>
-    /// <returns>What has changed.</returns>
+    /// <param name="random">Chooses the target.</param>
+    /// <param name="part">The file or directory to target, or null for any.</param>
+    /// <returns>A description of the change.</returns>
     public string LoseFiles(Random random, string? part = null)
     {
         string path = ChooseFile(random, part);
@@ -169,11 +171,10 @@ internal sealed class Disk
     }
 
     /// <summary>
-    /// Simulates a power failure after the node was killed: each page that was not synced keeps its new content or gets back
-    /// the old one, since the kernel may or may not have written it. Likewise, a file that was shortened may get back its end.
-    /// File names are never lost.
+    /// Simulates a power failure after the node was killed. Each unsynced page either keeps its new content or reverts, since the
+    /// kernel may or may not have written it back. Likewise, a truncation may be undone. Directory entries are never lost.
     /// </summary>
-    /// <returns>How many pages got back their old content.</returns>
+    /// <returns>The number of pages that reverted.</returns>
     public int LoseUnsynced(Random random)
     {
         int lost = 0;
@@ -215,7 +216,7 @@ internal sealed class Disk
         return lost;
     }
 
-    /// <summary>Chooses a part of the data directory, and then one of its files, so that the journal is not always hit.</summary>
+    /// <summary>Chooses a top-level entry first and then one of its files, so that the journal does not dominate.</summary>
     private string ChooseFile(Random random, string? wanted)
     {
         string[][] parts = [.. new DirectoryInfo(DataDir).GetFiles("*", SearchOption.AllDirectories)

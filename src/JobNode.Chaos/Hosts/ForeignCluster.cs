@@ -3,8 +3,9 @@ using System.Text.Json;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>Another cluster with jobs of its own. All its nodes run on one host, with API ports that no client of the load
-/// knows.</summary>
+/// <summary>
+/// A second cluster with its own jobs. All its nodes run on one host, on API ports that the load generator does not use.
+/// </summary>
 internal sealed class ForeignCluster(Host host, string logDir) : IAsyncDisposable
 {
     private const int JobCount = 30;
@@ -23,23 +24,25 @@ internal sealed class ForeignCluster(Host host, string logDir) : IAsyncDisposabl
     private readonly Uri _api = new($"http://{Network.Prefix}{host.Number}:{ApiPort}/");
     private string[] _jobs = [];
 
-    /// <summary>Returns a cluster address for one of its nodes that the other cluster does not know.</summary>
+    /// <summary>Returns a cluster address for one of its nodes that the cluster under test does not know.</summary>
     public string PrivateAddress(int node) => $"{Network.Prefix}{host.Number}:{ClusterPort + node}";
 
-    /// <summary>Creates the data of the first node, out of sight of the other cluster.</summary>
-    /// <param name="isRestored">Whether it is a restored backup, rather than that of a node that ran alone.</param>
+    /// <summary>Creates the first node's data, in isolation from the cluster under test.</summary>
+    /// <param name="isRestored">Whether to restore the data from a backup, rather than keep that of a standalone node.</param>
     public async Task PrepareAsync(bool isRestored)
     {
         Start(0, PrivateAddress(0), peers: null);
         if (await ListAsync() is null)
         {
-            throw new IOException("the foreign node does not start");
+            throw new IOException("the foreign node did not start");
         }
 
         using var body = new StringContent(string.Concat(
             Enumerable.Range(0, JobCount).Select(number => $"{{\"text\":\"foreign {number}\",\"iterations\":1}}\n")));
         using HttpResponseMessage response = await Http.PostAsync(new Uri(_api, "jobs"), body);
-        _jobs = await ListAsync() is { Length: JobCount } jobs ? jobs : throw new IOException("the foreign node accepts no jobs");
+        _jobs = await ListAsync() is { Length: JobCount } jobs
+            ? jobs
+            : throw new IOException("the foreign node rejected the jobs");
         if (isRestored)
         {
             Posix.Run("sh", "-c", $"{host.ExecPrefix} '{host.Binary}' backup {RootDir}/backup --node 127.0.0.1:{ApiPort}");
@@ -54,16 +57,16 @@ internal sealed class ForeignCluster(Host host, string logDir) : IAsyncDisposabl
     }
 
     public void Start(int node, string address, string? peers) => _nodes.Add(Process.Start("/bin/sh", ["-c",
-        $"{host.ExecPrefix} '{host.Binary}' serve --data-dir {RootDir}/{node} --listen '*:{ApiPort + node}' --cluster-listen {address} "
-        + $"{(peers is null ? "" : $"--peers {peers}")} --min-free-disk 64MiB --threads 0 --insecure "
+        $"{host.ExecPrefix} '{host.Binary}' serve --data-dir {RootDir}/{node} --listen '*:{ApiPort + node}' "
+        + $"--cluster-listen {address} {(peers is null ? "" : $"--peers {peers}")} --min-free-disk 64MiB --threads 0 --insecure "
         + $">>'{logDir}/foreign{node}.log' 2>&1"]));
 
-    /// <returns>What has happened to its nodes or its jobs, or null if nothing has.</returns>
+    /// <returns>What went wrong with its nodes or jobs, or null if nothing did.</returns>
     public async Task<string?> FindProblemAsync()
     {
         string[]? jobs = await ListAsync();
-        return _nodes.Find(node => node.HasExited) is { } ended ? $"has a node that ended with exit code {ended.ExitCode}"
-            : Directory.GetDirectories(RootDir).SelectMany(Disk.FindArchives).Any() ? "has set its data aside"
+        return _nodes.Find(node => node.HasExited) is { } exited ? $"has a node that exited with code {exited.ExitCode}"
+            : Directory.GetDirectories(RootDir).SelectMany(Disk.FindArchives).Any() ? "has archived its data"
             : jobs is null ? "does not list its jobs"
             : jobs.SequenceEqual(_jobs) ? null
             : $"has lost {_jobs.Except(jobs).Count()} of its jobs, and shows {jobs.Except(_jobs).Count()} others";
@@ -82,7 +85,7 @@ internal sealed class ForeignCluster(Host host, string logDir) : IAsyncDisposabl
         _nodes.Clear();
     }
 
-    /// <returns>The id and state of each job, or null if the first node does not say.</returns>
+    /// <returns>The ID and state of each job, or null if the first node does not respond.</returns>
     private async Task<string[]?> ListAsync()
     {
         string[]? jobs = null;

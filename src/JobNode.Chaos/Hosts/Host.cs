@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace JobNode.Chaos.Hosts;
 
 /// <summary>
-/// A simulated machine that runs a node: a network namespace and a small disk in memory. The node is restarted whenever it is
-/// down, unless <see cref="StopAsync"/> keeps it down.
+/// A simulated machine that runs one node: a network namespace and a small in-memory disk. The node is restarted whenever it is
+/// down, unless <see cref="StopAsync"/> is holding it down.
 /// </summary>
 internal sealed class Host
 {
@@ -37,7 +37,7 @@ internal sealed class Host
     /// <param name="binary">The jobnode binary.</param>
     /// <param name="shim">The library to preload.</param>
     /// <param name="peers">Returns the value for <c>--peers</c>, with the current addresses.</param>
-    /// <param name="logDir">Directory for its output.</param>
+    /// <param name="logDir">The directory for the node's log.</param>
     public Host(int number, string binary, string shim, Func<string> peers, string logDir)
     {
         Number = number;
@@ -59,22 +59,24 @@ internal sealed class Host
 
     public Disk Disk { get; }
 
-    /// <summary>The jobnode binary of the next start.</summary>
+    /// <summary>The jobnode binary to use from the next start on.</summary>
     public string Binary { get; set; }
 
     public bool IsRunning => _process is { HasExited: false };
 
-    /// <summary>Begins a shell command that runs a program on this host. Each program replaces the previous one, so the process
-    /// is the last one itself. In its own session, it is not affected by Ctrl-C.</summary>
+    /// <summary>
+    /// Shell prefix that runs a command on this host. Each wrapper execs the next, so the process ID is that of the command
+    /// itself. The new session shields it from Ctrl-C.
+    /// </summary>
     public string ExecPrefix => $"exec setsid ip netns exec {Name}";
 
     private string CommandPrefix => $"{ExecPrefix} env LD_PRELOAD='{_shim}' {Disk.Environment} '{Binary}'";
 
-    /// <summary>Restores a backup, before the first start.</summary>
+    /// <summary>Restores a backup. Call before the first start.</summary>
     public void Restore(string backup) =>
         Posix.Run("sh", "-c", $"{CommandPrefix} restore {backup} --data-dir {Disk.DataDir}");
 
-    /// <summary>If the node has ended unexpectedly, describes how, but only once.</summary>
+    /// <summary>Describes an unexpected exit of the node, once per exit. Returns null if there was none.</summary>
     public string? TakeCrashReport()
     {
         lock (_lock)
@@ -85,7 +87,7 @@ internal sealed class Host
             }
 
             _process = null;
-            return $"{Name} ended unexpectedly with exit code {exited.ExitCode}:\n    {ReadLogTail()}";
+            return $"{Name} exited unexpectedly with code {exited.ExitCode}:\n    {ReadLogTail()}";
         }
     }
 
@@ -93,7 +95,7 @@ internal sealed class Host
     {
         lock (_lock)
         {
-            // Wait a moment before restarting a node that ends immediately.
+            // Throttle the restarts of a node that is crash-looping.
             if (_stopCount == 0 && !IsRunning && Stopwatch.GetElapsedTime(_startedAt) > TimeSpan.FromSeconds(1))
             {
                 TrimLog();
@@ -107,11 +109,11 @@ internal sealed class Host
         }
     }
 
-    /// <summary>Gives the node another address, from its next start on.</summary>
+    /// <summary>Changes the node's cluster address, effective at its next start.</summary>
     public void ChangePort(int port) => ClusterAddress = $"{Network.Prefix}{Number}:{port}";
 
     /// <summary>Stops the node with a signal, and keeps it down until <see cref="AllowStart"/>.</summary>
-    /// <returns>False if it ignored the signal for half a minute and had to be killed.</returns>
+    /// <returns>False if it did not exit within 30 seconds and had to be killed.</returns>
     public async Task<bool> StopAsync(int signal = Posix.Kill)
     {
         Process? process;
@@ -141,7 +143,6 @@ internal sealed class Host
         return hasExited;
     }
 
-    /// <summary>Stops the node with a signal, and lets it start again.</summary>
     public async Task RestartAsync(int signal, TimeSpan downtime = default)
     {
         await StopAsync(signal);
@@ -149,7 +150,7 @@ internal sealed class Host
         AllowStart();
     }
 
-    /// <summary>Asks the node to give up its vote and stop, and keeps it down until <see cref="AllowStart"/>.</summary>
+    /// <summary>Asks the node to leave the voter set and stop, and keeps it down until <see cref="AllowStart"/>.</summary>
     public Task LeaveAsync() => Task.WhenAll(StopAsync(Posix.NoSignal), RunCliAsync("drain --leave"));
 
     public void AllowStart()
@@ -160,7 +161,7 @@ internal sealed class Host
         }
     }
 
-    /// <summary>Lets the node start or continue, whatever was keeping it down.</summary>
+    /// <summary>Releases every hold on the node, and resumes it if it is suspended.</summary>
     public void Revive()
     {
         lock (_lock)
@@ -179,7 +180,7 @@ internal sealed class Host
         }
     }
 
-    /// <returns>Null if the node does not answer within two seconds.</returns>
+    /// <returns>Null if the node does not respond within two seconds.</returns>
     public async Task<NodeStatus?> GetStatusAsync()
     {
         try
@@ -192,7 +193,7 @@ internal sealed class Host
         }
     }
 
-    /// <summary>Whether /readyz says within two seconds that the node can accept jobs.</summary>
+    /// <summary>Whether /readyz succeeds within two seconds.</summary>
     public async Task<bool> IsReadyAsync()
     {
         try
@@ -206,16 +207,19 @@ internal sealed class Host
         }
     }
 
-    /// <summary>Asks the leader, through this node, to transfer leadership: to this host, or to any.</summary>
-    /// <returns>What the command printed.</returns>
-    public Task<string> TransferAsync(Host? to = null) => RunCliAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
+    /// <summary>Asks the leader, through this node, to transfer leadership to the given host, or to any if null.</summary>
+    /// <returns>The command's output.</returns>
+    public Task<string> TransferAsync(Host? to = null) =>
+        RunCliAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
 
-    /// <summary>Runs jobnode on this host, as an operator does: without API tokens, a node takes such commands only from
-    /// there.</summary>
+    /// <summary>
+    /// Runs the CLI on this host, as an operator would: without API tokens, a node accepts admin commands only locally.
+    /// </summary>
     private async Task<string> RunCliAsync(string arguments)
     {
+        string script = $"{ExecPrefix} timeout -s KILL {CliTimeoutSeconds} '{Binary}' {arguments} 2>&1";
         using Process command = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", $"{ExecPrefix} timeout -s KILL {CliTimeoutSeconds} '{Binary}' {arguments} 2>&1"])
+            new ProcessStartInfo("/bin/sh", ["-c", script])
             {
                 UseShellExecute = false,
                 RedirectStandardOutput = true,

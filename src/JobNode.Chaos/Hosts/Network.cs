@@ -2,12 +2,12 @@ using System.Diagnostics;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>What happens to packets in one direction between two hosts.</summary>
+/// <summary>The impairment of one direction of a link between two hosts.</summary>
 internal sealed record LinkFault
 {
     public static readonly LinkFault Cut = new() { Loss = 1 };
 
-    /// <summary>Share of packets that are lost, 0 to 1.</summary>
+    /// <summary>The fraction of packets dropped, from 0 to 1.</summary>
     public double Loss { get; init; }
 
     public int DelayMs { get; init; }
@@ -15,25 +15,25 @@ internal sealed record LinkFault
     /// <summary>Random additional delay, which reorders packets.</summary>
     public int JitterMs { get; init; }
 
-    /// <summary>The bandwidth; 0 for no limit.</summary>
+    /// <summary>The bandwidth limit; 0 for none.</summary>
     public long BytesPerSecond { get; init; }
 }
 
 /// <summary>
-/// The network between the hosts. Each host has a device in its own namespace, and this program forwards every packet from the
-/// sender's device to the receiver's. (Many containers do not have the kernel's netem.)
+/// The network between the hosts. Each host has a TUN device in its own namespace, and this program forwards every packet from
+/// the sender's device to the receiver's, because netem is unavailable in many containers.
 /// </summary>
 internal sealed class Network
 {
     /// <summary>Host N has the address 10.77.0.N.</summary>
     public const string Prefix = "10.77.0.";
 
-    /// <summary>The number of this program, from which its clients call.</summary>
+    /// <summary>The host number of this program, which its clients connect from.</summary>
     public const int ClientHost = 254;
 
     private const int MaxDelayedPackets = 50_000;
 
-    /// <summary>A link with limited bandwidth buffers as much as it carries in this time, and drops the rest.</summary>
+    /// <summary>A throttled link buffers this many milliseconds of traffic and drops the rest.</summary>
     private const int BufferMs = 100;
 
     private readonly FileStream?[] _devices = new FileStream?[256];
@@ -43,11 +43,11 @@ internal sealed class Network
 
     public Network()
     {
-        // Network namespaces have their names in /run, so this program needs its own.
+        // Named network namespaces live in /run, so mount a private one.
         Posix.Run("mount", "-t", "tmpfs", "tmpfs", "/run");
         Posix.Run("ip", "link", "set", "lo", "up");
         Attach(ClientHost, "");
-        StartThread("late packets", DeliverDelayed);
+        StartThread("delayed packets", DeliverDelayed);
     }
 
     /// <summary>Creates the namespace and device of a host.</summary>
@@ -58,7 +58,7 @@ internal sealed class Network
         Attach(number, name);
     }
 
-    /// <summary>Disturbs the connections between two groups of hosts, in both directions.</summary>
+    /// <summary>Applies a fault to the links between two groups of hosts, in both directions.</summary>
     public void Degrade(IEnumerable<Host> some, IEnumerable<Host> others, LinkFault fault)
     {
         foreach (Host one in some)
@@ -83,7 +83,7 @@ internal sealed class Network
         }
     }
 
-    /// <summary>Returns how many bytes have gone to a host over links with limited bandwidth.</summary>
+    /// <summary>Returns how many bytes a host has been sent over throttled links.</summary>
     public long ThrottledBytes(Host to) => Interlocked.Read(ref _throttledBytes[to.Number]);
 
     public void Heal() => Array.Clear(_links);
@@ -119,7 +119,7 @@ internal sealed class Network
             int length = device.Read(buffer);
             if (length <= LastByteOfDestination || buffer[0] >> 4 != 4)
             {
-                // Ignore IPv6 neighbour discovery.
+                // Ignore IPv6 neighbor discovery.
                 continue;
             }
 
@@ -158,7 +158,7 @@ internal sealed class Network
         }
         catch (IOException)
         {
-            // The queue is full, so the packet is lost, as in real networks.
+            // The device queue is full, so the packet is dropped, as on a real network.
         }
     }
 

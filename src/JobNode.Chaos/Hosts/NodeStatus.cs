@@ -2,20 +2,20 @@ using System.Text.Json;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>Parts of a node's answer to GET /status.</summary>
+/// <summary>The fields of a GET /status response that the harness uses.</summary>
 /// <param name="Role">leader, voter or worker.</param>
 /// <param name="State">ready, starting, noQuorum, draining or diskLow.</param>
 /// <param name="Leader">The leader's address, or null.</param>
 /// <param name="AppliedIndex">Index of the last log entry applied.</param>
 /// <param name="Digest">Hash of the state; null on a worker.</param>
 /// <param name="Unfinished">Number of pending and running jobs.</param>
-/// <param name="Completed">Number of results to pull.</param>
+/// <param name="Completed">Number of results waiting to be pulled.</param>
 /// <param name="Voters">The voters' cluster addresses.</param>
-/// <param name="Alive">Number of nodes that the leader has contact with.</param>
+/// <param name="Alive">Number of nodes that the leader can reach.</param>
 /// <param name="Warnings">The node's warnings.</param>
 /// <param name="Version">The node's version.</param>
 /// <param name="Term">The node's raft term.</param>
-/// <param name="IsHealthy">Whether its verdict is "All is well".</param>
+/// <param name="IsHealthy">Whether <c>verdict.health</c> is "well".</param>
 internal sealed record NodeStatus(
     string Role,
     string State,

@@ -6,7 +6,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Chaos.Hosts;
 
-/// <summary>System calls that .NET does not offer, with the constants of Linux on x86-64.</summary>
+/// <summary>System calls that .NET does not expose. The constants are those of Linux on x86-64.</summary>
 internal static partial class Posix
 {
     public const int NoSignal = 0;
@@ -20,14 +20,14 @@ internal static partial class Posix
 
     public static void Signal(Process process, int signal)
     {
-        // The id is from this program's own process namespace, so it cannot refer to any other process of the machine.
+        // The ID belongs to this program's own PID namespace, so it cannot refer to an unrelated process.
         if (!process.HasExited)
         {
             _ = SendSignal(process.Id, signal);
         }
     }
 
-    /// <summary>Opens a network device whose packets this program forwards.</summary>
+    /// <summary>Creates a TUN device, whose packets this program forwards.</summary>
     public static unsafe SafeFileHandle OpenTun(string name)
     {
         const ulong TunSetIff = 0x400454ca;
@@ -45,7 +45,7 @@ internal static partial class Posix
 
     /// <summary>Runs a system tool such as ip or mount.</summary>
     /// <returns>The tool's output.</returns>
-    /// <exception cref="IOException">The tool failed; the message is its error output.</exception>
+    /// <exception cref="IOException">The tool failed; the message includes its standard error.</exception>
     public static string Run(string program, params string[] arguments)
     {
         using Process process = Process.Start(new ProcessStartInfo(program, arguments)

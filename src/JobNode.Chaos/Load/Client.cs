@@ -4,8 +4,8 @@ using System.Text.Json;
 namespace JobNode.Chaos.Load;
 
 /// <summary>
-/// A client that follows the documentation: it calls random nodes, and if the answer is lost or a refusal, repeats the call
-/// on another node with the same key.
+/// A client that follows the documented retry protocol: it sends each request to a random node and, after a rejection or a lost
+/// response, retries on a random node with the same idempotency key.
 /// </summary>
 internal sealed class Client
 {
@@ -20,15 +20,15 @@ internal sealed class Client
     private readonly bool _usePause;
     private int _sequence;
 
-    /// <param name="name">Begins all its keys.</param>
-    /// <param name="http">Makes its calls. Its time-out must be infinite.</param>
+    /// <param name="name">The prefix of all its idempotency keys.</param>
+    /// <param name="http">Sends its requests. Its timeout must be infinite.</param>
     /// <param name="nodes">The API addresses of the nodes.</param>
-    /// <param name="history">Records its calls.</param>
-    /// <param name="report">Gets what is wrong with the answers.</param>
-    /// <param name="seed">Determines its calls.</param>
-    /// <param name="useLeases">Whether the nodes know leases.</param>
-    /// <param name="usePause">Whether they can pause jobs.</param>
-    /// <param name="proxy">Stands between it and the nodes; null if none does.</param>
+    /// <param name="history">Records its requests.</param>
+    /// <param name="report">Receives the anomalies in responses.</param>
+    /// <param name="seed">Seeds its choice of requests.</param>
+    /// <param name="useLeases">Whether the nodes support leases.</param>
+    /// <param name="usePause">Whether the nodes can pause jobs.</param>
+    /// <param name="proxy">The proxy between it and the nodes, or null.</param>
     public Client(
         string name,
         HttpClient http,
@@ -47,7 +47,7 @@ internal sealed class Client
 
     public Consumer Consumer { get; }
 
-    /// <summary>Makes a random call, and repeats it until its effect is known.</summary>
+    /// <summary>Performs a random operation. Those with an idempotency key are retried until their outcome is known.</summary>
     public Task StepAsync() => _random.Next(100) switch
     {
         < 40 => EnqueueAsync(NewJob(), isKeyed: true),
@@ -59,7 +59,9 @@ internal sealed class Client
         _ => SendAndCancelAsync(),
     };
 
-    /// <summary>Runs a job that takes seconds, so that its node may fail meanwhile. Some are paused for a while.</summary>
+    /// <summary>
+    /// Runs a job that takes seconds, so that its worker may fail midway. Some jobs are also paused and resumed.
+    /// </summary>
     public async Task RunLongJobAsync()
     {
         SentJob job = NewLongJob(500_000, 4_000_000);
@@ -83,7 +85,9 @@ internal sealed class Client
         }
     }
 
-    /// <summary>Pauses and resumes a job a few times. Once all copies of these calls have arrived, the last must hold.</summary>
+    /// <summary>
+    /// Pauses and resumes a job repeatedly. After all late duplicates have arrived, the job must still be resumed.
+    /// </summary>
     public async Task PauseAndResumeAsync(Task allDelivered)
     {
         if (!_usePause || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
@@ -102,7 +106,7 @@ internal sealed class Client
         await CancelAsync(id);
     }
 
-    /// <summary>Writes about this many bytes to the log, and leaves the jobs as they are: it acknowledges unknown ids.</summary>
+    /// <summary>Appends about this many bytes to the log without affecting any job, by acknowledging unknown IDs.</summary>
     public async Task PadLogAsync(int bytes)
     {
         const int IdsPerRequest = 4_096;
@@ -138,7 +142,7 @@ internal sealed class Client
 
     private SentJob NewJob()
     {
-        // Every body is different, so that each result identifies its job.
+        // Every body is unique, so each result identifies its job.
         int length = _random.Next(40) == 0 ? _random.Next(200_000) : _random.Next(100);
         return new SentJob($"{_name}.{_sequence++}", length, (ulong)_random.Next(1, _random.Next(2, 60)))
         {
@@ -146,7 +150,7 @@ internal sealed class Client
         };
     }
 
-    /// <summary>All long jobs have the same body, so that a single chain has to be computed to check their results.</summary>
+    /// <summary>All long jobs share one body, so checking their results takes a single chain.</summary>
     private SentJob NewLongJob(int minIterations, int maxIterations) =>
         new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations));
 
@@ -188,7 +192,9 @@ internal sealed class Client
         return true;
     }
 
-    /// <summary>Sends many jobs in one call. Sends those that are not accepted again one by one, with the same keys.</summary>
+    /// <summary>
+    /// Sends many jobs in one request, then retries those that were not accepted one by one, with the same keys.
+    /// </summary>
     private async Task SendBatchAsync()
     {
         (SentJob Job, string Key)[] jobs =
@@ -220,20 +226,20 @@ internal sealed class Client
         }
     }
 
-    /// <returns>The job's state, "unknown", or null if there was no answer.</returns>
+    /// <returns>The job's state, "unknown", or null if there was no response.</returns>
     private async Task<string?> ExpectResumedAsync(string id)
     {
         JobRow? row = await ReadAsync(id);
         if (row is { IsPaused: true })
         {
-            _report.Fail(Anomaly.Other, $"job {id} is paused, although the last change that was answered resumed it");
+            _report.Fail(Anomaly.Other, $"job {id} is paused, although the last acknowledged request resumed it");
             await ChangeStateAsync("resume", id);
         }
 
         return row?.State;
     }
 
-    /// <returns>The job, whose state may be "unknown", or null if there was no answer.</returns>
+    /// <returns>The job, whose state may be "unknown", or null if there was no response.</returns>
     private async Task<JobRow?> ReadAsync(string id)
     {
         (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(

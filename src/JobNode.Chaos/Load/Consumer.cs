@@ -4,10 +4,10 @@ using JobNode.Chaos.Checking;
 
 namespace JobNode.Chaos.Load;
 
-/// <summary>Pulls results, for good or with a lease, and waits for them if there are none.</summary>
+/// <summary>Pulls results, with or without a lease, and sometimes long-polls for them.</summary>
 internal sealed class Consumer(string name, RequestSender sender, History history, Report report, Random random, bool useLeases)
 {
-    /// <summary>Shorter than many faults, so that results often come back while a consumer still works on them.</summary>
+    /// <summary>Shorter than many faults, so results are often redelivered while a consumer is still processing them.</summary>
     public const int LeaseSeconds = 3;
 
     private const int MaxWaitSeconds = 3;
@@ -18,12 +18,15 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
 
-    /// <summary>Pulls until every accepted job is accounted for, or nothing has come for as long as three leases last: each
-    /// change of leader may renew those of dead consumers.</summary>
+    /// <summary>
+    /// Pulls until every accepted job is accounted for, or nothing has arrived for three lease durations: each leader change may
+    /// renew the leases of dead consumers.
+    /// </summary>
     public async Task PullAllAsync()
     {
         double lastResultAt = history.Now;
-        for (int empty = 0; empty < 4 || (history.FindOutstanding().Count > 0 && history.Now - lastResultAt < 3 * (LeaseSeconds + 1));)
+        for (int empty = 0;
+            empty < 4 || (history.FindOutstanding().Count > 0 && history.Now - lastResultAt < 3 * (LeaseSeconds + 1));)
         {
             await Task.Delay(empty < 4 ? 0 : 250);
             bool isEmpty = (await PullAsync(NewPull() with { Top = 1_000, Batch = "", Wait = 0 })).Length == 0;
@@ -41,7 +44,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
         }
     }
 
-    /// <summary>Leases results and acknowledges them. Some consumers are slow, and some die in the middle.</summary>
+    /// <summary>Leases results and acknowledges them. Some consumers are slow, and some die partway through.</summary>
     private async Task LeaseAsync()
     {
         ClientOp pull = NewPull() with { Lease = LeaseSeconds };
@@ -72,7 +75,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
         Wait = random.Next(3) == 0 ? random.Next(1, MaxWaitSeconds + 1) : 0,
     };
 
-    /// <returns>The ids of the results that this key has now.</returns>
+    /// <returns>The IDs of the results that this key currently holds.</returns>
     public async Task<string[]> PullAsync(ClientOp pull)
     {
         history.RecordInvoke(pull.Key);
@@ -100,8 +103,8 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
         });
         return ids;
 
-        void RecordLate(Effect effect, string text, Attempt attempt) =>
-            history.RecordLatePull(pull, effect == Effect.Applied ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], attempt);
+        void RecordLate(Effect effect, string text, Attempt attempt) => history.RecordLatePull(
+            pull, effect == Effect.Applied ? [.. JobRow.ParseAll(text).Select(job => job.Id)] : [], attempt);
     }
 
     private Task AcknowledgeAsync(string key, string[] ids)

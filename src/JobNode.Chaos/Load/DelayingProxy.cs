@@ -1,21 +1,21 @@
 namespace JobNode.Chaos.Load;
 
 /// <summary>
-/// A proxy between clients and nodes. While it is disturbed, it loses the client's connection for some calls, and delivers them
-/// seconds later on a healthy one of its own, after the client has repeated the call and gone on.
+/// A proxy between clients and nodes. During a fault, it drops the client connection of some requests and delivers them seconds
+/// later over its own healthy connection, after the client has retried and moved on.
 /// </summary>
 internal sealed class DelayingProxy
 {
-    /// <summary>How long it waits for the answer of a node.</summary>
+    /// <summary>How long the proxy waits for a node's response.</summary>
     public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>Guards <see cref="_delayed"/>.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>The deliveries of the current disturbance; null if there is none.</summary>
+    /// <summary>The deliveries delayed by the current fault; null if no fault is active.</summary>
     private List<Task>? _delayed;
 
-    /// <summary>Holds every third call for this long. Ends when all of those are delivered.</summary>
+    /// <summary>Delays a third of the requests sent during this period. Completes when all of them have been delivered.</summary>
     public async Task InjectDelaysAsync(TimeSpan duration)
     {
         List<Task> delayed = [];
@@ -33,7 +33,7 @@ internal sealed class DelayingProxy
         await Task.WhenAll(delayed);
     }
 
-    /// <returns>True if the proxy keeps the call, and delivers it later.</returns>
+    /// <returns>True if the proxy holds the request and will deliver it later.</returns>
     public bool TryDelay(Func<Task> deliver)
     {
         lock (_lock)

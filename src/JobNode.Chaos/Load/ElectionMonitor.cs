@@ -3,7 +3,7 @@ using JobNode.Chaos.Hosts;
 
 namespace JobNode.Chaos.Load;
 
-/// <summary>Finds out when leaders took office, by asking all nodes for their terms.</summary>
+/// <summary>Bounds the times of leader changes by polling every node for its term.</summary>
 internal sealed class ElectionMonitor(HttpClient http, IReadOnlyList<Uri> nodes, Func<double> now) : IAsyncDisposable
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
@@ -13,16 +13,18 @@ internal sealed class ElectionMonitor(HttpClient http, IReadOnlyList<Uri> nodes,
     private readonly Lock _lock = new();
     private readonly List<(double From, double To)> _intervals = [];
 
-    /// <summary>The last term whose leader was seen in office.</summary>
+    /// <summary>The last term whose leader was seen serving.</summary>
     private long _term = -1;
 
-    /// <summary>Until then, there was certainly no later term.</summary>
+    /// <summary>No later term can have started before this time.</summary>
     private double _stableUntil;
 
     private Task _polling = Task.CompletedTask;
     private volatile bool _isStopped;
 
-    /// <summary>Disjoint periods that contain all changes of leader. The last one has no end: it is not known yet.</summary>
+    /// <summary>
+    /// Disjoint intervals that cover all leader changes. The last is open-ended: it covers the time not yet observed.
+    /// </summary>
     public IReadOnlyList<(double From, double To)> Intervals
     {
         get
@@ -43,7 +45,7 @@ internal sealed class ElectionMonitor(HttpClient http, IReadOnlyList<Uri> nodes,
             long term = statuses.Max(status => status?.Term) ?? -1;
             int leader = Array.FindIndex(statuses, status => status is { Role: "leader" } && status.Term == term);
 
-            // A leader answers a read once it has applied all entries of earlier terms.
+            // A leader serves reads only after it has applied all entries from earlier terms.
             bool isServing = term > _term
                 && leader >= 0
                 && await GetAsync(nodes[leader], "jobs?limit=1", text => text) is not null;
@@ -51,19 +53,19 @@ internal sealed class ElectionMonitor(HttpClient http, IReadOnlyList<Uri> nodes,
         }
     });
 
-    /// <summary>Notes a round of questions.</summary>
-    /// <param name="begin">When they were sent.</param>
-    /// <param name="end">When the last answer came.</param>
-    /// <param name="term">The highest term in the answers.</param>
-    /// <param name="isServing">Whether its leader was seen at work.</param>
-    /// <param name="isComplete">Whether all nodes answered. Otherwise, the others may be in a later term.</param>
+    /// <summary>Records one polling round.</summary>
+    /// <param name="begin">When the requests were sent.</param>
+    /// <param name="end">When the last response arrived.</param>
+    /// <param name="term">The highest term in the responses.</param>
+    /// <param name="isServing">Whether that term's leader served a read.</param>
+    /// <param name="isComplete">Whether all nodes responded. If not, the others may be in a later term.</param>
     public void Record(double begin, double end, long term, bool isServing, bool isComplete)
     {
         lock (_lock)
         {
             if (term > _term && isServing)
             {
-                // If nothing has become certain since the last election, the new period contains the last one.
+                // If no term was confirmed stable since the last election, the new interval subsumes the previous one.
                 _intervals.RemoveAll(interval => interval.From >= _stableUntil);
                 _intervals.Add((_stableUntil, end));
                 _term = term;

@@ -13,10 +13,10 @@ internal sealed class SentJob(string text, int length, ulong iterations)
 
     public ulong Iterations => iterations;
 
-    /// <summary>The batch that it is in; empty if none.</summary>
+    /// <summary>The job's batch; empty if none.</summary>
     public string Batch { get; init; } = "";
 
-    /// <summary>When it was sent for the first time, in seconds of the ledger's clock.</summary>
+    /// <summary>When it was first sent, in seconds on the history's clock.</summary>
     public double SentAt { get; set; }
 
     /// <summary>Whether an attempt was accepted, or may have been.</summary>
@@ -30,7 +30,7 @@ internal sealed class SentJob(string text, int length, ulong iterations)
     public static string RandomBatch(Random random) => $"batch{random.Next(3)}";
 }
 
-/// <summary>What the answers have said about one job id. Each time is that of the first such answer.</summary>
+/// <summary>What the responses revealed about one job ID. Each time is that of the first response to show the state.</summary>
 internal sealed class ObservedJob(string id)
 {
     public string Id => id;
@@ -39,7 +39,7 @@ internal sealed class ObservedJob(string id)
 
     public string? Result { get; set; }
 
-    /// <summary>The key of the pull that took the result for good, or of the acknowledgement.</summary>
+    /// <summary>The key of the acknowledgment, or of the pull that took the result without a lease.</summary>
     public string? TakenBy { get; set; }
 
     public double AcceptedAt { get; set; } = double.PositiveInfinity;
@@ -53,7 +53,7 @@ internal sealed class ObservedJob(string id)
     public List<string> Events { get; } = [];
 }
 
-/// <summary>A job in an answer. The answers to pulls have no state.</summary>
+/// <summary>A job in a response. Pull responses omit the state.</summary>
 internal sealed record JobRow(string Id, string State, string? Result)
 {
     public bool IsFinished => State is "completed" or "pulled";
@@ -75,18 +75,18 @@ internal sealed record JobRow(string Id, string State, string? Result)
     }
 }
 
-/// <summary>A call that was answered.</summary>
+/// <summary>One attempt at a request.</summary>
 /// <param name="Description">A description, such as "pull k12 at n2".</param>
-/// <param name="Begin">Start time, in seconds of the ledger's clock.</param>
-/// <param name="End">End time, in seconds of the ledger's clock.</param>
+/// <param name="Begin">Start time, in seconds on the history's clock.</param>
+/// <param name="End">End time, in seconds on the history's clock.</param>
 internal readonly record struct Attempt(string Description, double Begin, double End)
 {
     public override string ToString() => $"{Description} ({Begin:F3} to {End:F3} s)";
 }
 
 /// <summary>
-/// Records what the clients sent and how they were answered. Reports contradictions at once, and finally checks every job,
-/// based only on the answers.
+/// Records the clients' requests and responses. Reports contradictions immediately and checks every job at the end, using only
+/// what the clients observed.
 /// </summary>
 internal sealed class History(Report report)
 {
@@ -97,14 +97,14 @@ internal sealed class History(Report report)
     private readonly Dictionary<string, IReadOnlyList<string>> _pulls = [];
     private readonly List<ClientOp> _ops = [];
 
-    /// <summary>The keys of the pulls and acknowledgements that have no answer yet, and when they were first sent.</summary>
+    /// <summary>The keys of pulls and acknowledgments still awaiting a response, and when each was first sent.</summary>
     private readonly Dictionary<string, double> _inFlight = [];
 
     private readonly HashSet<string> _reported = [];
 
     public double Now => Stopwatch.GetElapsedTime(_startedAt).TotalSeconds;
 
-    /// <summary>How many seconds before its time a lease may end.</summary>
+    /// <summary>How many seconds early a lease may expire.</summary>
     public double LeaseSlack { get; init; } = HistoryChecker.DefaultSlack;
 
     public int Accepted { get; private set; }
@@ -125,7 +125,7 @@ internal sealed class History(Report report)
             ObservedJob observed = Observe(id, attempt, "accepted");
             if ((job.Observed ?? observed) != observed || (observed.Sent ?? job) != job)
             {
-                report.Fail(Anomaly.Doubled, $"a job has two ids, or an id has two jobs:{Dump(job.Observed)}{Dump(observed)}");
+                report.Fail(Anomaly.Doubled, $"a job has two IDs, or an ID has two jobs:{Dump(job.Observed)}{Dump(observed)}");
                 return;
             }
 
@@ -143,7 +143,7 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Announces a pull or an acknowledgement.</summary>
+    /// <summary>Marks a pull or an acknowledgment as in flight.</summary>
     public void RecordInvoke(string key)
     {
         lock (_lock)
@@ -152,10 +152,10 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Records a pull or an acknowledgement without a definite answer.</summary>
+    /// <summary>Records a failed attempt at a pull or an acknowledgment.</summary>
     public void RecordFailure(ClientOp op, Effect effect, Attempt attempt)
     {
-        // A pull that is refused while it waits has taken nothing, but its key may have an empty answer now.
+        // A long poll that is rejected while waiting has taken nothing, but its key may now be bound to an empty response.
         if (effect == Effect.Unknown || (op.Wait > 0 && double.IsInfinity(op.Lease)))
         {
             lock (_lock)
@@ -165,7 +165,7 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Records results that were pulled. If they are leased, they come back unless they are acknowledged.</summary>
+    /// <summary>Records pulled results. Leased results are redelivered unless they are acknowledged.</summary>
     public void RecordPull(ClientOp pull, IReadOnlyList<JobRow> rows, Attempt attempt)
     {
         bool isLease = double.IsFinite(pull.Lease);
@@ -174,7 +174,7 @@ internal sealed class History(Report report)
             _ops.Add(pull);
             _inFlight.Remove(pull.Key);
 
-            // A pull that found nothing may look again.
+            // A key that returned nothing may be polled again.
             if (!isLease && _pulls.GetValueOrDefault(pull.Key) is { Count: > 0 } before && !before.SequenceEqual(pull.Jobs))
             {
                 report.Fail(Anomaly.Other, $"{attempt} returned {rows.Count} jobs, but {before.Count} different ones before");
@@ -194,7 +194,10 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Records a copy of a pull that a proxy delivered late. It may only get what its client gets, or a lease.</summary>
+    /// <summary>
+    /// Records a duplicate pull that the proxy delivered late. Unless it takes a lease, it may return only the results that its
+    /// client received.
+    /// </summary>
     public void RecordLatePull(ClientOp pull, IReadOnlyList<string> ids, Attempt attempt)
     {
         lock (_lock)
@@ -204,13 +207,16 @@ internal sealed class History(Report report)
                 && !_inFlight.ContainsKey(pull.Key)
                 && ids.Except(_pulls[pull.Key]).ToArray() is [var first, ..] unseen)
             {
-                report.Fail(Anomaly.Lost, $"a late copy took {unseen.Length} results after its client had got "
+                report.Fail(Anomaly.Lost, $"a late duplicate took {unseen.Length} results after its client had received "
                     + $"{_pulls[pull.Key].Count}:{Dump(Observe(first, attempt, "pulled"))}");
             }
         }
     }
 
-    /// <summary>Afterwards, no result of the call may come back. This key acknowledged only those in the answer.</summary>
+    /// <summary>
+    /// Records an acknowledgment. None of the requested results may be redelivered afterward, but only those in the response were
+    /// acknowledged by this key.
+    /// </summary>
     public void RecordAck(string key, IReadOnlyList<string> ids, IReadOnlyList<string> acked, Attempt attempt)
     {
         report.Count("results acknowledged", acked.Count);
@@ -221,7 +227,7 @@ internal sealed class History(Report report)
             foreach (string id in ids)
             {
                 bool isFirst = acked.Contains(id);
-                ObservedJob job = Observe(id, attempt, isFirst ? "acknowledged" : "acknowledged before");
+                ObservedJob job = Observe(id, attempt, isFirst ? "acknowledged" : "already acknowledged");
                 if (isFirst)
                 {
                     MarkTaken(job, key);
@@ -232,10 +238,12 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Checks an answer of GET /jobs/{id}. It must reflect everything that was acknowledged before the call.</summary>
-    /// <param name="id">The job's id.</param>
+    /// <summary>
+    /// Checks a GET /jobs/{id} response for linearizability: it must reflect everything acknowledged before the request was sent.
+    /// </summary>
+    /// <param name="id">The job's ID.</param>
     /// <param name="row">The job, or null if it is unknown.</param>
-    /// <param name="attempt">The call.</param>
+    /// <param name="attempt">The request.</param>
     public void RecordRead(string id, JobRow? row, Attempt attempt)
     {
         lock (_lock)
@@ -254,13 +262,13 @@ internal sealed class History(Report report)
             CheckResult(job, row);
             _ops.Add(new ClientOp(OpKind.Read, attempt.Begin, attempt.End) { Jobs = [id], HasResult = row.IsFinished });
 
-            // What one client has seen, no later call may miss.
+            // Once one client has seen a state, every later request must see it too.
             job.AcceptedAt = Math.Min(job.AcceptedAt, attempt.End);
             if ((job.CompletedAt < attempt.Begin && !row.IsFinished)
                 || (job.PulledAt < attempt.Begin && row.State != "pulled")
                 || (job.CancelledAt < attempt.Begin && row.State != "cancelled"))
             {
-                report.Fail(Anomaly.Other, $"a read is stale:{Dump(job)}");
+                report.Fail(Anomaly.Other, $"stale read:{Dump(job)}");
             }
 
             if (row.IsFinished)
@@ -293,9 +301,10 @@ internal sealed class History(Report report)
         }
     }
 
-    /// <summary>Checks the history so far, and reports what is new. Clients may be calling, but no proxy may hold a
-    /// call.</summary>
-    /// <param name="quiet">The periods in which nothing disturbed the cluster.</param>
+    /// <summary>
+    /// Checks the history so far and reports new anomalies. Requests may be in flight, but the proxy must not be holding any.
+    /// </summary>
+    /// <param name="quiet">The intervals without faults.</param>
     /// <param name="elections">See <see cref="ElectionMonitor.Intervals"/>.</param>
     public void CheckOps(
         IReadOnlyCollection<(double From, double To)> quiet, IReadOnlyCollection<(double From, double To)> elections)
@@ -303,7 +312,7 @@ internal sealed class History(Report report)
         ClientOp[] ops;
         lock (_lock)
         {
-            // The open calls may have taken any results.
+            // In-flight requests may have taken any result.
             ops = [.. _ops, new(OpKind.Pull, _inFlight.Values.Append(Now).Min(), double.PositiveInfinity) { Key = "open" }];
         }
 
@@ -314,7 +323,9 @@ internal sealed class History(Report report)
         FailAll(Anomaly.Other, checker.FindStalled(quiet));
     }
 
-    /// <summary>After the last call, checks that every job was pulled or cancelled, and that all results are correct.</summary>
+    /// <summary>
+    /// Checks that every job was pulled or cancelled and that all results are correct. Call after the last request.
+    /// </summary>
     public void CheckJobs()
     {
         Oracle.Compute(_sent.Where(job => job.Observed is null or { Result: not null }));
@@ -341,18 +352,18 @@ internal sealed class History(Report report)
             }
         }
 
-        // Jobs that no client knows to be accepted. Each must belong to a call with an unknown outcome.
+        // Jobs that no client saw accepted. Each must stem from a request with an unknown outcome.
         Dictionary<string, SentJob> byResult = _sent.Where(job => job.Expected is not null)
             .DistinctBy(job => job.Expected).ToDictionary(job => job.Expected!);
         foreach (ObservedJob job in _observed.Values.Where(job => job is { Sent: null, Result: not null }))
         {
             if (!byResult.TryGetValue(job.Result!, out SentJob? sent))
             {
-                report.Fail(Anomaly.Wrong, $"nobody sent a job with this result:{Dump(job)}");
+                report.Fail(Anomaly.Wrong, $"no client sent a job with this result:{Dump(job)}");
             }
             else if (sent.Observed is not null || !sent.MayExist)
             {
-                report.Fail(Anomaly.Doubled, $"a job was refused, or has another id already:{Dump(sent.Observed)}{Dump(job)}");
+                report.Fail(Anomaly.Doubled, $"a job was rejected, or already has another ID:{Dump(sent.Observed)}{Dump(job)}");
             }
 
             sent?.Observed = job;

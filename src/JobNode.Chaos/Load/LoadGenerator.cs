@@ -11,7 +11,7 @@ internal sealed class LoadGenerator
     private const int MaxThinkTimeMs = 200;
     private const int MaxEmptyPolls = 100;
 
-    /// <summary>A node may continue to process an aborted call for ten seconds, and that may lease results.</summary>
+    /// <summary>A node may keep processing an aborted request for ten seconds, and that request may lease results.</summary>
     private static readonly TimeSpan AbortedRequestGrace = TimeSpan.FromSeconds(12 + Consumer.LeaseSeconds);
 
     private static readonly TimeSpan FailoverTimeout = TimeSpan.FromSeconds(60);
@@ -62,7 +62,7 @@ internal sealed class LoadGenerator
         Resume();
     }
 
-    /// <summary>Creates a client that calls all nodes through the proxy.</summary>
+    /// <summary>Creates a client that reaches all nodes through the proxy.</summary>
     public Client NewClient() => NewClient(_cluster.Hosts, Proxy);
 
     public Client NewClient(IEnumerable<Host> hosts, DelayingProxy? proxy = null)
@@ -84,7 +84,7 @@ internal sealed class LoadGenerator
 
     public void Resume() => _resumed.TrySetResult();
 
-    /// <summary>Sends twenty jobs per second to these nodes until one is accepted.</summary>
+    /// <summary>Sends 20 jobs per second to these nodes until one is accepted, and returns the time since <c>begin</c>.</summary>
     public async Task<TimeSpan> MeasureFailoverAsync(IReadOnlyList<Host> hosts, long begin)
     {
         var accepted = new TaskCompletionSource<TimeSpan>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -101,7 +101,7 @@ internal sealed class LoadGenerator
             return await accepted.Task;
         }
 
-        _report.Fail(Anomaly.Other, $"no job was accepted in {FailoverTimeout.TotalSeconds} s, although most voters are alive");
+        _report.Fail(Anomaly.Other, $"no job was accepted within {FailoverTimeout.TotalSeconds} s despite a live quorum");
         return FailoverTimeout;
 
         async Task SendAsync(Uri node)
@@ -113,17 +113,16 @@ internal sealed class LoadGenerator
         }
     }
 
-    /// <summary>After the last fault, waits until all calls are answered and all jobs are finished, and pulls all
-    /// results.</summary>
+    /// <summary>After the last fault, waits for all requests and jobs to finish, then pulls all results.</summary>
     public async Task FinishAsync()
     {
         _isStopped = true;
         Resume();
         await Task.WhenAll(_running);
-        _report.Log("all calls are answered");
+        _report.Log("all requests have completed");
         if (Poller.Successes.Sum() == 0 && Poller.EmptyPolls > MaxEmptyPolls)
         {
-            _report.Fail(Anomaly.Other, $"no polled key got results, after {Poller.EmptyPolls} empty answers");
+            _report.Fail(Anomaly.Other, $"no polled key returned results in {Poller.EmptyPolls} polls");
         }
 
         await Task.Delay(AbortedRequestGrace);
@@ -143,7 +142,7 @@ internal sealed class LoadGenerator
         Client last = NewClient();
         await last.Consumer.PullAllAsync();
 
-        // The remaining jobs were pulled without an answer, cancelled or lost. Find out which.
+        // The remaining jobs were cancelled, lost, or pulled by a request whose response was lost. Find out which.
         await last.ReadAllAsync(_history.FindOutstanding().Take(1_000));
         await Elections.DisposeAsync();
     }
@@ -159,14 +158,14 @@ internal sealed class LoadGenerator
             }
             catch (Exception error)
             {
-                _report.Fail(Anomaly.Other, $"a client got an invalid answer: {error}");
+                _report.Fail(Anomaly.Other, $"a client received an invalid response: {error}");
             }
 
             await Task.Delay(Random.Shared.Next(maxThinkTimeMs));
         }
     }
 
-    /// <summary>Returns the highest number reported by any node, or -1 if a node does not answer.</summary>
+    /// <summary>Returns the highest count that any node reports, or -1 if a node is unreachable.</summary>
     private async Task<long> CountUnfinishedAsync()
     {
         NodeStatus?[] statuses = await Task.WhenAll(_cluster.Hosts.Select(host => host.GetStatusAsync()));

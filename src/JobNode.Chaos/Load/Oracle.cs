@@ -3,7 +3,7 @@ using System.Text;
 
 namespace JobNode.Chaos.Load;
 
-/// <summary>Computes the correct results with .NET's SHA-512, without any code of jobnode.</summary>
+/// <summary>Computes the expected results with .NET's SHA-512, independently of jobnode's code.</summary>
 internal static class Oracle
 {
     /// <summary>Returns the data of a job: its text, padded with zeros.</summary>

@@ -3,9 +3,9 @@ using JobNode.Chaos.Checking;
 namespace JobNode.Chaos.Load;
 
 /// <summary>
-/// Polls a node with one plain key for as long as it gets no results, and then the next node with a new key. The judge finds
-/// empty answers beside waiting results. It never calls through <see cref="DelayingProxy"/>: a late copy and a new poll are the same
-/// bytes.
+/// Polls one node with the same plain key until it returns results, then moves on to the next node with a new key. The history
+/// checker flags empty responses while results were available. Bypasses <see cref="DelayingProxy"/>, because a late duplicate is
+/// indistinguishable from a new poll.
 /// </summary>
 internal sealed class Poller(string name, HttpClient http, IReadOnlyList<Uri> nodes, History history, Report report, int seed)
 {
@@ -14,7 +14,7 @@ internal sealed class Poller(string name, HttpClient http, IReadOnlyList<Uri> no
     private ClientOp? _pull;
     private int _keyCount;
 
-    /// <summary>For each node, how many keys have got results there after an empty answer.</summary>
+    /// <summary>Per node, how many keys returned results after an empty response.</summary>
     public int[] Successes => [.. _successes];
 
     public int EmptyPolls { get; private set; }
@@ -41,7 +41,7 @@ internal sealed class Poller(string name, HttpClient http, IReadOnlyList<Uri> no
         if (wasEmpty)
         {
             _successes[node]++;
-            report.Count("polled keys that got results after an empty answer");
+            report.Count("polled keys that returned results after an empty response");
         }
 
         (_pull, _keyCount) = (null, _keyCount + 1);

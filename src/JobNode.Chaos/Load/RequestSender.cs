@@ -3,39 +3,39 @@ using System.Net.Sockets;
 
 namespace JobNode.Chaos.Load;
 
-/// <summary>What is known of a call's effect.</summary>
+/// <summary>What is known about a request's effect.</summary>
 internal enum Effect
 {
     Applied = 0,
 
-    /// <summary>The call certainly had no effect.</summary>
+    /// <summary>The request certainly had no effect.</summary>
     None = 1,
 
-    /// <summary>The answer was lost, or says that the outcome is unknown.</summary>
+    /// <summary>The response was lost, or reports an unknown outcome.</summary>
     Unknown = 2,
 }
 
-/// <summary>Calls random nodes, and repeats calls as the documentation says.</summary>
-/// <param name="http">Makes the calls. Its time-out must be infinite.</param>
+/// <summary>Sends requests to random nodes and retries them as documented.</summary>
+/// <param name="http">Sends the requests. Its timeout must be infinite.</param>
 /// <param name="nodes">The API addresses of the nodes.</param>
-/// <param name="history">Has the clock.</param>
-/// <param name="report">Gets answers that no client should ever get.</param>
-/// <param name="random">Chooses the nodes and time limits.</param>
-/// <param name="proxy">Stands between this client and the nodes; null if none does.</param>
+/// <param name="history">Provides the clock.</param>
+/// <param name="report">Receives responses that no client should ever see.</param>
+/// <param name="random">Chooses nodes and timeouts.</param>
+/// <param name="proxy">The proxy between this client and the nodes, or null.</param>
 internal sealed class RequestSender(
     HttpClient http, IReadOnlyList<Uri> nodes, History history, Report report, Random random, DelayingProxy? proxy = null)
 {
-    /// <summary>Problems that guarantee that the call had no effect.</summary>
+    /// <summary>Problem types that guarantee that the request had no effect.</summary>
     private static readonly string[] Rejections =
     [
         "overloaded", "queue-full", "too-many-jobs", "disk-low", "disk-blocked", "not-ready", "no-quorum", "starting",
         "node-stopping", "job-unknown", "already-finished",
     ];
 
-    /// <summary>A call that has no definite answer after this time, which is longer than any fault, is a failure.</summary>
+    /// <summary>Longer than any fault. A request with no definite outcome by then is an anomaly.</summary>
     private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(2);
 
-    /// <summary>The node of each first attempt; null for any.</summary>
+    /// <summary>The node for each first attempt; null for a random one.</summary>
     public Uri? FirstNode { get; init; }
 
     public async Task RetryAsync(string label, Func<Uri, TimeSpan, Task<bool>> attempt)
@@ -46,7 +46,7 @@ internal sealed class RequestSender(
         {
             if (history.Now - begin > RetryTimeout.TotalSeconds)
             {
-                report.Fail(Anomaly.Other, $"{label} had no definite answer in {RetryTimeout.TotalMinutes} minutes");
+                report.Fail(Anomaly.Other, $"{label} had no definite outcome within {RetryTimeout.TotalMinutes} minutes");
                 return;
             }
 
@@ -57,12 +57,13 @@ internal sealed class RequestSender(
 
     public Uri RandomNode() => nodes[random.Next(nodes.Count)];
 
-    /// <summary>Some calls are aborted before an answer is possible, as if the connection had broken.</summary>
+    /// <summary>Some timeouts are too short for a response, which simulates a broken connection.</summary>
     public TimeSpan RandomTimeout() =>
         TimeSpan.FromMilliseconds(random.Next(30) == 0 ? random.Next(30) : random.Next(1_000, 12_000));
 
-    /// <summary>Makes one attempt. If the proxy delivers it late, <c>onLate</c> gets the answer that the client does not
-    /// see.</summary>
+    /// <summary>
+    /// Makes one attempt. If the proxy delays it, <c>onLate</c> receives the response that the client never sees.
+    /// </summary>
     public async Task<(Effect Effect, string Text, Attempt Attempt)> RequestAsync(
         string label,
         HttpMethod method,
@@ -92,8 +93,8 @@ internal sealed class RequestSender(
     private async Task<(Effect Effect, string Text, Attempt Attempt)> SendAsync(
         string label, HttpMethod method, string path, Uri node, TimeSpan timeout, string? key, HttpContent? body)
     {
-        // Without content, .NET silently sends a call again if its connection breaks. If nobody listens then, the error says that
-        // it was never sent, although the first one may have taken effect.
+        // .NET silently retries a request without content when its connection breaks. If the retry cannot connect, the error
+        // claims that the request was never sent, although the first attempt may have taken effect.
         using var request = new HttpRequestMessage(method, new Uri(node, path))
         {
             Content = body ?? (method == HttpMethod.Get ? null : new ByteArrayContent([])),
@@ -122,7 +123,7 @@ internal sealed class RequestSender(
         report.Count($"{label.Split(' ')[0]} {result.effect switch
         {
             Effect.Applied => "done",
-            Effect.None => "refused",
+            Effect.None => "rejected",
             _ => "unknown",
         }}");
         return (result.effect, result.text, new Attempt($"{label} at {node.Authority}", begin, history.Now));
@@ -142,7 +143,7 @@ internal sealed class RequestSender(
 
         if (!text.Contains("/problems/outcome-unknown", StringComparison.Ordinal))
         {
-            report.Fail(Anomaly.Other, $"{label} was answered {(int)status}: {text}");
+            report.Fail(Anomaly.Other, $"{label} returned {(int)status}: {text}");
         }
 
         return Effect.Unknown;
