@@ -6,22 +6,22 @@ using JobNode.Tests.Cluster;
 namespace JobNode.Tests.Histories;
 
 /// <summary>
-/// The clients of <c>make chaos</c> use nodes within this process, whose network and power fail, and every answer is judged.
-/// SEEDS=1000 runs that many histories, SEED=7 a single one.
+/// Runs the clients of <c>make chaos</c> against in-process nodes under partitions and power failures, and checks the history.
+/// SEEDS=1000 runs that many histories; SEED=7 runs a single one.
 /// </summary>
 public sealed class ClientHistoryTests
 {
-    private const int AtOnce = 4;
+    private const int Parallelism = 4;
     private const int Clients = 8;
 
     [Fact]
-    public async Task What_clients_are_told_always_fits_together()
+    public async Task Client_histories_are_consistent_under_faults()
     {
         int[] seeds = int.TryParse(Environment.GetEnvironmentVariable("SEED"), out int seed)
             ? [seed]
             : [.. Enumerable.Range(1, int.TryParse(Environment.GetEnvironmentVariable("SEEDS"), out int count) ? count : 8)];
         var failures = new ConcurrentQueue<string>();
-        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = AtOnce }, async (seed, _) =>
+        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = Parallelism }, async (seed, _) =>
         {
             if (await RunAsync(seed) is { } failure)
             {
@@ -31,7 +31,7 @@ public sealed class ClientHistoryTests
         Assert.True(failures.IsEmpty, string.Join('\n', failures));
     }
 
-    /// <returns>What was wrong, or null.</returns>
+    /// <returns>The run's log if it found an anomaly, otherwise null.</returns>
     private static async Task<string?> RunAsync(int seed)
     {
         var random = new Random(seed);
@@ -42,23 +42,24 @@ public sealed class ClientHistoryTests
         await cluster.WaitForLeaderAsync();
         await cluster.UntilWellAsync();
 
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        using var report = new Report(folder, $"seed {seed}");
-        var ledger = new History(report);
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using var report = new Report(directory, $"seed {seed}");
+        var history = new History(report);
         var power = new PowerFailures { InnerHandler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(1) } };
         using var http = new HttpClient(power) { Timeout = Timeout.InfiniteTimeSpan };
         Uri[] nodes = [.. Enumerable.Range(0, cluster.Count).Select(node => cluster.Api(node, "/"))];
         Client[] clients = [.. Enumerable.Range(0, Clients).Select(
             number => new Client(
-                $"{seed}.{number}", http, nodes, ledger, report, HashCode.Combine(seed, number), useLeases: true, usePause: true))];
-        var poller = new Poller($"{seed}.poller", http, nodes, ledger, report, seed);
-        await using var elections = new ElectionMonitor(http, nodes, () => ledger.Now);
+                $"{seed}.{number}", http, nodes, history, report, HashCode.Combine(seed, number),
+                useLeases: true, usePause: true))];
+        var poller = new Poller($"{seed}.poller", http, nodes, history, report, seed);
+        await using var elections = new ElectionMonitor(http, nodes, () => history.Now);
         elections.Start();
-        bool isOver = false;
+        bool isStopped = false;
         Func<Task>[] steps = [.. clients.Select(client => (Func<Task>)client.StepAsync), poller.PollAsync];
         Task[] running = [.. steps.Select(step => Task.Run(async () =>
         {
-            while (!Volatile.Read(ref isOver))
+            while (!Volatile.Read(ref isStopped))
             {
                 await step();
             }
@@ -67,28 +68,28 @@ public sealed class ClientHistoryTests
         for (int fault = random.Next(1, 4); fault > 0; fault--)
         {
             await Task.Delay(random.Next(500, 2_500));
-            await InflictAsync(cluster, power, random);
+            await InjectFaultAsync(cluster, power, random);
             await cluster.UntilWellAsync();
         }
 
-        Volatile.Write(ref isOver, true);
+        Volatile.Write(ref isStopped, true);
         await Task.WhenAll(running);
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.StatusAsync(0)).Queue is { Pending: 0, Running: 0 }, () => "all jobs are finished");
         await Task.Delay(TimeSpan.FromSeconds(Consumer.LeaseSeconds + 1));
         await clients[0].Consumer.PullAllAsync();
-        await clients[0].ReadAllAsync(ledger.FindOutstanding());
+        await clients[0].ReadAllAsync(history.FindOutstanding());
 
-        // Whether waiting pulls answer in time says little while many clusters share this machine.
-        ledger.CheckOps(quiet: [], elections.Intervals);
-        ledger.CheckJobs();
+        // Long-poll latency is not checked: it means little while many clusters share the machine.
+        history.CheckOps(quiet: [], elections.Intervals);
+        history.CheckJobs();
         report.Dispose();
-        string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(folder, "run.log"));
-        Directory.Delete(folder, recursive: true);
+        string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(directory, "run.log"));
+        Directory.Delete(directory, recursive: true);
         return failure;
     }
 
-    private static async Task InflictAsync(ClusterUnderTest cluster, PowerFailures power, Random random)
+    private static async Task InjectFaultAsync(ClusterUnderTest cluster, PowerFailures power, Random random)
     {
         int[] victims = random.Next(3) == 0 ? [.. cluster.Running] : [random.Next(cluster.Count)];
         if (random.Next(2) == 0)
@@ -107,7 +108,10 @@ public sealed class ClientHistoryTests
         cluster.Network.Heal();
     }
 
-    /// <summary>Without power, a node could not have answered. In a test, it does so while its data is being copied.</summary>
+    /// <summary>
+    /// Drops responses that overlap a power failure. An in-process node keeps responding while its data is copied, which a node
+    /// without power could not do.
+    /// </summary>
     private sealed class PowerFailures : DelegatingHandler
     {
         private int _count;
@@ -118,9 +122,9 @@ public sealed class ClientHistoryTests
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
             int before = Volatile.Read(ref _count);
-            HttpResponseMessage answer = await base.SendAsync(request, cancellationToken);
-            await answer.Content.LoadIntoBufferAsync(cancellationToken);
-            return before == Volatile.Read(ref _count) ? answer : throw new IOException("the power failed");
+            HttpResponseMessage response = await base.SendAsync(request, cancellationToken);
+            await response.Content.LoadIntoBufferAsync(cancellationToken);
+            return before == Volatile.Read(ref _count) ? response : throw new IOException("the power failed");
         }
     }
 }

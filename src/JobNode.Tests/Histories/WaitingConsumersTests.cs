@@ -7,16 +7,16 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Histories;
 
-/// <summary>Consumers that wait for results at the same time.</summary>
+/// <summary>Consumers that long-poll concurrently.</summary>
 public sealed class WaitingConsumersTests
 {
     private const int Consumers = 5;
     private const int WaitSeconds = 6;
 
-    /// <summary>More than a second, because other tests keep this machine busy.</summary>
-    private const int LateSeconds = 2;
+    /// <summary>More than a second, because other tests keep the machine busy.</summary>
+    private const int MaxDelaySeconds = 2;
 
-    private readonly ConcurrentBag<ClientOp> _calls = [];
+    private readonly ConcurrentBag<ClientOp> _ops = [];
     private readonly long _begin = Stopwatch.GetTimestamp();
 
     private double Now => Stopwatch.GetElapsedTime(_begin).TotalSeconds;
@@ -24,7 +24,7 @@ public sealed class WaitingConsumersTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
-    public async Task Each_result_reaches_a_waiting_consumer_at_once_even_after_one_took_several(int nodes)
+    public async Task Each_result_reaches_a_waiting_consumer_promptly_even_after_one_took_several(int nodes)
     {
         await using var cluster = new ClusterUnderTest(nodes);
         await cluster.StartAsync();
@@ -40,14 +40,14 @@ public sealed class WaitingConsumersTests
         }
 
         await Task.WhenAll(consumers);
-        Assert.Empty(new HistoryChecker(_calls).FindStalled([(0, end)], LateSeconds));
+        Assert.Empty(new HistoryChecker(_ops).FindStalled([(0, end)], MaxDelaySeconds));
     }
 
     private async Task SendAsync(ClusterUnderTest cluster, int node)
     {
         double begin = Now;
         string id = await cluster.EnqueueAsync(node);
-        _calls.Add(new ClientOp(OpKind.Enqueue, begin, Now) { Jobs = [id], HasResult = true });
+        _ops.Add(new ClientOp(OpKind.Enqueue, begin, Now) { Jobs = [id], HasResult = true });
     }
 
     private async Task ConsumeAsync(ClusterUnderTest cluster, int consumer, double end)
@@ -56,15 +56,15 @@ public sealed class WaitingConsumersTests
         {
             double begin = Now;
             Uri pull = cluster.Api(consumer % cluster.Count, $"/pullCompleted?top=100&wait={WaitSeconds}s");
-            using HttpResponseMessage answer = await cluster.Http.PostAsync(pull, content: null);
-            if (!answer.IsSuccessStatusCode)
+            using HttpResponseMessage response = await cluster.Http.PostAsync(pull, content: null);
+            if (!response.IsSuccessStatusCode)
             {
                 // On a busy machine, the cluster may lose its leader for a while.
                 continue;
             }
 
-            List<PulledJob>? jobs = await answer.Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob);
-            _calls.Add(new ClientOp(OpKind.Pull, begin, Now)
+            List<PulledJob>? jobs = await response.Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob);
+            _ops.Add(new ClientOp(OpKind.Pull, begin, Now)
             {
                 Key = Guid.NewGuid().ToString(),
                 Jobs = [.. jobs!.Select(job => job.Id)],

@@ -4,53 +4,54 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>How much memory a call takes from the collector. Unlike its time, this is the same on a busy machine.</summary>
+/// <summary>Managed allocations per request. Unlike latency, they do not depend on the machine's load.</summary>
 public sealed class AllocationTests
 {
-    private const int Calls = 1_000;
+    private const int Requests = 1_000;
 
-    /// <summary>The bytes are what a call took when this was last changed. Lower them if it takes less now.</summary>
+    /// <summary>The byte counts are the last measured baselines. Lower them when a request allocates less.</summary>
     [BinaryTheory]
     [InlineData("PUT", "/enqueue?iterations=1", 4_240)]
     [InlineData("POST", "/pullCompleted?top=1", 4_050)]
     [InlineData("GET", "/jobs/ID", 3_680)]
-    public async Task A_call_takes_no_more_memory_than_before(string method, string path, int bytes)
+    public async Task A_request_allocates_no_more_than_its_baseline(string method, string path, int bytes)
     {
         await using var cluster = new PublishedCluster(1);
         await cluster.WaitUntilReadyAsync();
         using var http = new HttpClient { BaseAddress = new Uri($"http://{cluster.Api(0)}") };
-        string job = await CallAsync(HttpMethod.Put, "/enqueue?iterations=1");
+        string job = await SendAsync(HttpMethod.Put, "/enqueue?iterations=1");
         path = path.Replace("ID", job.Split('"')[3], StringComparison.Ordinal);
-        double idleASecond = double.PositiveInfinity;
-        for (int look = 0; look < 3; look++)
+        double idleBytesPerSecond = double.PositiveInfinity;
+        for (int sample = 0; sample < 3; sample++)
         {
-            idleASecond = Math.Min(idleASecond, await MeasureAsync(() => Task.Delay(1_000)));
+            idleBytesPerSecond = Math.Min(idleBytesPerSecond, await MeasureAsync(() => Task.Delay(1_000)));
         }
 
-        double least = double.PositiveInfinity;
+        double minBytes = double.PositiveInfinity;
         for (int round = 0; round < 3; round++)
         {
-            // One after the other, because commands that arrive together share a log entry.
-            long began = Stopwatch.GetTimestamp();
+            // Sequentially, because concurrent commands share a log entry.
+            long begin = Stopwatch.GetTimestamp();
             double used = await MeasureAsync(async () =>
             {
-                for (int call = 0; call < Calls; call++)
+                for (int i = 0; i < Requests; i++)
                 {
-                    await CallAsync(new HttpMethod(method), path);
+                    await SendAsync(new HttpMethod(method), path);
                 }
             });
-            least = Math.Min(least, (used - (idleASecond * Stopwatch.GetElapsedTime(began).TotalSeconds)) / Calls);
+            double idleBytes = idleBytesPerSecond * Stopwatch.GetElapsedTime(begin).TotalSeconds;
+            minBytes = Math.Min(minBytes, (used - idleBytes) / Requests);
         }
 
-        Assert.True(least < 1.1 * bytes, $"a call takes {least:0} bytes instead of {bytes}");
+        Assert.True(minBytes < 1.1 * bytes, $"a request allocates {minBytes:0} bytes instead of {bytes}");
 
-        async Task<string> CallAsync(HttpMethod verb, string place)
+        async Task<string> SendAsync(HttpMethod verb, string uri)
         {
-            using var request = new HttpRequestMessage(verb, place);
+            using var request = new HttpRequestMessage(verb, uri);
             request.Content = verb == HttpMethod.Get ? null : new StringContent("x");
-            using HttpResponseMessage answer = await http.SendAsync(request);
-            Assert.True(answer.IsSuccessStatusCode);
-            return await answer.Content.ReadAsStringAsync();
+            using HttpResponseMessage response = await http.SendAsync(request);
+            Assert.True(response.IsSuccessStatusCode);
+            return await response.Content.ReadAsStringAsync();
         }
 
         async Task<double> MeasureAsync(Func<Task> action)
@@ -62,7 +63,7 @@ public sealed class AllocationTests
 
         async Task<double> ReadAsync()
         {
-            // The node answers with the same numbers for a moment.
+            // The node caches its metrics briefly.
             await Task.Delay(400);
             string metrics = await http.GetStringAsync("/metrics");
             string line = metrics.Split('\n')

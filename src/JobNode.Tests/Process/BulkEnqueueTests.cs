@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests enqueue_many and enqueueMany of the clients.</summary>
+/// <summary>Tests the client libraries' enqueue_many and enqueueMany.</summary>
 public sealed class BulkEnqueueTests
 {
     [BinaryTheory]

@@ -7,14 +7,14 @@ namespace JobNode.Tests.Processes;
 /// <summary>Runs <c>make chaos</c> for half a minute, and tests its simulated disk.</summary>
 public sealed class ChaosTests(ITestOutputHelper output)
 {
-    /// <summary>Faults of each group whose rounds take about ten seconds at most.</summary>
+    /// <summary>Faults from every group whose rounds take at most about ten seconds.</summary>
     private const string ShortFaults =
         "kill-leader,kill-all,power-all,pause,cut,wipe,sync-error,bit-flip,bandwidth,late-delivery,clock";
 
-    /// <summary>Changes a file in every way, and compares it with its twin before and after each sync.</summary>
+    /// <summary>Modifies a file through each system call, and compares it with its shadow before and after each sync.</summary>
     private const string ChangeAndSync = """
         import ctypes, os
-        libc = ctypes.CDLL("libc.so.6")  # finds functions as .NET does for a DllImport
+        libc = ctypes.CDLL("libc.so.6")  # resolves functions as .NET does for a DllImport
         text = ctypes.create_string_buffer(b"vector")
         vector = (ctypes.c_void_p * 2)(ctypes.addressof(text), 6)
         file = os.open("disk/file", os.O_RDWR | os.O_CREAT)
@@ -22,9 +22,9 @@ public sealed class ChaosTests(ITestOutputHelper output)
         def read():
             return os.pread(file, 1_000_000, 0)
 
-        def read_twin():
-            twin = f"synced/{os.fstat(file).st_ino}"
-            return open(twin, "rb").read() if os.path.exists(twin) else b""
+        def read_shadow():
+            shadow = f"synced/{os.fstat(file).st_ino}"
+            return open(shadow, "rb").read() if os.path.exists(shadow) else b""
 
         changes = [
             lambda: os.pwrite(file, bytes(200_000), 0),
@@ -38,17 +38,17 @@ public sealed class ChaosTests(ITestOutputHelper output)
             for change in changes:
                 before = read()
                 change()
-                assert read_twin() == before != read()
+                assert read_shadow() == before != read()
                 sync(file)
-                assert read_twin() == read()
+                assert read_shadow() == read()
         """;
 
-    /// <summary>Lets a sync fail. Later ones, of another process, too, write only what has changed since.</summary>
+    /// <summary>Fails one sync. Later syncs, even from another process, write only the pages dirtied since.</summary>
     private const string FailOneSync = """
         import errno, os, subprocess, sys
         file = os.open("disk/file", os.O_RDWR | os.O_CREAT)
 
-        def read_twin():
+        def read_shadow():
             return open(f"synced/{os.fstat(file).st_ino}", "rb").read()
 
         os.pwrite(file, b"a" * 8192, 0)
@@ -64,13 +64,13 @@ public sealed class ChaosTests(ITestOutputHelper output)
             assert error.errno == errno.ENOSPC
         os.fsync(file)
         subprocess.run([sys.executable, "-c", "import os; os.fsync(os.open('disk/file', os.O_RDWR))"], check=True)
-        assert read_twin() == b"a" * 8192
+        assert read_shadow() == b"a" * 8192
         os.pwrite(file, b"c", 4096)
         os.fsync(file)
-        assert read_twin() == b"a" * 4096 + b"c" + b"b" * 4095
+        assert read_shadow() == b"a" * 4096 + b"c" + b"b" * 4095
         """;
 
-    /// <summary>Lets syncs hang, and then writes, too. Nothing of them reaches the disk until it is healed.</summary>
+    /// <summary>Hangs syncs, then writes as well. Nothing reaches the disk until it is healed.</summary>
     private const string HangAndHeal = """
         import mmap, os, threading
         file = os.open("disk/file", os.O_RDWR | os.O_CREAT)
@@ -87,7 +87,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
         """;
 
     [ChaosFact]
-    public async Task A_cluster_under_faults_and_load_loses_nothing_and_heals()
+    public async Task A_cluster_under_faults_and_load_loses_nothing_and_recovers()
     {
         (int exitCode, string text) = await RunAsync($"SEED=7 FAULTS={ShortFaults} scripts/chaos.sh 30s");
         output.WriteLine(text);
@@ -95,13 +95,13 @@ public sealed class ChaosTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public Task A_power_failure_can_take_everything_that_was_not_synced_and_nothing_else() => PlayOnDiskAsync(ChangeAndSync);
+    public Task A_power_failure_can_lose_all_unsynced_data_and_nothing_else() => RunOnDiskAsync(ChangeAndSync);
 
     [Fact]
-    public Task Data_of_a_failed_sync_is_lost_although_the_next_one_succeeds() => PlayOnDiskAsync(FailOneSync);
+    public Task Data_of_a_failed_sync_is_lost_although_the_next_one_succeeds() => RunOnDiskAsync(FailOneSync);
 
     [Fact]
-    public Task A_hung_disk_blocks_calls_until_it_is_healed() => PlayOnDiskAsync(HangAndHeal);
+    public Task A_hung_disk_blocks_calls_until_it_is_healed() => RunOnDiskAsync(HangAndHeal);
 
     [Fact]
     public async Task An_upgrade_from_a_commit_that_is_not_in_the_clone_says_so()
@@ -111,18 +111,18 @@ public sealed class ChaosTests(ITestOutputHelper output)
         Assert.Contains("this clone has no commit 'no-such-commit'", text, StringComparison.Ordinal);
     }
 
-    /// <summary>Runs a Python script as the nodes run: on a simulated disk.</summary>
-    private static async Task PlayOnDiskAsync(string script)
+    /// <summary>Runs a Python script on a simulated disk, with the shim preloaded as it is for nodes.</summary>
+    private static async Task RunOnDiskAsync(string script)
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        await File.WriteAllTextAsync(Path.Join(folder, "test.py"), script);
+        string dir = Directory.CreateTempSubdirectory("jobnode").FullName;
+        await File.WriteAllTextAsync(Path.Join(dir, "test.py"), script);
         (int exitCode, string text) = await RunAsync($"""
             exec 2>&1
-            gcc -shared -fPIC -o {folder}/shim.so src/JobNode.Chaos/shim.c && cd {folder} && mkdir disk synced &&
+            gcc -shared -fPIC -o {dir}/shim.so src/JobNode.Chaos/shim.c && cd {dir} && mkdir disk synced &&
             truncate -s 4096 control && export CHAOS_DISK=disk CHAOS_SYNCED=synced CHAOS_CONTROL=control &&
             LD_PRELOAD=./shim.so python3 test.py
             """);
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(dir, recursive: true);
         Assert.True(exitCode == 0, text);
     }
 
@@ -144,9 +144,9 @@ public sealed class ChaosTests(ITestOutputHelper output)
     {
         public ChaosFactAttribute()
         {
-            string obstacle = BinaryFactAttribute.Obstacle
+            string reason = BinaryFactAttribute.Obstacle
                 ?? RunAsync("scripts/chaos.sh obstacle").GetAwaiter().GetResult().Output.Trim();
-            Skip = obstacle.Length == 0 ? null : obstacle;
+            Skip = reason.Length == 0 ? null : reason;
         }
     }
 }

@@ -32,9 +32,9 @@ public sealed class ClientPullTests
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             keys.Add(http.Request.Headers["Idempotency-Key"]!);
-            string answer = results.Answer(http);
+            string response = results.Answer(http);
             http.Response.StatusCode = keys.Count == 1 ? 408 : 200;
-            return keys.Count == 1 ? FakeNode.ProblemOf("timeout", 408) : answer;
+            return keys.Count == 1 ? FakeNode.ProblemOf("timeout", 408) : response;
         });
 
         string output = await Shell.RunAsync(program.Replace("NODE", node.Address, StringComparison.Ordinal));

@@ -15,18 +15,18 @@ using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests the clients in clients/.</summary>
+/// <summary>Tests the client libraries in clients/.</summary>
 public sealed class ClientTests
 {
     private const string Python =
         "PYTHONPATH=clients/python python3 -c 'import jobnode; print(jobnode.Cluster(\"{0}\").enqueue(b\"x\", 3))'";
 
-    // Under the name of earlier builds.
+    // Imports the module by its legacy file name.
     private const string JavaScript =
         "node --input-type=module -e 'import { Cluster } from \"./clients/javascript/jobnode.js\"; "
         + "console.log(await new Cluster(\"{0}\").enqueue(\"x\", 3));'";
 
-    // The examples send their jobs too quickly to be sure that a node dies meanwhile. These send them one by one.
+    // The examples enqueue too quickly to guarantee that a node dies midway. These variants send jobs one at a time.
     private const string PythonLoop = """
         PYTHONPATH=clients/python python3 -c 'import jobnode
         jobnode.Cluster.enqueue_many = lambda self, jobs, **settings: [self.enqueue(data, **settings) for _, data in jobs]
@@ -67,15 +67,15 @@ public sealed class ClientTests
         }
 
         await cluster.KillAsync(0);
-        string said = await output.WaitAsync(TimeSpan.FromMinutes(4));
-        Assert.True(said == "1000 jobs, 1000 correct results\n", said);
+        string printed = await output.WaitAsync(TimeSpan.FromMinutes(4));
+        Assert.True(printed == "1000 jobs, 1000 correct results\n", printed);
     }
 
     [Theory]
     [InlineData("package.json")]
     [InlineData("clients/javascript/package.json")]
     [InlineData("clients/python/pyproject.toml")]
-    public void The_packages_of_the_clients_have_the_version_of_the_program(string package)
+    public void The_client_packages_have_the_same_version_as_the_binary(string package)
     {
         string version = XDocument.Load(Repository.PathOf("Directory.Build.props")).Descendants("VersionPrefix").Single().Value;
         Assert.Contains($"\"{version}\"", File.ReadAllText(Repository.PathOf(package)), StringComparison.Ordinal);
@@ -84,7 +84,7 @@ public sealed class ClientTests
     [Theory]
     [InlineData(Python)]
     [InlineData(JavaScript)]
-    public async Task The_clients_wait_as_long_as_a_proxy_asks_with_a_date(string program)
+    public async Task The_clients_honor_a_Retry_After_date_from_a_proxy(string program)
     {
         await using var balancer = new Balancer { RetryAfter = TimeSpan.FromSeconds(4) };
         Assert.Equal("the job\n", await balancer.RunAsync(program));
@@ -94,7 +94,7 @@ public sealed class ClientTests
     [Theory]
     [InlineData(Python)]
     [InlineData(JavaScript)]
-    public async Task After_a_503_the_clients_ask_the_balancer_again_and_not_the_private_addresses_of_its_nodes(string program)
+    public async Task After_a_503_the_clients_retry_the_load_balancer_and_not_the_private_addresses_of_its_nodes(string program)
     {
         await using var balancer = new Balancer();
         Assert.Equal("the job\n", await balancer.RunAsync(program));
@@ -102,7 +102,7 @@ public sealed class ClientTests
     }
 
     [BinaryFact]
-    public async Task The_javascript_client_hashes_what_is_in_a_form_a_stream_or_a_blob_and_refuses_an_object()
+    public async Task The_javascript_client_hashes_the_content_of_a_form_a_stream_or_a_blob_and_rejects_an_object()
     {
         await using var cluster = new PublishedCluster(1);
         await cluster.WaitUntilReadyAsync();
@@ -122,27 +122,27 @@ public sealed class ClientTests
     }
 
     [BinaryFact]
-    public async Task Each_way_to_install_the_clients_leads_to_a_result()
+    public async Task Every_documented_way_to_install_the_clients_works()
     {
         await using var cluster = new PublishedCluster(1);
         await cluster.WaitUntilReadyAsync();
         string output = await Shell.RunAsync($$"""
-            folder=$(mktemp -d)
-            trap 'kill $(jobs -p); rm -rf "$folder"' EXIT
+            dir=$(mktemp -d)
+            trap 'kill $(jobs -p); rm -rf "$dir"' EXIT
             readme=$(sed 's/127.0.0.1:5000/{{cluster.Api(0)}}/' clients/README.md)
-            mkdir "$folder/release"
-            bash scripts/clients.sh "$folder/release"
-            test -z "$(find "$folder/release" -type f ! -perm -o=r)"
+            mkdir "$dir/release"
+            bash scripts/clients.sh "$dir/release"
+            test -z "$(find "$dir/release" -type f ! -perm -o=r)"
             export REPOSITORY=file://$PWD RELEASE=http://127.0.0.1:{{ClusterUnderTest.TakePorts(1)[0]}}
             export VERSION=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')
-            python3 -m http.server --bind 127.0.0.1 --directory "$folder/release" "${RELEASE##*:}" >"$folder/log" 2>&1 &
+            python3 -m http.server --bind 127.0.0.1 --directory "$dir/release" "${RELEASE##*:}" >"$dir/log" 2>&1 &
             code() { sed -n "/^\`\`\`$1/,/^\`\`\`$/{//!p}" <<<"$readme"; }
-            # Debian's Python has the package that builds the client, so pip need not download it.
+            # Debian's Python ships the client's build backend, so pip need not download it.
             export PIP_NO_BUILD_ISOLATION=0
             pip() { /usr/bin/python3 -m pip "$@"; }
             while read -r line; do
-                mkdir "$folder/project"
-                pushd "$folder/project" >"$folder/log"
+                mkdir "$dir/project"
+                pushd "$dir/project" >"$dir/log"
                 case $line in
                     pip*)
                         export PIP_TARGET=$PWD PYTHONPATH=$PWD
@@ -156,10 +156,10 @@ public sealed class ClientTests
                         code javascript >program.mjs
                         node program.mjs ;;
                 esac
-                popd >"$folder/log"
-                rm -r "$folder/project"
-            done < <(sed -n 's/^    \(pip\|npm\) install/\1 install/p' <<<"$readme") | tee "$folder/output"
-            test "$(grep -c "Version: $VERSION$\|jobnode@$VERSION" "$folder/output")" = 4
+                popd >"$dir/log"
+                rm -r "$dir/project"
+            done < <(sed -n 's/^    \(pip\|npm\) install/\1 install/p' <<<"$readme") | tee "$dir/output"
+            test "$(grep -c "Version: $VERSION$\|jobnode@$VERSION" "$dir/output")" = 4
             """);
         byte[] hash = [.. "some bytes"u8];
         for (int iteration = 0; iteration < 1000; iteration++)
@@ -170,7 +170,7 @@ public sealed class ClientTests
         Assert.Equal(5, output.Split(Convert.ToHexStringLower(hash)).Length);
     }
 
-    /// <summary>Refuses the first job, and lists a node whose private address leads to a server that accepts jobs, too.</summary>
+    /// <summary>A load balancer that rejects the first job, and lists a node whose private address also accepts jobs.</summary>
     private sealed class Balancer : IAsyncDisposable
     {
         private readonly WebApplication _server;
@@ -199,7 +199,7 @@ public sealed class ClientTests
 
         public List<(DateTimeOffset Time, int Port)> Calls { get; } = [];
 
-        /// <summary>Runs a program with the address of this server.</summary>
+        /// <summary>Runs a client program against this server.</summary>
         public async Task<string> RunAsync(string program)
         {
             await _server.StartAsync();

@@ -10,7 +10,7 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>What programs do with the clients in clients/, besides one call after another.</summary>
+/// <summary>Tests the client libraries beyond sequential requests: addresses, data types, concurrency and forking.</summary>
 public sealed class ClientUseTests
 {
     /// <summary>{0} is the node, and {1} the program.</summary>
@@ -26,7 +26,7 @@ public sealed class ClientUseTests
         import fs from "node:fs";
         import { Readable } from "node:stream";
         import { pathToFileURL } from "node:url";
-        // Node.js 18 has none.
+        // Node.js 18 has no global crypto.
         delete globalThis.crypto;
         const { Cluster } = await import("./clients/javascript/jobnode.mjs");
         const cluster = new Cluster("{0}", { patience: 240 });
@@ -54,22 +54,22 @@ public sealed class ClientUseTests
     [InlineData("\\ufeffnode.example \\r\\n", "http://node.example:5000")]
     [InlineData("10.0.0.1:5000, 10.0.0.2:5000\\n", "http://10.0.0.1:5000")]
     [InlineData("https://jobs.example/api/", "https://jobs.example/api")]
-    public async Task The_clients_read_addresses_as_people_write_and_save_them(string text, string address)
+    public async Task The_clients_parse_addresses_as_typed_or_saved_in_a_file(string text, string address)
     {
         Assert.Equal($"{address}\n", await Shell.RunAsync($"{PythonAddress} $'{text}'"));
         Assert.Equal($"{address}\n", await Shell.RunAsync($"{JavaScriptAddress} $'{text}'"));
     }
 
-    /// <summary>Node.js 18 tries only one address of a name, which may be ::1.</summary>
+    /// <summary>Node.js 18 tries only one of a host name's addresses, which may be ::1.</summary>
     [Fact]
-    public async Task The_javascript_client_first_looks_for_localhost_where_nodes_listen_by_default() =>
+    public async Task The_javascript_client_tries_the_IPv4_loopback_first_for_localhost() =>
         Assert.Equal("http://127.0.0.1:5000\n", await Shell.RunAsync($"{JavaScriptAddress} localhost"));
 
     [Theory]
     [InlineData(" ")]
     [InlineData("node.example:port")]
     [InlineData("node.example:70000")]
-    public async Task The_clients_refuse_an_impossible_address_at_once(string text)
+    public async Task The_clients_reject_an_invalid_address_immediately(string text)
     {
         Assert.Contains("ValueError: ", (await Shell.TryAsync($"{PythonAddress} '{text}'")).Output);
         Assert.Contains("TypeError", (await Shell.TryAsync($"{JavaScriptAddress} '{text}'")).Output);
@@ -77,8 +77,8 @@ public sealed class ClientUseTests
 
     [Theory]
     [InlineData(Python, """
-        folder = tempfile.TemporaryDirectory()
-        file = pathlib.Path(folder.name, "file")
+        directory = tempfile.TemporaryDirectory()
+        file = pathlib.Path(directory.name, "file")
         file.write_text("Grüße\n")
         data = file.read_bytes()
         pipe = subprocess.Popen(["cat", file], stdout=subprocess.PIPE).stdout
@@ -87,8 +87,8 @@ public sealed class ClientUseTests
             print(cluster.enqueue(kind, 1))
         """)]
     [InlineData(JavaScript, """
-        const folder = fs.mkdtempSync("/tmp/jobnode-test-");
-        const file = `${folder}/file`;
+        const directory = fs.mkdtempSync("/tmp/jobnode-test-");
+        const file = `${directory}/file`;
         fs.writeFileSync(file, "Grüße\n");
         const data = fs.readFileSync(file);
         const open = await fs.promises.open(file);
@@ -97,9 +97,9 @@ public sealed class ClientUseTests
             console.log(await cluster.enqueue(kind, 1));
         }
         await open.close();
-        fs.rmSync(folder, { recursive: true });
+        fs.rmSync(directory, { recursive: true });
         """)]
-    public async Task Whatever_holds_the_data_is_sent_as_a_whole_even_if_the_connection_breaks(string program, string code)
+    public async Task Every_kind_of_data_source_is_resent_in_full_after_a_broken_connection(string program, string code)
     {
         int calls = 0;
         await using FakeNode node = await FakeNode.StartAsync(http =>
@@ -119,7 +119,7 @@ public sealed class ClientUseTests
         + "console.log(process.resourceUsage().maxRSS);")]
     public async Task A_file_need_not_fit_into_memory(string program, string code)
     {
-        await using var server = new RefusingServer(bytes: 600 << 20, "200 OK", "{\"id\":\"the job\"}");
+        await using var server = new EarlyResponseServer(bytes: 600 << 20, "200 OK", "{\"id\":\"the job\"}");
         string file = Path.GetTempFileName();
         using (FileStream sparse = File.OpenWrite(file))
         {
@@ -134,7 +134,7 @@ public sealed class ClientUseTests
     [Theory]
     [InlineData(Python, "cluster.enqueue(\"x\", 1, key=\"Schlüssel ☃\", name=None)")]
     [InlineData(JavaScript, "await cluster.enqueue(\"x\", 1, { key: \"Schlüssel ☃\", name: null });")]
-    public async Task Keys_may_have_any_letters_and_jobs_no_name(string program, string code)
+    public async Task Keys_may_be_non_ascii_and_names_may_be_null(string program, string code)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"the job\"}");
         await RunAsync(program, node.Address, code);
@@ -147,7 +147,7 @@ public sealed class ClientUseTests
     [InlineData(Python, "try: cluster.wait(\"1\", timeout=1)\nexcept TimeoutError as error: print(error)", null)]
     [InlineData(JavaScript, "await cluster.wait(\"1\", { timeout: 1 }).catch(error => console.log(error.name));", "pending")]
     [InlineData(JavaScript, "await cluster.wait(\"1\", { timeout: 1 }).catch(error => console.log(error.name));", null)]
-    public async Task Waiting_ends_at_its_time_limit_even_if_the_node_is_silent(string program, string code, string? state)
+    public async Task A_wait_times_out_even_if_the_node_never_responds(string program, string code, string? state)
     {
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -203,7 +203,9 @@ public sealed class ClientUseTests
         Assert.DoesNotContain(node.Calls, call => call.Contains("lease=1000ms"));
     }
 
-    /// <summary>Companies set one for everybody. It leads to the internet, and not back to a node.</summary>
+    /// <summary>
+    /// Corporate proxies are often set globally. They reach the internet, but not nodes on the private network.
+    /// </summary>
     [Fact]
     public async Task The_python_client_uses_a_proxy_only_for_public_addresses()
     {
@@ -219,7 +221,7 @@ public sealed class ClientUseTests
     public async Task The_javascript_client_sends_any_number_of_jobs_at_once_over_few_connections()
     {
         var open = new HashSet<string>();
-        int most = 0;
+        int maxOpen = 0;
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             string connection = http.Connection.Id;
@@ -227,7 +229,7 @@ public sealed class ClientUseTests
             {
                 if (open.Add(connection))
                 {
-                    most = Math.Max(most, open.Count);
+                    maxOpen = Math.Max(maxOpen, open.Count);
                     http.Features.GetRequiredFeature<IConnectionLifetimeFeature>().ConnectionClosed.Register(() =>
                     {
                         lock (open)
@@ -244,15 +246,15 @@ public sealed class ClientUseTests
             const jobs = Array.from({ length: 3000 }, (_, i) => cluster.enqueue(`${i}`, 1).then(job => cluster.wait(job)));
             console.log((await Promise.all(jobs)).length);
             """));
-        Assert.InRange(most, 1, 500);
+        Assert.InRange(maxOpen, 1, 500);
     }
 
     [Theory]
     [InlineData(Python, "try: cluster.enqueue(bytes(99 << 20), 1)\nexcept jobnode.Refused as refusal: print(refusal)")]
     [InlineData(JavaScript, "await cluster.enqueue(new Uint8Array(99 << 20), 1).catch(error => console.log(error.message));")]
-    public async Task The_clients_say_why_a_node_refuses_an_upload_before_its_end(string program, string code)
+    public async Task The_clients_report_why_a_node_rejects_an_upload_midway(string program, string code)
     {
-        await using var server = new RefusingServer(bytes: 1 << 20, "400 Bad Request", FakeNode.ProblemOf("a", 400));
+        await using var server = new EarlyResponseServer(bytes: 1 << 20, "400 Bad Request", FakeNode.ProblemOf("a", 400));
         Assert.Equal("Detail.\n", await RunAsync(program, server.Address, code));
     }
 
@@ -262,49 +264,49 @@ public sealed class ClientUseTests
         .Replace("{0}", node, StringComparison.Ordinal)
         .Replace("{1}", code, StringComparison.Ordinal);
 
-    /// <summary>Reads so many bytes of an upload, answers, and soon closes the connection.</summary>
-    private sealed class RefusingServer : IAsyncDisposable
+    /// <summary>Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.</summary>
+    private sealed class EarlyResponseServer : IAsyncDisposable
     {
         private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
-        private readonly CancellationTokenSource _end = new();
+        private readonly CancellationTokenSource _stop = new();
         private readonly Task _loop;
 
-        public RefusingServer(int bytes, string status, string json)
+        public EarlyResponseServer(int bytes, string status, string json)
         {
             _listener.Start();
-            _loop = AnswerAsync(bytes, status, json);
+            _loop = ServeAsync(bytes, status, json);
         }
 
         public string Address => $"{_listener.LocalEndpoint}";
 
         public async ValueTask DisposeAsync()
         {
-            await _end.CancelAsync();
+            await _stop.CancelAsync();
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _loop);
             _listener.Dispose();
-            _end.Dispose();
+            _stop.Dispose();
         }
 
-        private async Task AnswerAsync(int bytes, string status, string json)
+        private async Task ServeAsync(int bytes, string status, string json)
         {
             byte[] buffer = new byte[1 << 16];
             while (true)
             {
-                using TcpClient client = await _listener.AcceptTcpClientAsync(_end.Token);
+                using TcpClient client = await _listener.AcceptTcpClientAsync(_stop.Token);
                 NetworkStream stream = client.GetStream();
-                int read = await stream.ReadAsync(buffer, _end.Token);
+                int read = await stream.ReadAsync(buffer, _stop.Token);
                 bool isStatus = buffer.AsSpan(0, read).StartsWith("GET"u8);
                 for (int left = isStatus ? 0 : bytes - read; left > 0; left -= read)
                 {
-                    read = await stream.ReadAsync(buffer, _end.Token);
+                    read = await stream.ReadAsync(buffer, _stop.Token);
                 }
 
                 (string line, string body) = isStatus ? ("200 OK", "{\"nodes\":[]}") : (status, json);
                 await stream.WriteAsync(Encoding.ASCII.GetBytes(
                     $"HTTP/1.1 {line}\r\nContent-Length: {body.Length}\r\nConnection: close\r\n\r\n{body}"));
 
-                // As nodes do, waits a little for the client to read that.
-                await Task.Delay(isStatus ? 0 : 1000, _end.Token);
+                // Like a node, linger so that the client can read the response.
+                await Task.Delay(isStatus ? 0 : 1000, _stop.Token);
             }
         }
     }

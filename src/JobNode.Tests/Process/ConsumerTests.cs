@@ -10,7 +10,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Programs that use the clients in clients/ to lease and acknowledge results.</summary>
+/// <summary>Tests consumers that lease and acknowledge results through the client libraries in clients/.</summary>
 public sealed class ConsumerTests
 {
     /// <summary>{0} is the node, {1} the arguments, and {2} the body of the loop.</summary>
@@ -35,7 +35,7 @@ public sealed class ConsumerTests
     [InlineData(Python, "if result.id == \"3\": raise ValueError")]
     [InlineData(JavaScript, "if (result.id === \"3\") break")]
     [InlineData(JavaScript, "if (result.id === \"3\") throw new Error()")]
-    public async Task When_a_loop_ends_early_the_results_that_it_has_not_finished_come_back(string program, string body)
+    public async Task When_a_loop_exits_early_its_unprocessed_results_are_redelivered(string program, string body)
     {
         var results = new FakeResults(5);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -48,7 +48,7 @@ public sealed class ConsumerTests
     [Theory]
     [InlineData(Python, "break")]
     [InlineData(JavaScript, "break;")]
-    public async Task A_program_that_asks_for_one_result_takes_it_for_good(string program, string body)
+    public async Task A_program_that_asks_for_one_result_consumes_it_permanently(string program, string body)
     {
         var results = new FakeResults(2);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -56,11 +56,11 @@ public sealed class ConsumerTests
         Assert.Equal(["1"], results.Acknowledged);
     }
 
-    /// <summary>The loop stops the client's clock, so it is fast on any machine.</summary>
+    /// <summary>The loop body freezes the client's clock, so the loop counts as fast on any machine.</summary>
     [Theory]
     [InlineData(Python, "time.monotonic = lambda: 0")]
     [InlineData(JavaScript, "Date.now = performance.now = () => 0")]
-    public async Task A_fast_loop_needs_few_calls(string program, string body)
+    public async Task A_fast_loop_needs_few_requests(string program, string body)
     {
         var results = new FakeResults(3000);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -69,7 +69,7 @@ public sealed class ConsumerTests
         Assert.InRange(node.Calls.Count, 2, 40);
     }
 
-    /// <summary>The last loop blocks its thread, as a long computation does.</summary>
+    /// <summary>The last case blocks its thread, as a long computation would.</summary>
     [Theory]
     [InlineData(Python, "1, lease=1", "while os.path.exists(\"FILE\"): time.sleep(0.05)")]
     [InlineData(JavaScript, "1, { lease: 1 }", "while (existsSync(\"FILE\")) await new Promise(done => setTimeout(done, 50))")]
@@ -77,7 +77,7 @@ public sealed class ConsumerTests
         JavaScript,
         "1, { lease: 1 }",
         "while (existsSync(\"FILE\")) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50)")]
-    public async Task Nobody_else_gets_a_result_while_a_loop_works_on_it(string program, string arguments, string body)
+    public async Task A_result_stays_leased_while_the_loop_processes_it(string program, string arguments, string body)
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -110,7 +110,7 @@ public sealed class ConsumerTests
     [InlineData(JavaScript, "console.log(result.id)", "node-outdated", 501)]
     [InlineData(JavaScript, "console.log(result.id)", "parameter-invalid", 400)]
     [InlineData(JavaScript, "console.log(result.id)", null, 200)]
-    public async Task In_a_cluster_without_leases_the_loop_takes_results_for_good(
+    public async Task In_a_cluster_without_leases_the_loop_falls_back_to_plain_pulls(
         string program, string body, string? problem, int status)
     {
         var results = new FakeResults(3) { HasLeases = false };
@@ -128,7 +128,7 @@ public sealed class ConsumerTests
         Assert.DoesNotContain(node.Calls, call => call.StartsWith("POST /ack", StringComparison.Ordinal));
     }
 
-    /// <summary>The first consumer dies while it holds a thousand results. <c>make chaos</c> kills many.</summary>
+    /// <summary>The first consumer dies while holding 1,000 results. <c>make chaos</c> kills many more.</summary>
     [BinaryFact]
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()
     {
@@ -192,9 +192,9 @@ public sealed class ConsumerTests
         async Task<ClusterStatus> StatusAsync(int node) =>
             (await http.GetFromJsonAsync($"http://{cluster.Api(node)}/status", ApiJson.Default.ClusterStatus))!;
 
-        async Task UntilAsync(Func<Task<bool>> isSo)
+        async Task UntilAsync(Func<Task<bool>> condition)
         {
-            for (var watch = Stopwatch.StartNew(); !await isSo(); await Task.Delay(100))
+            for (var watch = Stopwatch.StartNew(); !await condition(); await Task.Delay(100))
             {
                 Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"{acknowledged.Count} lines; {status.Queue}");
             }

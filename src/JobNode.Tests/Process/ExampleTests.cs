@@ -27,22 +27,22 @@ public sealed class ExampleTests
     }
 
     [Fact]
-    public async Task A_lock_can_be_opened_without_jobnode_and_from_a_place_in_the_middle()
+    public async Task A_lock_can_be_opened_without_jobnode_and_resumed_from_a_checkpoint()
     {
         string secret = Vectors.ReadJson("locks.json").Get<string>("secret");
         string path = Vectors.PathOf("locks/good.json");
         (string output, string errors) = await RunAsync("examples/unlock.py", path);
         Assert.Equal(secret, output);
 
-        string[] place = errors.Split('\n')[4].Split("go on from here: ")[1].Split(' ');
-        Assert.Equal(secret, (await RunAsync("examples/unlock.py", place)).Output);
+        string[] checkpoint = errors.Split('\n')[4].Split("go on from here: ")[1].Split(' ');
+        Assert.Equal(secret, (await RunAsync("examples/unlock.py", checkpoint)).Output);
     }
 
     [Theory]
     [InlineData("damaged", "damaged")]
     [InlineData("forged-next", "Chain 4 has a wrong end")]
     [InlineData("forged-secret", "The secret in this lock was changed")]
-    public async Task A_wrong_lock_is_refused(string file, string error)
+    public async Task An_invalid_lock_is_rejected(string file, string error)
     {
         (string output, string errors) = await RunAsync("examples/unlock.py", Vectors.PathOf($"locks/{file}.json"));
         Assert.Equal("", output);

@@ -4,12 +4,16 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests the commands that compute on this machine. Only the native binary can have SCHED_IDLE threads. They take all
-/// cores, so no other test runs beside them.</summary>
+/// <summary>
+/// Tests the commands that hash locally. Only the native binary can have SCHED_IDLE threads. The commands use every core, so no
+/// other test runs concurrently.
+/// </summary>
 [Collection(nameof(ManyClusters))]
 public sealed class ForegroundTests
 {
-    /// <summary>Without job control, bash makes background commands ignore SIGINT. With it, bash reports their end.</summary>
+    /// <summary>
+    /// Without job control, bash makes background commands ignore SIGINT. With it, bash reports when they exit.
+    /// </summary>
     private const string Prelude = """
         set -m
         jobnode=$PWD/artifacts/jobnode
@@ -22,9 +26,9 @@ public sealed class ForegroundTests
     [InlineData("burnin --for 1h")]
     [InlineData("lock --for 30d file")]
     [InlineData("verify file --iterations 1e15 --result $(printf %0128d 0)")]
-    public async Task They_hash_at_normal_priority_until_they_are_interrupted(string command)
+    public async Task Local_commands_hash_at_normal_priority_until_they_are_interrupted(string command)
     {
-        // Fields 14 and 41 of stat are the user time in ticks of 10 ms, and the scheduling policy.
+        // Fields 14 and 41 of stat are the user time, in ticks of 10 ms, and the scheduling policy.
         string output = await Shell.RunAsync($"""
             {Prelude}
             "$jobnode" {command} >log 2>&1 &
@@ -42,9 +46,10 @@ public sealed class ForegroundTests
     [InlineData("unlock -")]
     [InlineData("verify - --iterations 1 --result $(printf %0128d 0)")]
     [InlineData("verify file --iterations 1 --proof-file -")]
-    public async Task They_can_be_interrupted_while_they_wait_for_standard_input(string command)
+    public async Task Local_commands_can_be_interrupted_while_they_wait_for_standard_input(string command)
     {
-        // The pipe never ends, because the command itself has it open for writing. It is empty once the command has read.
+        // The pipe never reaches EOF, because the command itself holds it open for writing. Once it is empty, the command has
+        // started reading.
         string output = await Shell.RunAsync($"""
             {Prelude}
             mkfifo pipe

@@ -6,15 +6,15 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>A node of the native binary, in whatever state other programs and the system leave a process.</summary>
+/// <summary>Runs the native binary in the unusual environments that it can inherit from a parent process or the OS.</summary>
 public sealed class ProcessEnvironmentTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly int[] _ports = ClusterUnderTest.TakePorts(2);
 
-    private string Log => $"{_folder}/log";
+    private string Log => $"{_directory}/log";
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [BinaryTheory]
     [InlineData("exec NODE <&- >&- 2>&-")]
@@ -44,13 +44,13 @@ public sealed class ProcessEnvironmentTests : IDisposable
             },
             () => "the node is ready");
 
-        // More than a megabyte in all.
+        // More than a megabyte in total.
         string jobs = string.Concat(Enumerable.Range(0, 1_000).Select(
             i => $$"""{"text":"{{i}}","iterations":1,"name":"{{new string('x', 120)}}"}""" + "\n"));
         for (int i = 0; i < 10; i++)
         {
-            using HttpResponseMessage answer = await http.PostAsync("/jobs", new StringContent(jobs));
-            Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+            using HttpResponseMessage response = await http.PostAsync("/jobs", new StringContent(jobs));
+            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
         }
 
         await KillAsync("TERM", node.Id);
@@ -81,7 +81,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
     [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
     [InlineData("exec NODE >LOG", "XCPU", "it has used up its processor time")]
     [InlineData("exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed")]
-    public async Task A_node_that_is_told_to_stop_says_why(string command, string signal, string reason)
+    public async Task A_node_logs_why_it_is_stopping(string command, string signal, string reason)
     {
         using Process node = Start(command);
         await UntilLoggedAsync("New jobs are accepted");
@@ -90,12 +90,12 @@ public sealed class ProcessEnvironmentTests : IDisposable
         await node.WaitForExitAsync();
         Assert.Equal(signal == "KILL" ? 137 : 0, node.ExitCode);
 
-        // A node whose terminal was killed takes a moment longer.
-        await ClusterUnderTest.UntilAsync(IsDataFree, "the node has ended");
+        // A node whose terminal was killed takes slightly longer to exit.
+        await ClusterUnderTest.UntilAsync(IsDataDirUnlocked, "the node has exited");
     }
 
     [BinaryFact]
-    public async Task A_server_without_a_terminal_goes_on_after_the_signals_that_ask_others_to_read_their_files()
+    public async Task A_server_without_a_terminal_survives_the_conventional_reload_signals()
     {
         using Process node = Start("exec setsid NODE >LOG");
         await UntilLoggedAsync("New jobs are accepted");
@@ -111,11 +111,11 @@ public sealed class ProcessEnvironmentTests : IDisposable
         Assert.Equal(0, node.ExitCode);
     }
 
-    private bool IsDataFree()
+    private bool IsDataDirUnlocked()
     {
         try
         {
-            new DataDirectory($"{_folder}/data").Dispose();
+            new DataDirectory($"{_directory}/data").Dispose();
             return true;
         }
         catch (IOException)
@@ -133,10 +133,10 @@ public sealed class ProcessEnvironmentTests : IDisposable
     private Process Start(string command)
     {
         string address = $"127.0.0.1:{_ports[0]}";
-        string node = $"{Repository.PathOf("artifacts/jobnode")} serve --threads 1 --data-dir {_folder}/data --listen {address} "
-            + $"--cluster-listen 127.0.0.1:{_ports[1]}";
+        string node = $"{Repository.PathOf("artifacts/jobnode")} serve --threads 1 --data-dir {_directory}/data "
+            + $"--listen {address} --cluster-listen 127.0.0.1:{_ports[1]}";
 
-        // Whoever runs the tests in the background may ignore some signals, and programs inherit that.
+        // A test runner in the background may ignore some signals, and child processes inherit that.
         return Process.Start(
             "env",
             [

@@ -34,7 +34,7 @@ public sealed class PublishedBinaryTests
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         foreach (string version in new[] { "3", "1.1", "1.0.2", "1.0.0", "10" })
         {
-            // The loader finds this one first, and gives up.
+            // The loader finds this empty file first and gives up.
             await File.WriteAllTextAsync($"{folder}/libssl.so.{version}", "");
         }
 
@@ -45,47 +45,48 @@ public sealed class PublishedBinaryTests
         Directory.Delete(folder, recursive: true);
     }
 
-    /// <summary>On a busy machine, an idle thread can stop for seconds. Nobody should have to wait for it.</summary>
+    /// <summary>On a busy machine, a SCHED_IDLE thread can starve for seconds, so nothing may wait for one.</summary>
     [BinaryFact]
     public async Task Only_kernels_run_on_idle_threads_and_no_signal_waits_for_them()
     {
         await using var node = new PublishedCluster(1, "--threads 2");
         await node.WaitUntilReadyAsync();
         await ClusterUnderTest.UntilAsync(
-            () => node.FindThreads(0, SchedulerPolicy.Idle).Count >= 2, "two threads are idle ones");
+            () => node.FindThreads(0, SchedulerPolicy.Idle).Count >= 2, "two threads use SCHED_IDLE");
         Assert.Equal([("kernel", false), ("kernel", false)], node.FindThreads(0, SchedulerPolicy.Idle));
     }
 
     [BinaryFact]
-    public async Task Only_while_calls_pour_in_do_their_threads_interrupt_nobody()
+    public async Task Request_threads_use_SCHED_BATCH_only_under_heavy_load()
     {
         await using var node = new PublishedCluster(1);
         await node.WaitUntilReadyAsync();
-        Assert.Empty(FindYielding());
+        Assert.Empty(FindBatchThreads());
 
-        // Calls that do not wait for each other are quick enough on a busy machine, too.
+        // Pipelined requests reach a high enough rate even on a busy machine.
         using var client = new TcpClient();
         await client.ConnectAsync(node.Api(0));
         Task reading = client.GetStream().CopyToAsync(Stream.Null);
-        byte[] calls = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", 1_000)));
+        byte[] requests = Encoding.ASCII.GetBytes(
+            string.Concat(Enumerable.Repeat("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", 1_000)));
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
-                await client.GetStream().WriteAsync(calls);
-                return FindYielding() is [".NET Sockets", ".NET TP Worker"];
+                await client.GetStream().WriteAsync(requests);
+                return FindBatchThreads() is [".NET Sockets", ".NET TP Worker"];
             },
-            () => $"the threads of sockets and of the pool yield, not: {string.Join(", ", FindYielding())}");
+            () => $"the socket and pool threads use SCHED_BATCH; found: {string.Join(", ", FindBatchThreads())}");
 
         client.Dispose();
         await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await ClusterUnderTest.UntilAsync(() => FindYielding() is [], "all threads are normal again");
+        await ClusterUnderTest.UntilAsync(() => FindBatchThreads() is [], "all threads are normal again");
 
-        string[] FindYielding() =>
+        string[] FindBatchThreads() =>
             [.. node.FindThreads(0, SchedulerPolicy.Batch).Select(thread => thread.Name).Distinct().Order()];
     }
 
     [RootBinaryFact]
-    public async Task A_service_that_may_not_use_its_data_says_who_owns_it_and_how_to_mend_that()
+    public async Task A_service_without_access_to_its_data_names_the_owner_and_the_fix()
     {
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         string command = $"cd {folder} && chmod 755 . && cp {s_path} . && mkdir data && echo 0123456789abcdef >data/node-id && "
@@ -111,11 +112,11 @@ public sealed class PublishedBinaryTests
         while (!output.Contains("New jobs are accepted", StringComparison.Ordinal))
         {
             string? line = await node.StandardOutput.ReadLineAsync();
-            Assert.True(line is not null, $"it ended and said only: {output}");
+            Assert.True(line is not null, $"it exited after printing only: {output}");
             output += line + "\n";
         }
 
-        // 'timeout' passes the signal on.
+        // 'timeout' forwards the signal.
         await Shell.RunAsync($"kill -TERM {node.Id}");
         output += await node.StandardOutput.ReadToEndAsync();
         await node.WaitForExitAsync();

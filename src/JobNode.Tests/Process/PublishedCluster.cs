@@ -12,7 +12,7 @@ namespace JobNode.Tests.Processes;
 /// <summary>Runs nodes of the native binary on loopback, with their data and logs in a temporary directory.</summary>
 internal sealed class PublishedCluster : IAsyncDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly int[] _ports;
     private readonly Process[] _nodes;
 
@@ -21,7 +21,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
     {
     }
 
-    /// <param name="nodes">How many.</param>
+    /// <param name="nodes">The number of nodes.</param>
     /// <param name="variables">Environment variables, as NAME=VALUE.</param>
     /// <param name="flags">Flags of <c>jobnode serve</c>.</param>
     public PublishedCluster(int nodes, IEnumerable<string> variables, IEnumerable<string> flags)
@@ -32,8 +32,9 @@ internal sealed class PublishedCluster : IAsyncDisposable
         [
             .. Enumerable.Range(0, nodes).Select(node => Start(
                 $"exec env {string.Join(' ', variables)} {Repository.PathOf("artifacts/jobnode")} serve "
-                + $"--data-dir {_folder}/{node} --listen {Api(node)} "
-                + $"--cluster-listen {ClusterPort(node)} --peers {peers} {string.Join(' ', flags)} >{_folder}/{node}.log 2>&1")),
+                + $"--data-dir {_directory}/{node} --listen {Api(node)} "
+                + $"--cluster-listen {ClusterPort(node)} --peers {peers} {string.Join(' ', flags)} "
+                + $">{_directory}/{node}.log 2>&1")),
         ];
     }
 
@@ -57,9 +58,9 @@ internal sealed class PublishedCluster : IAsyncDisposable
         {
             try
             {
-                // A client that knows one node learns of the others from it.
-                using HttpResponseMessage answer = await http.GetAsync($"http://{Api(node)}/readyz");
-                return answer.IsSuccessStatusCode
+                // A client that knows one node discovers the others through it.
+                using HttpResponseMessage response = await http.GetAsync($"http://{Api(node)}/readyz");
+                return response.IsSuccessStatusCode
                     && (await http.GetFromJsonAsync($"http://{Api(node)}/status", ApiJson.Default.ClusterStatus))!
                         .Nodes.Count(known => known.ApiAddress is not null) == _nodes.Length;
             }
@@ -80,7 +81,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public long[] MemoryMb() =>
         [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
 
-    /// <summary>A node's threads with this policy of the scheduler, and whether they take signals.</summary>
+    /// <summary>Returns a node's threads with this scheduling policy, and whether each has no signals blocked.</summary>
     public List<(string Name, bool TakesSignals)> FindThreads(int node, SchedulerPolicy policy)
     {
         const int BlockedSignals = 30, Policy = 39;
@@ -97,7 +98,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
             }
             catch (IOException)
             {
-                // The thread has ended.
+                // The thread has exited.
             }
         }
 
@@ -107,7 +108,7 @@ internal sealed class PublishedCluster : IAsyncDisposable
     /// <summary>The logs of the nodes, without their banners.</summary>
     public string[] ReadLog() =>
     [
-        .. Directory.GetFiles(_folder, "*.log").SelectMany(File.ReadAllLines).Where(
+        .. Directory.GetFiles(_directory, "*.log").SelectMany(File.ReadAllLines).Where(
             line => Regex.IsMatch(line, @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\S* ", RegexOptions.None, TimeSpan.FromMinutes(4))),
     ];
 
@@ -120,14 +121,14 @@ internal sealed class PublishedCluster : IAsyncDisposable
             node.Dispose();
         }
 
-        Directory.Delete(_folder, recursive: true);
+        Directory.Delete(_directory, recursive: true);
     }
 
     private static Process Start(string command) =>
         Process.Start(new ProcessStartInfo("bash", ["-c", command]) { UseShellExecute = false })!;
 }
 
-/// <summary>SCHED_BATCH and SCHED_IDLE, with their numbers in Linux.</summary>
+/// <summary>SCHED_BATCH and SCHED_IDLE, with their Linux values.</summary>
 internal enum SchedulerPolicy
 {
     Batch = 3,

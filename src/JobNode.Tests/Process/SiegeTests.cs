@@ -12,21 +12,21 @@ using Xunit.Abstractions;
 namespace JobNode.Tests.Processes;
 
 /// <summary>
-/// Attacks three nodes with malicious and careless clients, each with its own loopback address, while an ordinary client
-/// works. <c>make siege</c> runs this for ten minutes.
+/// Loads three nodes with malicious and misbehaving clients, each on its own loopback address, while a well-behaved client runs
+/// jobs. <c>make siege</c> runs this for ten minutes.
 /// </summary>
 public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
 {
-    private const int LogLinesMax = 100;
-    private const int MemoryMaxMb = 1024;
+    private const int MaxLogLines = 100;
+    private const int MaxMemoryMb = 1024;
 
     private static readonly TimeSpan Length =
         TimeSpan.FromSeconds(int.Parse(Environment.GetEnvironmentVariable("SIEGE_SECONDS") ?? "10"));
 
-    // Collecting large objects would pause this process, and with it the measured client.
+    // Shared, because collecting large objects would pause this process and with it the measured client.
     private static readonly byte[] Zeros = new byte[1 << 20];
 
-    private readonly CancellationTokenSource _end = new();
+    private readonly CancellationTokenSource _stop = new();
     private readonly Dictionary<string, string> _results = [];
     private int _lastAddress = 1;
 
@@ -34,10 +34,10 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     public async Task Hostile_clients_neither_disturb_ordinary_ones_nor_fill_memory_and_logs()
     {
         await using var cluster = new PublishedCluster(
-            3, "--max-memory", $"{MemoryMaxMb}MiB", "--max-jobs-per-client", "50000");
+            3, "--max-memory", $"{MaxMemoryMb}MiB", "--max-jobs-per-client", "50000");
         await cluster.WaitUntilReadyAsync();
 
-        // All lanes are busy from the beginning, as in any cluster that is used.
+        // Keep all lanes busy from the start, as in any cluster in use.
         const string Long = "{\"text\":\"a\",\"iterations\":5000000000,\"priority\":9}\n";
         using (var http = new HttpClient())
         using (var jobs = new StringContent(string.Concat(Enumerable.Repeat(Long, 500))))
@@ -56,36 +56,37 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
             RepeatAsync(address => FloodAsync(address, cluster.Api(1), Long, reads: true)),
             .. Enumerable.Range(0, 24).Select(_ => RepeatAsync(address => StallAsync(address, cluster.Api(0)))),
             .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(address => HoldAsync(address, cluster.Api(1)))),
-            TalkNonsenseAsync(cluster.Api(2)),
-            TalkNonsenseAsync(cluster.ClusterPort(0)),
+            SendGarbageAsync(cluster.Api(2)),
+            SendGarbageAsync(cluster.ClusterPort(0)),
         ];
         List<double> first = await WorkAsync(cluster, Length / 2);
         long[] memory = cluster.MemoryMb();
         List<double> second = await WorkAsync(cluster, Length / 2);
         long[] memoryAtEnd = cluster.MemoryMb();
-        await _end.CancelAsync();
+        await _stop.CancelAsync();
         await Task.WhenAll(siege);
-        AssertAllThere(cluster);
+        AssertNoResultLost(cluster);
 
         string[] log = cluster.ReadLog();
-        output.WriteLine($"calls        {quiet.Count} in the quiet, {first.Count + second.Count} under siege, none failed");
-        output.WriteLine($"p50, p99 ms  {At(quiet, 0.5):0}, {At(quiet, 0.99):0} in the quiet; "
+        output.WriteLine($"requests     {quiet.Count} at baseline, {first.Count + second.Count} under siege, none failed");
+        output.WriteLine($"p50, p99 ms  {At(quiet, 0.5):0}, {At(quiet, 0.99):0} at baseline; "
             + $"{At([.. first, .. second], 0.5):0}, {At([.. first, .. second], 0.99):0} under siege");
-        output.WriteLine($"memory MB    {string.Join(", ", memory)} half-way; {string.Join(", ", memoryAtEnd)} at the end");
+        output.WriteLine($"memory MB    {string.Join(", ", memory)} halfway; {string.Join(", ", memoryAtEnd)} at the end");
         output.WriteLine($"log          {log.Length} lines");
-        log.Take(LogLinesMax).ToList().ForEach(output.WriteLine);
-        Assert.All(memoryAtEnd, megabytes => Assert.InRange(megabytes, 1, MemoryMaxMb + 200));
-        Assert.InRange(log.Length, 0, LogLinesMax);
+        log.Take(MaxLogLines).ToList().ForEach(output.WriteLine);
+        Assert.All(memoryAtEnd, megabytes => Assert.InRange(megabytes, 1, MaxMemoryMb + 200));
+        Assert.InRange(log.Length, 0, MaxLogLines);
     }
 
-    public void Dispose() => _end.Dispose();
+    public void Dispose() => _stop.Dispose();
 
-    private static double At(List<double> values, double share) => values.Order().ElementAt((int)(share * (values.Count - 1)));
+    private static double At(List<double> values, double fraction) =>
+        values.Order().ElementAt((int)(fraction * (values.Count - 1)));
 
     /// <summary>Sends jobs, waits for their results and checks them.</summary>
-    /// <returns>The time of each enqueue in milliseconds.</returns>
+    /// <returns>The latency of each enqueue, in milliseconds.</returns>
     private Task<List<double>> WorkAsync(PublishedCluster cluster, TimeSpan length) =>
-        // A thread of its own: in the pool, the measured calls would wait for the hostile clients of this process.
+        // Use a dedicated thread: in the thread pool, the measured requests would queue behind the hostile clients.
         Task.Factory.StartNew(
             () => Work(cluster, length), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
 
@@ -98,9 +99,9 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         {
             string body = $"{turn} {length}";
             var watch = Stopwatch.StartNew();
-            HttpResponseMessage answer = Send(http, HttpMethod.Put, $"{cluster.Api(turn % 3)}/enqueue?iterations=2", body);
+            HttpResponseMessage response = Send(http, HttpMethod.Put, $"{cluster.Api(turn % 3)}/enqueue?iterations=2", body);
             times.Add(watch.Elapsed.TotalMilliseconds);
-            string id = answer.Read(ApiJson.Default.EnqueuedJob).Id;
+            string id = response.Read(ApiJson.Default.EnqueuedJob).Id;
             _results.Add(id, Convert.ToHexStringLower(SHA512.HashData(SHA512.HashData(Encoding.UTF8.GetBytes(body)))));
             Assert.Equal(_results[id], ReadResult(http, cluster.Api((turn + 1) % 3), id));
         }
@@ -120,24 +121,23 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         return result;
     }
 
-    /// <summary>Repeats a call that was refused for the moment, as clients should: on a busy machine, there may be an
-    /// election.</summary>
+    /// <summary>Retries on 503, as clients should: a busy machine can trigger an election.</summary>
     private static HttpResponseMessage Send(HttpClient http, HttpMethod method, string address, string body = "")
     {
         for (int left = 6; ; left--)
         {
             using var request = new HttpRequestMessage(method, $"http://{address}") { Content = new StringContent(body) };
-            HttpResponseMessage answer = http.Send(request);
-            if (answer.StatusCode != HttpStatusCode.ServiceUnavailable || left == 0)
+            HttpResponseMessage response = http.Send(request);
+            if (response.StatusCode != HttpStatusCode.ServiceUnavailable || left == 0)
             {
-                return answer;
+                return response;
             }
 
-            answer.Dispose();
+            response.Dispose();
         }
     }
 
-    private void AssertAllThere(PublishedCluster cluster)
+    private void AssertNoResultLost(PublishedCluster cluster)
     {
         using var http = new HttpClient();
         foreach ((string id, string result) in _results)
@@ -149,9 +149,9 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     /// <summary>Repeats an attack from one address. Being disconnected is the expected result.</summary>
     private async Task RepeatAsync(Func<IPAddress, Task> attack)
     {
-        // All addresses in 127.0.0.0/8 belong to this machine.
+        // All of 127.0.0.0/8 is loopback.
         var address = IPAddress.Parse($"127.0.1.{Interlocked.Increment(ref _lastAddress)}");
-        while (!_end.IsCancellationRequested)
+        while (!_stop.IsCancellationRequested)
         {
             try
             {
@@ -170,7 +170,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         socket.Bind(new IPEndPoint(from, 0));
         try
         {
-            await socket.ConnectAsync(to, _end.Token);
+            await socket.ConnectAsync(to, _stop.Token);
             return new NetworkStream(socket, ownsSocket: true);
         }
         catch
@@ -184,13 +184,13 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private async Task FloodAsync(IPAddress from, IPEndPoint to, string line, bool reads)
     {
         await using NetworkStream stream = await ConnectAsync(from, to);
-        await stream.WriteAsync(HeadOf(to, "POST", "/jobs", "Transfer-Encoding: chunked"), _end.Token);
-        Task reading = reads ? stream.CopyToAsync(Stream.Null, _end.Token) : Task.CompletedTask;
+        await stream.WriteAsync(RequestHead(to, "POST", "/jobs", "Transfer-Encoding: chunked"), _stop.Token);
+        Task reading = reads ? stream.CopyToAsync(Stream.Null, _stop.Token) : Task.CompletedTask;
         byte[] lines = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat(line, 500)));
         byte[] chunk = [.. Encoding.ASCII.GetBytes($"{lines.Length:x}\r\n"), .. lines, .. "\r\n"u8];
         while (!reading.IsCompleted || !reads)
         {
-            await stream.WriteAsync(chunk, _end.Token);
+            await stream.WriteAsync(chunk, _stop.Token);
         }
     }
 
@@ -198,9 +198,9 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private async Task StallAsync(IPAddress from, IPEndPoint to)
     {
         await using NetworkStream stream = await ConnectAsync(from, to);
-        await stream.WriteAsync(HeadOf(to, "POST", "/jobs", $"Content-Length: {2 * Zeros.Length}"), _end.Token);
-        await stream.WriteAsync(Zeros, _end.Token);
-        await stream.CopyToAsync(Stream.Null, _end.Token);
+        await stream.WriteAsync(RequestHead(to, "POST", "/jobs", $"Content-Length: {2 * Zeros.Length}"), _stop.Token);
+        await stream.WriteAsync(Zeros, _stop.Token);
+        await stream.CopyToAsync(Stream.Null, _stop.Token);
     }
 
     /// <summary>Opens connections and sends nothing.</summary>
@@ -214,7 +214,7 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
                 held.Add(await ConnectAsync(from, to));
             }
 
-            await Task.Delay(5_000, _end.Token);
+            await Task.Delay(5_000, _stop.Token);
         }
         finally
         {
@@ -222,29 +222,29 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
         }
     }
 
-    private Task TalkNonsenseAsync(IPEndPoint to)
+    private Task SendGarbageAsync(IPEndPoint to)
     {
-        byte[][] nonsense =
+        byte[][] garbage =
         [
             RandomNumberGenerator.GetBytes(5_000),
             [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3],
             [.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, .. RandomNumberGenerator.GetBytes(500)],
-            HeadOf(to, "GET", "/%1b%5b2J%0a%0d", "X: y"),
-            HeadOf(to, "GET", "/jobs?cursor=%1b", "Host: evil.example"),
-            HeadOf(to, "GET", "/jobs", $"X: {new string('x', 100_000)}"),
-            HeadOf(to, "DELETE", "/api/members/1", "X: y"),
-            HeadOf(to, "POST", "/pullCompleted?top=1", "Origin: http://evil.example\r\nContent-Length: 0"),
-            HeadOf(to, "PUT", "/enqueue?iterations=99999999999999999999", "Content-Length: -1"),
-            HeadOf(to, "PUT", "/enqueue?iterations=3", "Content-Type: multipart/form-data; boundary=x\r\nContent-Length: 9"),
+            RequestHead(to, "GET", "/%1b%5b2J%0a%0d", "X: y"),
+            RequestHead(to, "GET", "/jobs?cursor=%1b", "Host: evil.example"),
+            RequestHead(to, "GET", "/jobs", $"X: {new string('x', 100_000)}"),
+            RequestHead(to, "DELETE", "/api/members/1", "X: y"),
+            RequestHead(to, "POST", "/pullCompleted?top=1", "Origin: http://evil.example\r\nContent-Length: 0"),
+            RequestHead(to, "PUT", "/enqueue?iterations=99999999999999999999", "Content-Length: -1"),
+            RequestHead(to, "PUT", "/enqueue?iterations=3", "Content-Type: multipart/form-data; boundary=x\r\nContent-Length: 9"),
         ];
         return RepeatAsync(async from =>
         {
             await using NetworkStream stream = await ConnectAsync(from, to);
-            await stream.WriteAsync(nonsense[Random.Shared.Next(nonsense.Length)], _end.Token);
-            await Task.Delay(5, _end.Token);
+            await stream.WriteAsync(garbage[Random.Shared.Next(garbage.Length)], _stop.Token);
+            await Task.Delay(5, _stop.Token);
         });
     }
 
-    private static byte[] HeadOf(IPEndPoint to, string method, string path, string headers) =>
+    private static byte[] RequestHead(IPEndPoint to, string method, string path, string headers) =>
         Encoding.ASCII.GetBytes($"{method} {path} HTTP/1.1\r\nHost: {to}\r\n{headers}\r\n\r\n");
 }

@@ -5,11 +5,11 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>For the clients, a tenth of a second is a second.</summary>
+/// <summary>The clients' timers are sped up tenfold.</summary>
 public sealed class SlowConnectionTests
 {
     [Fact]
-    public async Task The_clients_upload_large_files_although_a_slow_line_needs_longer_than_any_answer_may_take()
+    public async Task The_clients_upload_large_files_even_if_a_slow_link_takes_longer_than_the_response_timeout()
     {
         await using WebApplication server = await LocalServer.StartAsync(node =>
         {
@@ -23,7 +23,7 @@ public sealed class SlowConnectionTests
                     await Task.Delay(100);
                 }
 
-                // The rest, which was on its way.
+                // Drain the rest, which was already in flight.
                 await http.Request.Body.CopyToAsync(Stream.Null);
                 return Results.Text("{\"id\":\"the job\"}");
             });
@@ -44,7 +44,7 @@ public sealed class SlowConnectionTests
                 console.log(await new Cluster("{{address}}").enqueue(new Uint8Array(56 << 20), 1));'
             """);
 
-        // A stall of this machine only causes a retry. With a limit on the whole upload, no attempt could succeed.
+        // A stall on this machine only causes a retry. With a timeout on the whole upload, no attempt could succeed.
         Assert.Equal(["the job\n", "the job\n"], await Task.WhenAll(python, javaScript));
     }
 }

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests of what nodes send to an OpenTelemetry collector that speaks HTTP.</summary>
+/// <summary>Tests what nodes export to an OpenTelemetry collector over HTTP.</summary>
 public sealed class TelemetryTests : IAsyncLifetime
 {
     private readonly ConcurrentQueue<string> _traces = new();
@@ -24,7 +24,7 @@ public sealed class TelemetryTests : IAsyncLifetime
             using var body = new MemoryStream();
             await http.Request.Body.CopyToAsync(body);
 
-            // Protobuf contains texts as they are.
+            // Protobuf stores strings verbatim.
             (signal == "traces" ? _traces : _metrics).Enqueue(Encoding.Latin1.GetString(body.ToArray()));
         }
     }
@@ -32,7 +32,7 @@ public sealed class TelemetryTests : IAsyncLifetime
     public async Task DisposeAsync() => await _collector.DisposeAsync();
 
     [BinaryFact]
-    public async Task A_collector_learns_which_node_answered_which_call_and_nothing_about_raft()
+    public async Task A_collector_learns_which_node_served_which_request_and_nothing_about_raft()
     {
         await using var cluster = new PublishedCluster(
             3,

@@ -1,16 +1,16 @@
 namespace JobNode.Tests.Support;
 
-/// <summary>A test of the native binary, which is skipped until there is one.</summary>
+/// <summary>A test of the native binary; skipped if it has not been published.</summary>
 public sealed class BinaryFactAttribute : FactAttribute
 {
     public BinaryFactAttribute() => Skip = Obstacle;
 
-    /// <summary>Why there can be no such test now, or null.</summary>
+    /// <summary>Why such tests are skipped, or null if they can run.</summary>
     internal static string? Obstacle =>
         File.Exists(Repository.PathOf("artifacts/jobnode")) ? null : "This needs the native binary: 'make publish' builds it.";
 }
 
-/// <summary>The same for several inputs.</summary>
+/// <summary>The theory counterpart of <see cref="BinaryFactAttribute"/>.</summary>
 public sealed class BinaryTheoryAttribute : TheoryAttribute
 {
     public BinaryTheoryAttribute() => Skip = BinaryFactAttribute.Obstacle;

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Support;
 
-/// <summary>A machine whose wall clock can jump, while its monotonic clock goes on evenly.</summary>
+/// <summary>A wall clock that can jump while the monotonic clock advances steadily.</summary>
 internal sealed class JumpingClock(FakeTimeProvider real) : TimeProvider
 {
     public TimeSpan Jump { get; set; }

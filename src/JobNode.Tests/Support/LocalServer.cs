@@ -8,12 +8,12 @@ using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Support;
 
-/// <summary>A web server on loopback, in place of a node or another program.</summary>
+/// <summary>A web server on loopback that stands in for a node or another service.</summary>
 internal static class LocalServer
 {
-    /// <param name="map">Sets what it answers.</param>
-    /// <param name="port">By default, any free one.</param>
-    /// <param name="listen">Sets how it listens.</param>
+    /// <param name="map">Maps its endpoints.</param>
+    /// <param name="port">The port; by default, any free one.</param>
+    /// <param name="listen">Configures the listener.</param>
     public static async Task<WebApplication> StartAsync(
         Action<WebApplication> map, int port = 0, Action<ListenOptions>? listen = null)
     {

@@ -2,12 +2,12 @@ using System.Runtime.Intrinsics.X86;
 
 namespace JobNode.Tests.Support;
 
-// A test that can check nothing on this machine is skipped with the reason. It must not return early, which counts as a pass.
+// A test that cannot run on this machine is skipped with a reason. It must not return early, which would count as a pass.
 
 /// <summary>A test that runs AVX2 instructions.</summary>
 public sealed class Avx2FactAttribute : FactAttribute
 {
-    public Avx2FactAttribute() => Skip = Avx2.IsSupported ? null : "This needs a processor with AVX2.";
+    public Avx2FactAttribute() => Skip = Avx2.IsSupported ? null : "This needs a CPU with AVX2.";
 }
 
 /// <inheritdoc cref="Avx2FactAttribute"/>
@@ -19,7 +19,7 @@ public sealed class Avx2TheoryAttribute : TheoryAttribute
 /// <summary>A test that runs AVX-512 instructions.</summary>
 public sealed class Avx512FactAttribute : FactAttribute
 {
-    public Avx512FactAttribute() => Skip = Avx512F.VL.IsSupported ? null : "This needs a processor with AVX-512.";
+    public Avx512FactAttribute() => Skip = Avx512F.VL.IsSupported ? null : "This needs a CPU with AVX-512.";
 }
 
 /// <summary>A test that runs the native binary as another user.</summary>
@@ -35,8 +35,8 @@ public sealed class ProgramFactAttribute : FactAttribute
     public ProgramFactAttribute(params string[] programs)
     {
         Programs = programs;
-        string[] folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
-        string[] missing = [.. programs.Where(program => !folders.Any(folder => File.Exists(Path.Combine(folder, program))))];
+        string[] directories = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
+        string[] missing = [.. programs.Where(program => !directories.Any(dir => File.Exists(Path.Combine(dir, program))))];
         Skip = missing.Length == 0 ? null : $"This needs {string.Join(" and ", missing)}.";
     }
 

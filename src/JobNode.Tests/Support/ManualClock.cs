@@ -3,10 +3,12 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Support;
 
-/// <summary>A fake clock that can wait for a timer. Advancing before another thread has set its timer would miss it.</summary>
+/// <summary>
+/// A fake clock that can wait for a timer. Advancing before another thread has created its timer would miss it.
+/// </summary>
 internal sealed class ManualClock : FakeTimeProvider
 {
-    /// <summary>When each timer was set to fire first, whether or not it still exists. Guards itself.</summary>
+    /// <summary>The first due time of every timer ever created, including disposed ones. Also serves as its own lock.</summary>
     private readonly HashSet<DateTimeOffset> _dueTimes = [];
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
@@ -21,7 +23,7 @@ internal sealed class ManualClock : FakeTimeProvider
         return timer;
     }
 
-    /// <summary>Waits until a timer has been set to fire after exactly this time, and advances the clock by it.</summary>
+    /// <summary>Waits until a timer is due in exactly <paramref name="dueTime"/>, then advances the clock by that much.</summary>
     public async Task FireAsync(TimeSpan dueTime)
     {
         await ClusterUnderTest.UntilAsync(IsSet, $"a timer is due in {dueTime}");

@@ -6,14 +6,14 @@ internal static class Repository
     /// <summary>Returns the absolute path of a file or directory in the repository.</summary>
     public static string PathOf(string relative)
     {
-        string? folder = AppContext.BaseDirectory;
-        while (folder is not null && !File.Exists(Path.Combine(folder, "JobNode.sln")))
+        string? directory = AppContext.BaseDirectory;
+        while (directory is not null && !File.Exists(Path.Combine(directory, "JobNode.sln")))
         {
-            folder = Path.GetDirectoryName(folder);
+            directory = Path.GetDirectoryName(directory);
         }
 
         return Path.Combine(
-            folder ?? throw new DirectoryNotFoundException("The tests must lie inside a checkout of the project."),
+            directory ?? throw new DirectoryNotFoundException("The tests must run inside a checkout of the project."),
             relative);
     }
 }

@@ -2,21 +2,21 @@ using System.Buffers;
 
 namespace JobNode.Tests.Support;
 
-/// <summary>Bytes in segments, as a pipe has them.</summary>
+/// <summary>Builds multi-segment sequences, like those that a pipe returns.</summary>
 internal sealed class Segments : ReadOnlySequenceSegment<byte>
 {
     /// <summary>Splits bytes into segments of random sizes: all tiny, all large, or in between.</summary>
     public static ReadOnlySequence<byte> Split(ReadOnlyMemory<byte> bytes, Random random)
     {
-        int sizeMax = 4 << random.Next(16);
+        int maxSize = 4 << random.Next(16);
         var first = new Segments();
         Segments last = first;
-        for (int at = 0; at < bytes.Length; at += last.Memory.Length)
+        for (int offset = 0; offset < bytes.Length; offset += last.Memory.Length)
         {
             var next = new Segments
             {
-                Memory = bytes.Slice(at, Math.Min(bytes.Length - at, random.Next(sizeMax))),
-                RunningIndex = at,
+                Memory = bytes.Slice(offset, Math.Min(bytes.Length - offset, random.Next(maxSize))),
+                RunningIndex = offset,
             };
             last.Next = next;
             last = next;
