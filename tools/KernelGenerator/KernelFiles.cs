@@ -32,13 +32,14 @@ internal static class KernelFiles
                 "Advance5",
                 new KernelSet(new Avx2Backend(), KernelOrder.VectorWithScalar),
                 new KernelSet(new ScalarBackend(), KernelOrder.ScalarWithVector))),
-        CreateFile("ArmKernels", "Hash chains on 64-bit Arm; the one for one chain needs no special instructions.", string.Join('\n',
-            new KernelWriter("Advance1", new KernelSet(new ScalarBackend(), KernelOrder.SingleSet)).WriteAdvance(),
-            new KernelWriter("Advance2", new KernelSet(new AdvSimdBackend(), KernelOrder.SingleSet)).WriteAdvance(),
-            new KernelWriter(
-                "Advance4",
-                new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved),
-                new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved)).WriteAdvance())),
+        CreateFile("ArmKernels", "Hash chains on 64-bit Arm; the single-chain kernel needs no special instructions.",
+            string.Join('\n',
+                new KernelWriter("Advance1", new KernelSet(new ScalarBackend(), KernelOrder.SingleSet)).WriteAdvance(),
+                new KernelWriter("Advance2", new KernelSet(new AdvSimdBackend(), KernelOrder.SingleSet)).WriteAdvance(),
+                new KernelWriter(
+                    "Advance4",
+                    new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved),
+                    new KernelSet(new AdvSimdBackend(), KernelOrder.Interleaved)).WriteAdvance())),
         MessageFile("Avx512MessageKernels", "AVX-512 F, BW and VL",
             new KernelWriter("Absorb4", new KernelSet(new Avx512Backend(4), KernelOrder.SingleSet)),
             new KernelWriter("Absorb8", new KernelSet(new Avx512Backend(8), KernelOrder.SingleSet)),
@@ -65,8 +66,8 @@ internal static class KernelFiles
     ];
 
     /// <summary>
-    /// The start of every kernel. With 0 steps, a kernel does nothing, so that a call without buffers can make the JIT
-    /// compile it.
+    /// The signature and entry check of every kernel. With 0 steps a kernel returns immediately, so a call without buffers can
+    /// force JIT compilation.
     /// </summary>
     public static string Header(string method, string summary, bool hasBlocks = false)
     {
@@ -92,7 +93,7 @@ internal static class KernelFiles
     {
         string[] methods = [.. kernels.Select(kernel => kernel.WriteAdvance())];
 
-        // The limit is based on one set of the widest kernel, so it has as many lanes as a register.
+        // The throughput limit is derived from one set of the widest kernel, so it has as many lanes as a register.
         var counted = new KernelWriter("", kernels[^1].Widest);
         counted.WriteAdvance();
         string limit = new LimitWriter(counted.Widest.Backend, counted.Step).Write();

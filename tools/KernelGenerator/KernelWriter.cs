@@ -2,27 +2,29 @@ using System.Text;
 
 namespace JobNode.KernelGenerator;
 
-/// <summary>Chains or messages in the lanes of a register.</summary>
+/// <summary>A set of chains or messages that occupies the lanes of one register.</summary>
 /// <param name="Backend">The instruction set.</param>
 /// <param name="Order">The order of the statements.</param>
 internal sealed record KernelSet(VectorBackend Backend, KernelOrder Order);
 
 /// <summary>Writes one kernel as a C# method.</summary>
-/// <param name="method">Its name.</param>
-/// <param name="sets">The interleaved vectors, the widest first.</param>
+/// <param name="method">The method's name.</param>
+/// <param name="sets">The sets to interleave, widest first.</param>
 internal sealed class KernelWriter(string method, params KernelSet[] sets)
 {
     /// <summary>How many rounds ahead the message schedule is computed.</summary>
     private const int Lookahead = 5;
 
     /// <summary>
-    /// The first rounds are unrolled, with constants folded. Then there is a loop of eight rounds, then the rest. With sixteen
-    /// rounds in the loop, two vectors and a chain in general registers could take twice as long, probably because the code did
-    /// not fit into the processor's cache of decoded instructions.
+    /// The first rounds are unrolled with constants folded, followed by a loop over eight rounds that ends here, and then the
+    /// rest. With sixteen rounds per iteration, two vectors plus a scalar chain could take twice as long, probably because the
+    /// loop overflowed the CPU's micro-op cache.
     /// </summary>
     private const int LoopEnd = 75;
 
-    /// <summary>The loop begins with the first round that extends the schedule, or after the last constant is folded.</summary>
+    /// <summary>
+    /// The loop starts at the first round that extends the schedule, or after the last constant has been folded.
+    /// </summary>
     private const int MinPeeled = 11;
     private const int PeeledForFolding = 27;
 
@@ -34,10 +36,11 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
             new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), new ScheduleRows(Lanes(sets)), Lookahead)),
     ];
 
-    /// <summary>Whether the loop begins while constants could still be folded: half the code, for a little more work.</summary>
+    /// <summary>
+    /// Whether the loop starts before constant folding is exhausted: half the code size for slightly more work.
+    /// </summary>
     public bool IsShort { get; init; }
 
-    /// <summary>The first set.</summary>
     public KernelSet Widest => sets[0];
 
     /// <summary>The statements of one step, with the loop unrolled. Available after the kernel has been written.</summary>
@@ -46,9 +49,9 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     private string Widths =>
         string.Join(" and ", sets.CountBy(set => set.Backend.Lanes).Select(width => $"{width.Value} x {width.Key}"));
 
-    /// <summary>Writes a kernel that replaces each lane's digest with its hash, again and again.</summary>
+    /// <summary>Writes a kernel that repeatedly replaces each lane's digest with its hash.</summary>
     public string WriteAdvance() => Write(
-        KernelFiles.Header(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", in short code" : "")}."),
+        KernelFiles.Header(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", compact variant" : "")}."),
         IsShort ? MinPeeled : PeeledForFolding,
         enter: [.. _sets.SelectMany(set => set.Enter()), .. IsShort ? _sets.SelectMany(set => set.StorePadding()) : []],
         beginStep: [],
@@ -109,7 +112,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
 
     private static int Lanes(IEnumerable<KernelSet> sets) => sets.Sum(set => set.Backend.Lanes);
 
-    /// <summary>Merges the statements of all sets for some rounds, by their positions.</summary>
+    /// <summary>Merges the statements of all sets for a range of rounds, ordered by position.</summary>
     private List<string> Rounds(int from, int to)
     {
         List<string> statements = [];

@@ -8,14 +8,14 @@ namespace JobNode.KernelGenerator;
 internal readonly record struct OrderedStatement(double Position, string Text);
 
 /// <summary>
-/// Writes the rounds for one vector of chains or messages. Tracks which words are constants at each point of the code, and which
-/// local has each working variable, since rounds rename variables instead of copying them.
+/// Writes the rounds for one vector of chains or messages. Tracks which words are constant at each point in the code, and which
+/// local holds each working variable, since rounds rename variables instead of copying them.
 /// </summary>
 /// <param name="index">Number of the set, used as a suffix for its locals.</param>
 /// <param name="backend">The instruction set.</param>
 /// <param name="order">The order of the statements in a round.</param>
-/// <param name="firstLane">How many lanes the sets before it have.</param>
-/// <param name="rows">Where the message schedule is.</param>
+/// <param name="firstLane">The total number of lanes in the preceding sets.</param>
+/// <param name="rows">The memory layout of the message schedule.</param>
 /// <param name="lookahead">How many rounds ahead the message schedule is computed.</param>
 internal sealed class LaneSet(
     int index, VectorBackend backend, KernelOrder order, int firstLane, ScheduleRows rows, int lookahead)
@@ -25,9 +25,7 @@ internal sealed class LaneSet(
     private readonly Operand?[] _knownWords = FirstBlock();
     private readonly Dictionary<int, Operand> _partialWords = [];
 
-    /// <summary>
-    /// Whether the body of the loop is being written. Its constants are read from the rows.
-    /// </summary>
+    /// <summary>Whether the loop body is being written, where constants are loaded from the rows instead of folded.</summary>
     public bool IsInLoop { get; set; }
 
     /// <summary>Names of all locals that were used.</summary>
@@ -36,10 +34,10 @@ internal sealed class LaneSet(
     /// <summary>The type of the locals.</summary>
     public string Type => backend.Type;
 
-    /// <summary>Where the first of its words lies among the chain values, in registers.</summary>
+    /// <summary>The offset of this set's first word in the chain values, in vectors.</summary>
     private int StateOffset => 8 * firstLane / backend.Lanes;
 
-    /// <summary>Forgets values computed for the next iteration of the loop, for which no more code is written.</summary>
+    /// <summary>Discards the values precomputed for the next loop iteration, for which no code is written.</summary>
     public void LeaveLoop()
     {
         IsInLoop = false;
@@ -50,7 +48,7 @@ internal sealed class LaneSet(
     public IEnumerable<string> Enter() => Enumerable.Range(0, 8)
         .Select(word => Store(word, backend.Load("state", StateOffset + word)) + ";");
 
-    /// <summary>Puts the constant words of the message into the schedule, for a loop that begins before their last use.</summary>
+    /// <summary>Stores the constant padding words in the schedule, for a loop that starts before their last use.</summary>
     public IEnumerable<string> StorePadding() => Enumerable.Range(8, 8)
         .Select(word => Store(word, backend.Value(Word(word))) + ";");
 
@@ -64,7 +62,7 @@ internal sealed class LaneSet(
     public IEnumerable<string> FinishStep() => Enumerable.Range(0, 8).Select(word =>
         Store(word, backend.Value(backend.Sum(_state[word], InitialState[word]))) + ";");
 
-    /// <summary>Loads the hash values of messages into the working variables. No word of theirs is a constant.</summary>
+    /// <summary>Loads the messages' hash values into the working variables. None of their words is constant.</summary>
     public string[] EnterMessages()
     {
         Array.Clear(_knownWords);
@@ -139,7 +137,7 @@ internal sealed class LaneSet(
 
     private static Operand?[] FirstBlock()
     {
-        // A 64-byte message: its eight words, then the one bit, zeros and the length (section 5.1.2).
+        // A 64-byte message: its eight words, then the 1 bit, zeros and the length (section 5.1.2).
         Operand?[] words = new Operand?[Rounds];
         Array.Fill(words, 0UL, 8, 8);
         words[8] = 1UL << 63;
@@ -220,10 +218,11 @@ internal sealed class LaneSet(
                 : backend.Sum(h, word, RoundConstants[t]);
         }
 
-        return backend.Add(backend.Value(h), backend.Add(backend.Value(word), backend.Broadcast($"scratch[{rows.ConstantIndex(t)}]")));
+        return backend.Add(
+            backend.Value(h), backend.Add(backend.Value(word), backend.Broadcast($"scratch[{rows.ConstantIndex(t)}]")));
     }
 
-    /// <summary>First half of a word of the schedule: W[t-16] + sigma0(W[t-15]) + W[t-7].</summary>
+    /// <summary>First half of a schedule word: W[t-16] + sigma0(W[t-15]) + W[t-7].</summary>
     private string[] BeginWord(int t)
     {
         Operand source = Word(t - 15);
@@ -238,11 +237,11 @@ internal sealed class LaneSet(
         ];
     }
 
-    /// <summary>Second half: + sigma1(W[t-2]), and the word is stored.</summary>
+    /// <summary>Second half of a schedule word: adds sigma1(W[t-2]) and stores the sum.</summary>
     private string[] FinishWord(int t)
     {
         Operand source = Word(t - 2);
-        // The half that is finished here was started before the loop or in its previous iteration, in the same local.
+        // The first half was computed before the loop or in its previous iteration, in the same local.
         Operand half = _partialWords.Remove(t, out Operand partialWord) ? partialWord : $"q{index}{t % 2}";
         string local = $"y{index}";
         Operand sigma = source.IsConstant ? SmallSigma1(source.Constant) : backend.SmallSigma(local, 19, 61, 6);

@@ -4,17 +4,16 @@ using System.Text.RegularExpressions;
 namespace JobNode.KernelGenerator;
 
 /// <summary>
-/// Writes the limit of a kernel: a method with the same vector instructions as one of its steps, but without their dependencies.
-/// Its results are useless, but its speed shows how fast the kernel could be on this processor.
+/// Writes a kernel's throughput limit: a method with the same vector instructions as one step, but without their data
+/// dependencies. Its output is meaningless, but its speed is an upper bound for the kernel on this CPU.
 /// </summary>
 /// <param name="backend">Instruction set.</param>
 /// <param name="step">The statements of one step of the kernel.</param>
 internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<string> step)
 {
-    /// <summary>Iterations of the loop per step, which keep its code as small as the kernel's loop.</summary>
+    /// <summary>Loop iterations per step, which keeps the code as small as the kernel's loop.</summary>
     private const int TripCount = 8;
 
-    /// <summary>Registers that are only read.</summary>
     private const int ReadOnlyRegisters = 2;
 
     /// <summary>Counts each kind of instruction, and writes a method that distributes them evenly.</summary>
@@ -28,7 +27,7 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
         List<string> kinds = Interleave(counts.Where(count => !IsLoad(count.Key)));
         int adds = 0;
         StringBuilder text = new();
-        text.Append(KernelFiles.Header("Limit", $"The instructions of {backend.Lanes} chains, without dependencies."));
+        text.Append(KernelFiles.Header("Limit", $"The instructions of {backend.Lanes} chains, without data dependencies."));
         for (int i = 0; i < backend.Accumulators; i++)
         {
             text.Append($"        {backend.Vector}<ulong> v{i} = {backend.Load("state", i % 8)};\n");
@@ -43,7 +42,7 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
         text.Append($"        for (ulong turn = 0; turn != {TripCount} * steps; turn++)\n        {{\n");
         for (int i = 0; i < kinds.Count; i++)
         {
-            // Every add that has a load folded into it is one of those that come first; the loads go round the words.
+            // Spread the loads evenly over the adds as memory operands, cycling through the scratch words.
             bool folds = kinds[i] == "Add" && adds++ * loads / counts["Add"] != adds * loads / counts["Add"];
             text.Append($"            {Statement(kinds[i], i, folds)};\n");
         }

@@ -5,7 +5,7 @@ namespace JobNode.KernelGenerator;
 /// <param name="Text">The expression, if not.</param>
 internal readonly record struct Operand(ulong Constant, string? Text)
 {
-    /// <summary>Whether it is a constant, which can be combined with others.</summary>
+    /// <summary>Whether the value can be constant-folded.</summary>
     public bool IsConstant => Text is null;
 
     public static implicit operator Operand(ulong constant) => new(constant, null);

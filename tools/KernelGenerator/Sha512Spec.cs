@@ -3,7 +3,7 @@ using System.Numerics;
 namespace JobNode.KernelGenerator;
 
 /// <summary>
-/// Computes the constants of SHA-512 from their definition, and its functions for constant words (FIPS 180-4).
+/// Derives the SHA-512 constants from their definition, and evaluates its functions for constant folding (FIPS 180-4).
 /// </summary>
 internal static class Sha512Spec
 {

@@ -3,17 +3,17 @@ using System.Text;
 namespace JobNode.KernelGenerator;
 
 /// <summary>
-/// Writes the kernels for a single message and a single chain. They compute the rounds in general registers (with RORX for
-/// rotations), and the message schedule in vectors, two words at a time.
+/// Writes the kernels for a single message and a single chain. They compute the rounds in general-purpose registers (with RORX
+/// for rotations), and the message schedule in vectors, two words at a time.
 /// </summary>
 /// <remarks>
-/// Based on "Fast SHA512 Implementations on Intel Architecture Processors" (Intel, 2012): the schedule of the next sixteen
-/// rounds is computed between the current ones, which have to wait for each other anyway. If the registers have another half,
-/// it computes the schedule of a second block, whose rounds then need no schedule of their own.
-/// <para>A round waits for the e of the previous one, so everything else makes way for that:</para>
+/// Based on "Fast SHA512 Implementations on Intel Architecture Processors" (Intel, 2012): the schedule for the next sixteen
+/// rounds is interleaved with the current rounds, which are latency-bound anyway. With 256-bit registers, the upper half
+/// computes the schedule of a second block, whose rounds then need no schedule of their own.
+/// <para>The critical path runs through e, so everything else is kept off it:</para>
 /// <list type="bullet">
 /// <item>Sigma1(e) is added last, to the sum of all other terms, and the new a is calculated from the new e.</item>
-/// <item>The new a is computed a round later, because the processor prefers instructions that come first.</item>
+/// <item>The new a is computed one round later, because the CPU issues older instructions first.</item>
 /// </list>
 /// </remarks>
 /// <param name="vectors">The instruction set for the schedule, with two lanes for each block.</param>
@@ -27,12 +27,14 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
 
     private int Blocks => vectors.Lanes / 2;
 
-    /// <summary>The schedules, the constants added, come first; then the constants, each pair once for each block.</summary>
+    /// <summary>
+    /// Scratch layout: the schedules with the constants added (W + K), then the constants, each pair repeated per block.
+    /// </summary>
     private int ConstantsOffset => Sha512Spec.Rounds * Blocks;
 
     private int SpillOffset => 2 * ConstantsOffset;
 
-    /// <summary>The kernel for a message, with two blocks at a time.</summary>
+    /// <summary>Writes the message kernel, which processes two blocks at a time.</summary>
     public string WriteAbsorb()
     {
         _text.Append(KernelFiles.Header("Absorb1", "One message.", hasBlocks: true));
@@ -73,7 +75,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         return _text.ToString();
     }
 
-    /// <summary>The kernel for a chain. Its message is its value, a one bit, zeros, the length 512 (section 5.1.2).</summary>
+    /// <summary>Writes the chain kernel. Each message is the digest, a 1 bit, zeros and the length 512 (section 5.1.2).</summary>
     public string WriteAdvance()
     {
         _text.Append(KernelFiles.Header("Advance1", "One chain."));
@@ -89,7 +91,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         Open("do");
         for (int i = 0; i < Vectors / 2; i++)
         {
-            // The words were just written. Loading two at once would have to wait until they are in the cache.
+            // These words were just stored. Loading two at once would defeat store-to-load forwarding.
             string pair = $"Vector128.Create(w[{2 * i}], w[{(2 * i) + 1}])";
             Line($"x{i} = Sse2.Subtract({pair}, {vectors.Load("w", (ConstantsOffset / 2) + i)});");
         }
@@ -100,7 +102,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         WriteBlock(0, word => Hex(Sha512Spec.InitialState[word]));
         for (int word = 0; word < 8; word++)
         {
-            // The sum is the next message, to which the constants have to be added, too.
+            // The sum is the next message, which also needs the round constants added.
             string constant = Hex(Sha512Spec.InitialState[word] + Sha512Spec.RoundConstants[word]);
             Line($"w[{word}] = {"abcdefgh"[word]} + {constant};");
         }
@@ -127,7 +129,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     private static string Rotate(string x, int bits) => $"(({x} >> {bits}) | ({x} << {64 - bits}))";
 
     /// <summary>
-    /// The names of the working variables a to h in a round. Nothing is copied: the new a is in what was d, the new e in h.
+    /// The names of the working variables a to h in a round. Nothing is copied: the new a reuses d, and the new e reuses h.
     /// </summary>
     private static string[] Names(int round) =>
         [.. Enumerable.Range(0, 8).Select(i => $"{"abcdefgh"[(i & 4) + ((i - round) & 3)]}")];
@@ -150,8 +152,8 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     }
 
     /// <summary>
-    /// Saves variables that the rounds do not need to memory behind the constants, and restores them. Otherwise, the JIT
-    /// would use registers for them that the rounds need.
+    /// Spills variables that the rounds do not need to the memory after the constants. Otherwise the JIT would keep them in
+    /// registers that the rounds need.
     /// </summary>
     private void Spill(params ReadOnlySpan<(string Name, string Type)> locals)
     {
@@ -177,10 +179,10 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
             Line($"{"abcdefgh"[word]} = {state(word)};");
         }
 
-        // The first round also finishes the a of the previous one. This is the value that it turns into the right a.
+        // The first round also finishes the previous round's a, so seed a with the value that this step turns into the real a.
         Line($"a = (b & c) + ((b ^ c) & d) + {BigSigma("b", 28, 34, 39)} + e - a;");
 
-        // The low bits of the pointer show the end after four groups of rounds, which saves a register.
+        // The pointer's low bits signal the end after four groups of rounds, which saves a counter register.
         Line("do");
         WriteRounds(block, withSchedule: block == 0);
         Line($"while (((nuint)w & {(4 * GroupRounds * Blocks * sizeof(ulong)) - 1}) != 0);");
@@ -218,7 +220,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         WriteWords(X(0), vector + Vectors);
     }
 
-    /// <summary>Stores two words of the schedule of each block, with the constants added.</summary>
+    /// <summary>Stores two schedule words of each block, with the round constants added.</summary>
     private void WriteWords(string words, int vector)
     {
         string constants = vectors.Load("w", (ConstantsOffset / vectors.Lanes) + vector);
@@ -235,8 +237,8 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     }
 
     /// <summary>
-    /// The new a is the new e - d + Maj(a, b, c) + Sigma0(a). Two rounds share the differences of Maj, which is (a &amp; b) +
-    /// ((a ^ b) &amp; c) in one and (b &amp; c) + ((b ^ c) &amp; a) in the next. So the next a does not have to wait for them.
+    /// New a = new e - d + Maj(a, b, c) + Sigma0(a). Two rounds share the AND and XOR terms of Maj, which is (a &amp; b) + ((a ^
+    /// b) &amp; c) in one round and (b &amp; c) + ((b ^ c) &amp; a) in the next. This keeps them off the next a's critical path.
     /// </summary>
     private void WriteNewA(int round)
     {

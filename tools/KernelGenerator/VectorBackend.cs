@@ -13,11 +13,11 @@ internal abstract class VectorBackend
     public virtual string Type => $"{Vector}<ulong>";
 
     /// <summary>
-    /// Whether to compute Maj from differences that the next round can reuse, because there is no ternary logic.
+    /// Whether to compute Maj from an XOR that the next round reuses, for instruction sets without ternary logic.
     /// </summary>
     public virtual bool ReusesXor => false;
 
-    /// <summary>Number of registers that the limit writes to in turn: most of those available.</summary>
+    /// <summary>How many registers the limit method writes round-robin: most of those available.</summary>
     public abstract int Accumulators { get; }
 
     /// <summary>Declares a variable before the kernel's loop, if necessary.</summary>
@@ -38,14 +38,14 @@ internal abstract class VectorBackend
     public abstract string Choose(string x, string y, string z);
 
     public virtual string Majority(string x, string y, string z) =>
-        throw new NotSupportedException("this backend keeps differences");
+        throw new NotSupportedException("this backend computes Maj from reused XORs");
 
-    public virtual string Xor(string x, string y) => throw new NotSupportedException("only where differences are kept");
+    public virtual string Xor(string x, string y) => throw new NotSupportedException("this backend does not reuse XORs");
 
     public virtual string ShiftLeft(string x, int bits) =>
-        throw new NotSupportedException("only where rotations are made of shifts");
+        throw new NotSupportedException("this backend has a native rotation");
 
-    public virtual string And(string x, string y) => throw new NotSupportedException("only where differences are kept");
+    public virtual string And(string x, string y) => throw new NotSupportedException("this backend does not reuse XORs");
 
     /// <summary>Writes an instruction by the name of its intrinsic, which determines the operands used.</summary>
     public string Instruction(string name, string x, string y, string z) => name switch
@@ -58,11 +58,11 @@ internal abstract class VectorBackend
         "TernaryLogic" => Xor3(x, y, z),
         "Xor" => Xor(x, y),
         "And" => And(x, y),
-        _ => throw new NotSupportedException($"the control has no {name}"),
+        _ => throw new NotSupportedException($"the limit method does not support {name}"),
     };
 
     /// <summary>In each half, the upper word of <paramref name="low"/> and the lower word of <paramref name="high"/>.</summary>
-    public virtual string AlignRight(string high, string low) => throw new NotSupportedException("only with AVX2");
+    public virtual string AlignRight(string high, string low) => throw new NotSupportedException("requires AVX2");
 
     public abstract string Load(string pointer, int vectorIndex);
 
@@ -73,8 +73,8 @@ internal abstract class VectorBackend
     /// even lanes and one with those of the odd lanes, so that interleaving them puts the lanes in order.
     /// </summary>
     /// <param name="pairs">For each lane, a <c>ulong*</c> to its two words.</param>
-    /// <param name="even">A local to use.</param>
-    /// <param name="odd">Another one.</param>
+    /// <param name="even">A scratch local for the even lanes.</param>
+    /// <param name="odd">A scratch local for the odd lanes.</param>
     /// <returns>The statements that set the locals, and the expressions for both words.</returns>
     public virtual (string[] Loads, string First, string Second) Transpose(string[] pairs, string even, string odd) => (
         [
@@ -87,15 +87,15 @@ internal abstract class VectorBackend
     /// <summary>Writes an operand as a vector.</summary>
     public string Value(Operand operand) => operand.Text ?? Constant(operand.Constant);
 
-    /// <summary>A capital sigma: three rotations.</summary>
+    /// <summary>Uppercase sigma: three rotations.</summary>
     public string BigSigma(string x, int first, int second, int third) =>
         Xor3(RotateRight(x, first), RotateRight(x, second), RotateRight(x, third));
 
-    /// <summary>A small sigma: two rotations and a shift.</summary>
+    /// <summary>Lowercase sigma: two rotations and a shift.</summary>
     public string SmallSigma(string x, int first, int second, int shift) =>
         Xor3(RotateRight(x, first), RotateRight(x, second), ShiftRight(x, shift));
 
-    /// <summary>Writes a sum. Combines its constants, but keeps the order of the other operands.</summary>
+    /// <summary>Writes a sum. Folds its constants, but keeps the order of the other operands.</summary>
     public Operand Sum(params ReadOnlySpan<Operand> operands)
     {
         ulong constant = 0;
@@ -120,7 +120,7 @@ internal abstract class VectorBackend
         return text is null ? constant : text;
     }
 
-    /// <summary>The control of a byte shuffle that reverses each word.</summary>
+    /// <summary>The shuffle mask that reverses the bytes of each word.</summary>
     protected string ByteSwapMask =>
         $"{Vector}.Create({string.Join(", ", Enumerable.Repeat("0x0001020304050607UL, 0x08090a0b0c0d0e0fUL", Lanes / 2))})";
 
@@ -128,7 +128,7 @@ internal abstract class VectorBackend
     protected abstract string SwapBytes(string x);
 
     /// <summary>In every 128 bits, the "Low" or "High" word of both operands.</summary>
-    protected virtual string Interleave(string half, string x, string y) => throw new NotSupportedException("only with vectors");
+    protected virtual string Interleave(string half, string x, string y) => throw new NotSupportedException("requires vectors");
 
     private static string Concatenate(string[] pairs) => pairs.Length == 1
         ? $"Vector128.Load({pairs[0]})"
@@ -136,7 +136,7 @@ internal abstract class VectorBackend
             + $"{Concatenate(pairs[..(pairs.Length / 2)])}, {Concatenate(pairs[(pairs.Length / 2)..])})";
 }
 
-/// <summary>AVX-512F on whole registers, or its 256-bit forms (VL): both rotate and have ternary logic.</summary>
+/// <summary>AVX-512F on 512-bit registers, or its 256-bit forms (VL). Both have rotations and ternary logic.</summary>
 internal sealed class Avx512Backend(int lanes) : VectorBackend
 {
     private readonly string _ternaryIsa = lanes == 8 ? "Avx512F" : "Avx512F.VL";
@@ -173,7 +173,7 @@ internal sealed class Avx512Backend(int lanes) : VectorBackend
     protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
-/// <summary>AVX2: rotations are two shifts and an or, except by 8, which is a byte shuffle.</summary>
+/// <summary>AVX2: a rotation is two shifts and an XOR, except by 8 bits, which is a byte shuffle.</summary>
 /// <param name="lanes">4 or 2.</param>
 internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
 {
@@ -229,7 +229,7 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
     protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
-/// <summary>NEON: a rotation is a shift, and another that is inserted into its result.</summary>
+/// <summary>NEON: a rotation is a left shift followed by a shift-right-and-insert.</summary>
 internal sealed class AdvSimdBackend : VectorBackend
 {
     public override int Lanes => 2;
@@ -267,7 +267,7 @@ internal sealed class AdvSimdBackend : VectorBackend
     protected override string Interleave(string half, string x, string y) => $"AdvSimd.Arm64.Zip{half}({x}, {y})";
 }
 
-/// <summary>Ordinary numbers, for a single chain on processors without a special kernel for it.</summary>
+/// <summary>Scalar code, for a chain in general-purpose registers: alone, or interleaved with vector sets.</summary>
 internal sealed class ScalarBackend : VectorBackend
 {
     public override int Lanes => 1;

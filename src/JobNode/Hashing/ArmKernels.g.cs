@@ -8,7 +8,7 @@ using System.Runtime.Intrinsics.X86;
 
 namespace JobNode.Hashing;
 
-/// <summary>Hash chains on 64-bit Arm; the one for one chain needs no special instructions.</summary>
+/// <summary>Hash chains on 64-bit Arm; the single-chain kernel needs no special instructions.</summary>
 internal static unsafe class ArmKernels
 {
     /// <summary>1 chains: 1 x 1.</summary>

@@ -507,7 +507,7 @@ internal static unsafe class Avx2Kernels
         Avx.StoreAligned(state + 28, Avx.LoadAlignedVector256(scratch + 28));
     }
 
-    /// <summary>5 chains: 1 x 4 and 1 x 1, in short code.</summary>
+    /// <summary>5 chains: 1 x 4 and 1 x 1, compact variant.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static void Advance5Short(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
@@ -2055,7 +2055,7 @@ internal static unsafe class Avx2Kernels
         state[39] = scratch[39];
     }
 
-    /// <summary>The instructions of 4 chains, without dependencies.</summary>
+    /// <summary>The instructions of 4 chains, without data dependencies.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static void Limit(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {

@@ -3159,7 +3159,7 @@ internal static unsafe class Avx512Kernels
         state[135] = scratch[135];
     }
 
-    /// <summary>The instructions of 8 chains, without dependencies.</summary>
+    /// <summary>The instructions of 8 chains, without data dependencies.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public static void Limit(ulong* state, ulong* scratch, ulong* constants, ulong steps)
     {
