@@ -4,11 +4,11 @@ using Microsoft.Playwright;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>One headless Chromium for all tests of a class; every page has storage of its own.</summary>
-[SuppressMessage("Design", "CA1001", Justification = "xunit ends the browser through IAsyncLifetime.DisposeAsync.")]
+/// <summary>One headless Chromium per test class. Each page gets its own browser context, and thus its own storage.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the browser through IAsyncLifetime.DisposeAsync.")]
 public sealed class Browser : IAsyncLifetime
 {
-    /// <summary>Only a test that fails waits this long, not one on a busy machine.</summary>
+    /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
     private const int TimeoutMs = 120_000;
 
     private IPlaywright? _playwright;
@@ -65,10 +65,10 @@ public sealed class Browser : IAsyncLifetime
     }
 }
 
-/// <summary>A folder with files to send, which is deleted after the test.</summary>
-internal sealed class SentFolder : IDisposable
+/// <summary>A temporary directory of files to upload.</summary>
+internal sealed class UploadDirectory : IDisposable
 {
-    public SentFolder(params string[] names)
+    public UploadDirectory(params string[] names)
     {
         foreach (string name in names)
         {
@@ -85,26 +85,26 @@ internal sealed class SentFolder : IDisposable
     public void Dispose() => Directory.Delete(Root, recursive: true);
 }
 
-/// <summary>A page, with all that it complained of and asked of others than its node.</summary>
+/// <summary>A page under test. Records script errors, console errors, and requests to any origin but its node.</summary>
 internal sealed class OpenPage : IAsyncDisposable
 {
-    private readonly ConcurrentQueue<string> _faults = new();
+    private readonly ConcurrentQueue<string> _errors = new();
 
     public OpenPage(IPage page, string url)
     {
         Page = page;
-        page.PageError += (_, error) => _faults.Enqueue(error);
-        page.Request += (_, request) => Note(request.Url, !request.Url.StartsWith(url, StringComparison.Ordinal));
+        page.PageError += (_, error) => _errors.Enqueue(error);
+        page.Request += (_, request) => Record(request.Url, !request.Url.StartsWith(url, StringComparison.Ordinal));
 
-        // A node that is away or refuses leaves lines of the browser itself: they are no fault of the page.
-        page.Console += (_, message) => Note(
+        // The browser itself logs failed and rejected requests; those are not errors of the page.
+        page.Console += (_, message) => Record(
             message.Text, message.Type is "error" && !message.Text.Contains("Failed to load resource"));
 
-        void Note(string text, bool isFault)
+        void Record(string text, bool isError)
         {
-            if (isFault)
+            if (isError)
             {
-                _faults.Enqueue(text);
+                _errors.Enqueue(text);
             }
         }
     }
@@ -115,10 +115,10 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public ILocator Button(string name) => Page.GetByRole(AriaRole.Button, new() { Name = name, Exact = true });
 
-    /// <summary>The names in the list of jobs or batches.</summary>
+    /// <summary>The name column of the job or batch table.</summary>
     public ILocator Names => Page.GetByRole(AriaRole.Rowheader);
 
-    /// <summary>A batch or a single job in my work.</summary>
+    /// <summary>A batch or unbatched job under "My work".</summary>
     public ILocator Work(string text) => Page.GetByRole(AriaRole.List, new() { Name = "Batches and jobs" })
         .GetByRole(AriaRole.Listitem).Filter(new() { HasText = text });
 
@@ -128,14 +128,14 @@ internal sealed class OpenPage : IAsyncDisposable
 
     public ILocator Row(string text) => Page.GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
-    /// <summary>Presses a button that saves a file, and returns its content.</summary>
+    /// <summary>Clicks a download button and returns the file's content.</summary>
     public async Task<string> DownloadAsync(string button)
     {
         IDownload saved = await Page.RunAndWaitForDownloadAsync(() => Button(button).ClickAsync());
         return await File.ReadAllTextAsync(await saved.PathAsync());
     }
 
-    /// <summary>Drops files or folders on the page, as a file manager does.</summary>
+    /// <summary>Simulates dragging files or directories onto the page from a file manager.</summary>
     public async Task DropAsync(params string[] paths)
     {
         ICDPSession session = await Page.Context.NewCDPSessionAsync(Page);
@@ -169,7 +169,7 @@ internal sealed class OpenPage : IAsyncDisposable
         Assert.Fail($"the Tab key does not reach \"{name}\"");
     }
 
-    public void AssertNoFaults() => Assert.Empty(_faults);
+    public void AssertNoErrors() => Assert.Empty(_errors);
 
     public async ValueTask DisposeAsync() => await Page.Context.CloseAsync();
 }

@@ -7,7 +7,7 @@ namespace JobNode.Tests.Api;
 public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
 {
     [Fact]
-    public async Task The_page_shows_last_night_and_marks_an_event_that_is_clicked()
+    public async Task The_page_shows_past_events_and_highlights_the_one_clicked()
     {
         DateTime loss = DateTime.UtcNow.AddHours(-5);
         await using FakeCluster node = await FakeCluster.StartAsync();
@@ -26,13 +26,13 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
         await events.Last.GetByRole(AriaRole.Button).ClickAsync();
 
         await Expect(open.Page.Locator("#chart text.bad")).ToContainTextAsync("10.0.0.2:5000 does not answer");
-        await Expect(open.Page.Locator("figure")).ToContainTextAsync("4 M/s, 123 jobs to do, 2 nodes");
-        Assert.Empty(await PageAudit.NamelessAsync(open.Page));
-        Assert.Empty(await PageAudit.WeakTextsAsync(open.Page));
+        await Expect(open.Page.Locator("figure")).ToContainTextAsync("4 M/s, 123 jobs remaining, 2 nodes");
+        Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
+        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
 
         await open.Button("Show 15 min").ClickAsync();
         await Expect(open.Page.Locator("figure")).ToContainTextAsync("min ago");
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     private static string Iso(DateTime time) => time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'");

@@ -5,11 +5,11 @@ using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Lists that are sorted and changed as a whole, and the page of a job.</summary>
+/// <summary>Sorting, bulk actions, and the job detail view.</summary>
 public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
 {
     [Fact]
-    public async Task All_jobs_begin_with_the_one_sent_last_whatever_its_state()
+    public async Task The_list_of_all_jobs_is_newest_first_regardless_of_state()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         (string, string, int)[] jobs =
@@ -24,18 +24,18 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Names).ToHaveTextAsync(["last", "third", "second", "first"]);
         await open.Page.GetByLabel("Order").SelectOptionAsync("Oldest first");
         await Expect(open.Names).ToHaveTextAsync(["first", "second", "third", "last"]);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Of_more_jobs_than_the_page_can_sort_the_last_comes_first_and_only_true_orders_are_offered()
+    public async Task A_list_too_long_to_sort_in_the_browser_offers_only_server_side_orders()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 1, 0, null);
         node.AddJobs("completed", 1001);
         node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 1001 } };
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=name");
-        await Expect(open.Page.GetByText("These are too many jobs to sort.")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("Too many jobs to sort.")).ToBeVisibleAsync();
         await open.Button("All").ClickAsync();
         await Expect(open.Names.First).ToHaveTextAsync("job 1001");
         string[] offered = await open.Page.GetByLabel("Order").EvaluateAsync<string[]>(
@@ -43,11 +43,11 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal(["Newest first", "Oldest first"], offered);
         await open.Page.GetByLabel("Order").SelectOptionAsync("Oldest first");
         await Expect(open.Names.First).ToHaveTextAsync(node.Jobs[0].Id);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task All_jobs_that_a_filter_selects_are_changed_at_once()
+    public async Task A_bulk_action_applies_to_all_jobs_matching_the_filter()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 1, 0, null);
@@ -56,7 +56,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Pause all of these").ClickAsync();
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("10,000 jobs would be changed.");
         await open.Button("Pause 10,000 jobs").ClickAsync();
-        await Expect(open.Page.Locator("#deed")).ToHaveTextAsync("10,000 jobs changed.");
+        await Expect(open.Page.Locator("#action-result")).ToHaveTextAsync("10,000 jobs changed.");
         await open.Button("Change the priority of all of these").ClickAsync();
         await Expect(open.Button("Change 10,000 jobs")).ToBeEnabledAsync();
         await open.Page.GetByLabel("Priority, 0 to 9").FillAsync("7");
@@ -64,11 +64,11 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         Assert.Equal(
             ["pause?state=pending&batch=night%2F1", "priority?state=pending&batch=night%2F1&priority=7"], node.Deeds);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task The_page_of_a_job_tells_its_history_and_checks_its_result()
+    public async Task The_job_view_shows_the_history_and_verifies_the_result()
     {
         byte[] digest = "abc"u8.ToArray();
         for (int iteration = 0; iteration < 100_000; iteration++)
@@ -81,19 +81,19 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         node.Jobs[0] = node.Jobs[0] with { Name = "x", Batch = "night/1", Priority = 3 };
         node.History.Add(new PastStep("2026-12-06T10:00:30.000Z", "Started on 10.0.0.2:5000"));
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
-        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "What happened to this job" }))
+        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Job history" }))
             .ToContainTextAsync("Started on 10.0.0.2:5000");
 
-        await open.Button("Check the result").ClickAsync();
+        await open.Button("Verify result").ClickAsync();
         await open.Field("or the text").FillAsync("abc");
-        await open.Button("Check").ClickAsync();
-        await Expect(open.Page.GetByText("The result is right.")).ToBeVisibleAsync();
+        await open.Button("Verify").ClickAsync();
+        await Expect(open.Page.GetByText("The result is correct.")).ToBeVisibleAsync();
         await open.Field("or the text").FillAsync(new string('x', 1000));
-        await open.Button("Check").ClickAsync();
-        await Expect(open.Page.GetByText("These data give another result.")).ToBeVisibleAsync();
+        await open.Button("Verify").ClickAsync();
+        await Expect(open.Page.GetByText("The result does not match.")).ToBeVisibleAsync();
         await open.Button("Close").ClickAsync();
 
-        await open.Button("Show the proof").ClickAsync();
+        await open.Button("Show proof").ClickAsync();
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("proof");
         await open.Button("Close").ClickAsync();
         await open.Button("Send again").ClickAsync();
@@ -102,26 +102,26 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Send").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
         Assert.Equal(("night/1", 100_000ul), (node.Jobs[1].Batch, node.Jobs[1].Iterations));
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_slow_answer_is_not_a_lost_connection()
+    public async Task A_slow_response_is_not_reported_as_a_lost_connection()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        var mayAnswer = new TaskCompletionSource();
-        node.Answering = () => mayAnswer.Task;
+        var mayRespond = new TaskCompletionSource();
+        node.Answering = () => mayRespond.Task;
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await Expect(open.Page.GetByText("This takes long.")).ToBeVisibleAsync();
-        mayAnswer.SetResult();
+        await Expect(open.Page.GetByText("Still waiting.")).ToBeVisibleAsync();
+        mayRespond.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
-        mayAnswer = new();
-        await Expect(open.Heading).ToHaveTextAsync("Slow to answer.");
-        mayAnswer.SetResult();
+        mayRespond = new();
+        await Expect(open.Heading).ToHaveTextAsync("Slow to respond.");
+        mayRespond.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");
         await open.Button("Events").ClickAsync();
-        await Expect(open.Page.GetByText("Nothing has happened")).ToBeVisibleAsync();
-        open.AssertNoFaults();
+        await Expect(open.Page.GetByText("No recent events")).ToBeVisibleAsync();
+        open.AssertNoErrors();
     }
 }

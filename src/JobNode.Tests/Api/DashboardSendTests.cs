@@ -3,13 +3,13 @@ using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Files on their way to the node.</summary>
+/// <summary>Uploads from the dashboard.</summary>
 public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
 {
     [Fact]
-    public async Task A_dropped_folder_arrives_in_one_call_and_one_batch()
+    public async Task A_dropped_folder_arrives_in_one_request_and_one_batch()
     {
-        using var folder = new SentFolder(
+        using var folder = new UploadDirectory(
             [.. Enumerable.Range(1, 120).Select(number => $"photos/{number}.png"), "photos/a/b.png"]);
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
@@ -18,7 +18,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await open.Field("Iterations").FillAsync("7");
         await open.Button("Send").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("Done in 45 s.");
-        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Files on their way" }).GetByRole(AriaRole.Listitem))
+        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Uploads" }).GetByRole(AriaRole.Listitem))
             .ToHaveCountAsync(0);
 
         Assert.Equal(1, node.Enqueues);
@@ -26,13 +26,13 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         Assert.All(node.Jobs, job => Assert.Equal(("photos", 7ul), (job.Batch, job.Iterations)));
         Assert.Contains(node.Jobs, job => job.Name == "photos/a/b.png");
         Assert.Contains("the content of photos/a/b.png", node.Bodies);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_file_that_is_gone_does_not_stop_the_others()
+    public async Task A_deleted_file_does_not_fail_the_rest_of_the_upload()
     {
-        using var folder = new SentFolder("photos/1.png", "photos/2.png", "photos/3.png");
+        using var folder = new UploadDirectory("photos/1.png", "photos/2.png", "photos/3.png");
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await open.DropAsync(folder.PathOf("photos"));
@@ -43,13 +43,13 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Button("Stop sending 3 files")).ToHaveCountAsync(0);
         Assert.Equal(["photos/1.png", "photos/3.png"], node.Jobs.Select(job => job.Name).Order(StringComparer.Ordinal));
         await open.Button("Dismiss: photos/2.png").ClickAsync();
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Leaving_while_a_large_file_is_on_its_way_asks_first()
+    public async Task Leaving_during_an_upload_asks_for_confirmation()
     {
-        using var folder = new SentFolder("film.mp4");
+        using var folder = new UploadDirectory("film.mp4");
         File.WriteAllBytes(folder.PathOf("film.mp4"), new byte[20_000_000]);
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRead = new TaskCompletionSource();
@@ -57,7 +57,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await open.DropAsync(folder.PathOf("film.mp4"));
         await open.Button("Send").ClickAsync();
-        ILocator uploads = open.Page.GetByRole(AriaRole.List, new() { Name = "Files on their way" });
+        ILocator uploads = open.Page.GetByRole(AriaRole.List, new() { Name = "Uploads" });
         await Expect(uploads).ToContainTextAsync("MB of 20 MB · ");
         await Expect(uploads).ToContainTextAsync(" left");
 
@@ -73,6 +73,6 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         mayRead.SetResult();
         await Expect(open.Work("film.mp4")).ToBeVisibleAsync();
         await Expect(uploads.GetByRole(AriaRole.Listitem)).ToHaveCountAsync(0);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 }

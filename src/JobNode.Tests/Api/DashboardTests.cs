@@ -6,15 +6,15 @@ using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>What people see and do on the page, in a real browser.</summary>
+/// <summary>End-to-end tests of the dashboard in a real browser.</summary>
 public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 {
     private const string Digest = "0123456789abcdef";
 
     [Fact]
-    public async Task A_dropped_file_is_seen_to_finish_and_its_result_is_copied_pulled_and_saved()
+    public async Task A_dropped_file_shows_its_progress_and_its_result_is_copied_pulled_and_saved()
     {
-        using var folder = new SentFolder("dropped.bin");
+        using var folder = new UploadDirectory("dropped.bin");
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToHaveTextAsync("All is well. Jobs done in 3 min.");
@@ -31,27 +31,27 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Work("dropped.bin")).ToContainTextAsync("Copied");
         Assert.Equal(Digest, await open.Page.EvaluateAsync<string>("() => navigator.clipboard.readText()"));
 
-        // The download leaves them to others, and what is taken from them cannot be forgotten by accident.
+        // Downloading leaves results in the queue. Pulling removes them, so closing without saving warns first.
         await open.Link("Cluster").ClickAsync();
         await open.Button("6 results").ClickAsync();
         using JsonDocument results = JsonDocument.Parse(await open.DownloadAsync("JSON"));
         Assert.Equal(Digest, results.RootElement[0].GetProperty("result").GetString());
         Assert.Equal("completed", node.Jobs[0].State);
-        await open.Page.GetByText("Take results out of the queue").ClickAsync();
-        await open.Button("Take").ClickAsync();
+        await open.Page.GetByText("Pull results from the queue").ClickAsync();
+        await open.Button("Pull").ClickAsync();
         ILocator dialog = open.Page.GetByRole(AriaRole.Dialog);
         await Expect(dialog).ToContainTextAsync(Digest);
         await open.Button("Close").ClickAsync();
-        await Expect(dialog).ToContainTextAsync("1 result you took is not saved.");
+        await Expect(dialog).ToContainTextAsync("1 result you pulled is not saved.");
         using JsonDocument taken = JsonDocument.Parse(await open.DownloadAsync("Save as JSON"));
         Assert.Equal(Digest, taken.RootElement[0].GetProperty("result").GetString());
         await open.Button("Close").ClickAsync();
         await Expect(dialog).ToHaveCountAsync(0);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_job_has_a_page_of_its_own_whose_address_can_be_sent_to_others()
+    public async Task A_job_has_a_detail_view_with_a_shareable_URL()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
@@ -59,7 +59,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "film.mp4" }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("film.mp4");
-        await open.Button("Copy a link to this page").ClickAsync();
+        await open.Button("Copy link").ClickAsync();
         string link = await open.Page.EvaluateAsync<string>("() => navigator.clipboard.readText()");
         Assert.Equal($"{node.Url}/#job/{node.Jobs[0].Id}", link);
 
@@ -70,20 +70,20 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(facts).ToContainTextAsync("30,000,000 of 60,000,000");
         await Expect(facts).ToContainTextAsync("10.0.0.2:5000");
         await open.Button("Cancel").ClickAsync();
-        await open.Button("Cancel the work").ClickAsync();
+        await open.Button("Cancel job").ClickAsync();
         await Expect(open.Page.Locator("#job-state")).ToHaveTextAsync("cancelled");
 
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "anna" }).ClickAsync();
         await Expect(open.Row("film.mp4")).ToBeVisibleAsync();
         await open.Page.GotoAsync($"{node.Url}/#job/{Guid.Empty}");
-        await Expect(open.Page.GetByText("There is no such job.")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("Job not found.")).ToBeVisibleAsync();
         await open.Page.GotoAsync($"{node.Url}/#mistyped");
         await Expect(open.Page.GetByText("Drop files on this page")).ToBeVisibleAsync();
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Filters_and_the_search_work_together_and_are_part_of_the_address()
+    public async Task Filters_and_search_combine_and_are_kept_in_the_URL()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         (string, string, string?)[] jobs =
@@ -115,11 +115,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Names).ToHaveTextAsync(["a-3", "a-1"]);
         await open.Page.GetByLabel("Order").SelectOptionAsync("By name");
         await Expect(open.Names).ToHaveTextAsync(["a-1", "a-3"]);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_list_of_more_jobs_than_an_answer_may_have_is_shown_saved_and_kept_fresh()
+    public async Task A_list_longer_than_one_page_is_shown_exported_and_refreshed()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJobs("pending", 1100);
@@ -135,7 +135,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Names).ToHaveCountAsync(1099);
         await open.Button("Download").ClickAsync();
         Assert.Equal(1 + 1099, (await open.DownloadAsync("CSV")).Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Length);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Theory]
@@ -189,16 +189,16 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         await open.Button("Batches").ClickAsync();
         await open.Button("Cancel: night/1").ClickAsync();
-        await open.Button("Cancel the work").ClickAsync();
+        await open.Button("Cancel batch").ClickAsync();
         await Expect(open.Row("night/1")).ToContainTextAsync("360 cancelled");
         await Expect(open.Button("Cancel: night/1")).ToHaveCountAsync(0);
         node.Batch = new("night/1", 0, 0, 0, 2, 1);
         await Expect(open.Row("night/1")).ToContainTextAsync("2 cancelled0 of 2");
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Losses_and_returns_are_told_in_words()
+    public async Task Node_failures_and_recoveries_are_reported()
     {
         FakeCluster node = await FakeCluster.StartAsync();
         int port = new Uri(node.Url).Port;
@@ -226,14 +226,14 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Events" }).GetByRole(AriaRole.Listitem))
             .ToContainTextAsync(
             [
-                "The cluster is working again", "This page lost its connection", "The cluster is working again",
-                "10.0.0.2:5000 is back", "The cluster stopped", "10.0.0.2:5000 is not answering",
+                "The cluster has recovered", "This page lost its connection", "The cluster has recovered",
+                "10.0.0.2:5000 is back", "The cluster stopped", "10.0.0.2:5000 is unreachable",
             ]);
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Keys_alone_send_text_and_cancel_its_job()
+    public async Task A_job_can_be_sent_and_cancelled_with_the_keyboard_alone()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
@@ -251,10 +251,10 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.Locator("#job-facts")).ToContainTextAsync("5,000,000");
         await open.TabToAsync("Cancel");
         await open.Page.Keyboard.PressAsync("Enter");
-        await open.TabToAsync("Cancel the work");
+        await open.TabToAsync("Cancel job");
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.Locator("#job-state")).ToHaveTextAsync("cancelled");
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
@@ -269,20 +269,20 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.GetByRole(AriaRole.Alert)).ToContainTextAsync("not in the node's --api-token-file");
 
-        // A late answer to the wrong token does not ask again.
-        var isAsked = new TaskCompletionSource();
-        var lateAnswer = new TaskCompletionSource();
+        // A delayed 401 for the previous token must not reopen the dialog.
+        var requestArrived = new TaskCompletionSource();
+        var lateResponse = new TaskCompletionSource();
         node.Refusing = () =>
         {
-            isAsked.TrySetResult();
-            return lateAnswer.Task;
+            requestArrived.TrySetResult();
+            return lateResponse.Task;
         };
-        await isAsked.Task;
+        await requestArrived.Task;
         await field.FillAsync("the-right-token");
         await open.Page.Keyboard.PressAsync("Enter");
-        lateAnswer.SetResult();
+        lateResponse.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");
-        await open.Button("Forget the token").ClickAsync();
+        await open.Button("Sign out").ClickAsync();
         await Expect(field).ToBeFocusedAsync();
     }
 
@@ -290,7 +290,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     [InlineData(1280, ColorScheme.Light)]
     [InlineData(1280, ColorScheme.Dark)]
     [InlineData(390, ColorScheme.Light)]
-    public async Task Everything_has_a_name_enough_contrast_and_room(int width, ColorScheme scheme)
+    public async Task Every_view_has_accessible_names_enough_contrast_and_no_overflow(int width, ColorScheme scheme)
     {
         FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
@@ -298,39 +298,39 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         node.Jobs[1] = node.Jobs[1] with { Name = $"folder/{new string('x', 200)}" };
         await using OpenPage open = await browser.OpenAsync(node.Url, width, scheme);
         await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
-        await LooksRightAsync();
+        await AuditAsync();
         foreach (string button in (string[])["New job", "6 results", $"Cancel: {node.Jobs[0].Id}"])
         {
             await open.Button(button).ClickAsync();
-            await LooksRightAsync();
+            await AuditAsync();
             await open.Page.Keyboard.PressAsync("Escape");
         }
 
         await open.Page.GetByRole(AriaRole.Link, new() { Name = node.Jobs[1].Name }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync(node.Jobs[1].Name!);
-        await LooksRightAsync();
+        await AuditAsync();
         await open.Page.GoBackAsync();
         await open.Button("Batches").ClickAsync();
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
-        await Expect(open.Button("Cancel the batch")).ToBeVisibleAsync();
-        await LooksRightAsync();
+        await Expect(open.Button("Cancel this batch")).ToBeVisibleAsync();
+        await AuditAsync();
 
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("Needs attention.");
-        await LooksRightAsync();
+        await AuditAsync();
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
         await open.Button("Events").ClickAsync();
-        await LooksRightAsync();
+        await AuditAsync();
         await node.DisposeAsync();
         await Expect(open.Heading).ToHaveTextAsync("Disconnected.");
-        await LooksRightAsync();
-        open.AssertNoFaults();
+        await AuditAsync();
+        open.AssertNoErrors();
 
-        async Task LooksRightAsync()
+        async Task AuditAsync()
         {
-            Assert.Empty(await PageAudit.NamelessAsync(open.Page));
-            Assert.Empty(await PageAudit.WeakTextsAsync(open.Page));
+            Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
+            Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
             Assert.True(
                 await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
                 "the page is wider than its window");
@@ -338,7 +338,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task The_page_needs_one_compressed_answer_to_be_complete()
+    public async Task The_page_loads_in_a_single_compressed_response()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         using var client = new HttpClient { DefaultRequestHeaders = { AcceptEncoding = { new("gzip") } } };
@@ -350,11 +350,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Heading).ToContainTextAsync("All is well");
         Assert.Empty(await open.Page.EvaluateAsync<string[]>(
             "() => performance.getEntriesByType('resource').map(file => file.name).filter(name => name.includes('dashboard'))"));
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_browser_that_has_the_page_already_is_told_so()
+    public async Task A_cached_page_is_revalidated_with_304()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         using var client = new HttpClient();

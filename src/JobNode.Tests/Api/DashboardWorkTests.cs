@@ -3,7 +3,7 @@ using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>What people see who send jobs, and what their token lets them do.</summary>
+/// <summary>The "My work" view, sign-in, and permissions.</summary>
 public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
 {
     private const string Digest = "0123456789abcdef";
@@ -11,7 +11,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
     [Theory]
     [InlineData(1280, ColorScheme.Light)]
     [InlineData(390, ColorScheme.Dark)]
-    public async Task Whoever_sends_jobs_first_sees_their_batches_and_when_each_is_done(int width, ColorScheme scheme)
+    public async Task A_sender_lands_on_their_own_batches_with_ETAs(int width, ColorScheme scheme)
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Caller = ("anna", ["enqueue", "cancel", "pull"]);
@@ -32,11 +32,11 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Work("night/1")).ToContainTextAsync("done in 45 s");
         await Expect(open.Work("mine.txt")).ToBeVisibleAsync();
         await Expect(open.Work("yours.txt")).ToHaveCountAsync(0);
-        Assert.Empty(await PageAudit.NamelessAsync(open.Page));
-        Assert.Empty(await PageAudit.WeakTextsAsync(open.Page));
+        Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
+        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
         Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
 
-        // One button has all results of the batch, and nothing else.
+        // The button exports exactly the batch's results.
         string[] results = (await open.DownloadAsync("Save the results: night/1")).Split("\r\n");
         Assert.Equal(3, results.Length);
         Assert.Contains(Digest, results[1]);
@@ -44,11 +44,11 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.OfBatches["client"] = "bob";
         await Expect(open.Work("night/1")).ToHaveCountAsync(0);
         await Expect(open.Heading).ToHaveTextAsync("All done.");
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_node_of_an_earlier_version_is_shown_without_what_it_cannot_do()
+    public async Task Features_that_an_older_node_lacks_are_hidden()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Caller = null;
@@ -61,11 +61,11 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Button("New job")).ToBeVisibleAsync();
         await open.Button("All").ClickAsync();
         await Expect(open.Row("x")).ToBeVisibleAsync();
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task The_end_of_a_batch_is_told_in_a_notification_if_wanted()
+    public async Task A_completed_batch_raises_a_notification_if_enabled()
     {
         const string Notifications =
             """
@@ -86,11 +86,11 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal(["night/1: Done: 500 results"], await open.Page.EvaluateAsync<string[]>("() => news"));
         await open.Page.ReloadAsync();
         await Expect(open.Page.GetByLabel("Notify me")).ToBeCheckedAsync();
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task What_a_token_may_not_do_is_not_offered()
+    public async Task Actions_that_the_token_does_not_permit_are_hidden()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Caller = ("reader", []);
@@ -106,12 +106,12 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
 
         await open.Button("Download").ClickAsync();
         await Expect(open.Button("CSV")).ToBeVisibleAsync();
-        await Expect(open.Page.GetByText("Take results out of the queue")).ToBeHiddenAsync();
-        open.AssertNoFaults();
+        await Expect(open.Page.GetByText("Pull results from the queue")).ToBeHiddenAsync();
+        open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Signing_in_lasts_for_new_tabs_if_wanted_and_opens_the_status_too()
+    public async Task Staying_signed_in_covers_new_tabs_and_the_status_link()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer the-right-token";
@@ -129,6 +129,6 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         IPage other = await open.Page.Context.NewPageAsync();
         await other.GotoAsync(node.Url);
         await Expect(other.GetByRole(AriaRole.Heading, new() { Level = 1 })).ToContainTextAsync("All is well");
-        open.AssertNoFaults();
+        open.AssertNoErrors();
     }
 }

@@ -1,10 +1,14 @@
-// Computes SHA-512 (FIPS 180-4) of a file, and chains of it, on a thread of its own. Numbers of 64 bits are in two halves,
-// because JavaScript is slow with whole ones.
+// Web worker that computes SHA-512 (FIPS 180-4) of a file, and hash chains. Each 64-bit word is a pair of 32-bit integers,
+// because BigInt is slow.
 
-/** The first 64 bits behind the point of a root of the first prime numbers. @param {number} howMany @param {bigint} degree */
-const constants = (howMany, degree) => {
-  const halves = new Int32Array(2 * howMany);
-  for (let found = 0, number = 2n; found < howMany; number++) {
+/**
+ * The first 64 fractional bits of the square or cube roots of the first primes (FIPS 180-4, 4.2.3 and 5.3.5).
+ * @param {number} count
+ * @param {bigint} degree
+ */
+const constants = (count, degree) => {
+  const halves = new Int32Array(2 * count);
+  for (let found = 0, number = 2n; found < count; number++) {
     let isPrime = true;
     for (let divisor = 2n; divisor * divisor <= number; divisor++) isPrime &&= number % divisor !== 0n;
     if (!isPrime) continue;
@@ -20,9 +24,9 @@ const constants = (howMany, degree) => {
   }
   return halves;
 };
-const start = constants(8, 2n), k = constants(80, 3n), w = new Int32Array(160);
+const iv = constants(8, 2n), k = constants(80, 3n), w = new Int32Array(160);
 
-/** Adds the block in w[0..31] to the state. @param {Int32Array} state */
+/** Compresses the message block in w[0..31] into the state. @param {Int32Array} state */
 const compress = state => {
   for (let i = 32; i < 160; i += 2) {
     const ah = w[i - 30], al = w[i - 29], bh = w[i - 4], bl = w[i - 3];
@@ -56,19 +60,19 @@ const compress = state => {
   }
 };
 
-/** Replaces a digest by its own. @param {Int32Array} digest */
+/** One iteration, in place: digest = SHA-512(digest). @param {Int32Array} digest */
 export const step = digest => {
   w.fill(0, 16, 31);
   w.set(digest);
-  w[16] = -2147483648; // the bit after the data
-  w[31] = 512; // its length
-  digest.set(start);
+  w[16] = -2147483648; // the padding's leading 1 bit
+  w[31] = 512; // message length in bits
+  digest.set(iv);
   compress(digest);
 };
 
 /** @param {Blob} data */
 const hash = async data => {
-  const digest = new Int32Array(start), block = new Uint8Array(128), view = new DataView(block.buffer);
+  const digest = new Int32Array(iv), block = new Uint8Array(128), view = new DataView(block.buffer);
   let filled = 0;
   const finish = () => {
     for (let i = 0; i < 32; i++) w[i] = view.getInt32(4 * i);
@@ -78,11 +82,11 @@ const hash = async data => {
   };
   const reader = data.stream().getReader();
   for (let read = await reader.read(); !read.done; read = await reader.read()) {
-    for (let at = 0; at < read.value.length;) {
-      const some = read.value.subarray(at, at + 128 - filled);
-      block.set(some, filled);
-      filled += some.length;
-      at += some.length;
+    for (let offset = 0; offset < read.value.length;) {
+      const chunk = read.value.subarray(offset, offset + 128 - filled);
+      block.set(chunk, filled);
+      filled += chunk.length;
+      offset += chunk.length;
       if (filled === 128) finish();
     }
   }
@@ -93,7 +97,7 @@ const hash = async data => {
   return digest;
 };
 
-// Either hashes a file, or continues a chain for some steps.
+// A task either hashes a file or advances a chain by `steps` iterations.
 addEventListener("message", async ({ data: { file, digest, steps } }) => {
   if (file) {
     try {
@@ -104,10 +108,10 @@ addEventListener("message", async ({ data: { file, digest, steps } }) => {
     return;
   }
   for (let left = steps; left > 0;) {
-    const some = Math.min(left, 50000);
-    for (let i = 0; i < some; i++) step(digest);
-    left -= some;
-    postMessage({ done: some });
+    const chunk = Math.min(left, 50000);
+    for (let i = 0; i < chunk; i++) step(digest);
+    left -= chunk;
+    postMessage({ done: chunk });
   }
   postMessage({ digest });
 });

@@ -1,24 +1,24 @@
-// Iterations a second over the last minutes, with what happened in them.
-import { at, clock, set, short } from "./basics.js";
+// The throughput chart: iterations per second over the last 15 minutes, annotated with events.
+import { byId, compact, formatTime, setText } from "./common.js";
 
 /**
- * @typedef {{ at: number, rate: number | null }} Sample the rate is null while nobody knows it
+ * @typedef {{ at: number, rate: number | null }} Sample the rate is null while it is unknown
  * @typedef {{ at: number, text: string, tone: string, label: string }} Event
  */
 
-const keptMs = 15 * 60000;
-const storeName = "jobnode-history";
-const stored = JSON.parse(sessionStorage.getItem(storeName) ?? "{}");
+const windowMs = 15 * 60000;
+const storageKey = "jobnode-history";
+const stored = JSON.parse(sessionStorage.getItem(storageKey) ?? "{}");
 /** @param {Sample[]} [list] */
-const recent = (list = []) => list.filter(item => item.at > Date.now() - keptMs);
+const recent = (list = []) => list.filter(item => item.at > Date.now() - windowMs);
 
 let samples = recent(stored.samples);
 /** @type {Event[]} */
 export const events = stored.events ?? [];
-addEventListener("pagehide", () => sessionStorage.setItem(storeName, JSON.stringify({ samples, events })));
+addEventListener("pagehide", () => sessionStorage.setItem(storageKey, JSON.stringify({ samples, events })));
 
-/** @param {string} text @param {string} [tone] @param {string} [label] in the chart */
-export const note = (text, tone = "", label = "") => {
+/** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
+export const addEvent = (text, tone = "", label = "") => {
   events.push({ at: Date.now(), text, tone, label });
   if (events.length > 200) events.shift();
 };
@@ -30,14 +30,14 @@ export const sample = rate => {
 };
 
 /** @type {number | null} */
-let pointer = null; // x of the mouse in the chart
-const svg = at("chart", SVGSVGElement), drawing = /** @type {SVGGElement} */ (svg.querySelector("g"));
+let pointer = null; // x coordinate of the pointer over the chart
+const svg = byId("chart", SVGSVGElement), drawing = /** @type {SVGGElement} */ (svg.querySelector("g"));
 svg.onpointermove = (/** @type {PointerEvent} */ event) => { pointer = event.offsetX; draw(); };
 svg.onpointerleave = () => { pointer = null; draw(); };
 new ResizeObserver(() => draw()).observe(svg);
 
-/** Returns a function that adds shapes to a group. @param {SVGGElement} group */
-export const shapesIn = group =>
+/** Returns a function that appends SVG shapes to a group. @param {SVGGElement} group */
+export const shapeAppender = group =>
   /**
    * @template {"line" | "path" | "text"} T
    * @param {T} tag
@@ -50,7 +50,7 @@ export const shapesIn = group =>
     group.append(shape);
     return shape;
   };
-const add = shapesIn(drawing);
+const add = shapeAppender(drawing);
 
 const draw = () => {
   const width = svg.clientWidth, bottom = svg.clientHeight - 1, now = Date.now();
@@ -63,7 +63,7 @@ const draw = () => {
   drawing.replaceChildren();
   add("line", { x1: 0, x2: width, y1: bottom, y2: bottom });
 
-  // A gap in the samples is a gap in the line.
+  // Break the line at unknown rates and where samples are more than 10 s apart.
   const runs = [/** @type {Sample[]} */ ([])];
   samples.forEach((each, index) => {
     if (each.rate === null || each.at - samples[Math.max(0, index - 1)].at > 10000) runs.push([]);
@@ -75,21 +75,21 @@ const draw = () => {
     add("path", { class: "rate", d: `M${line}` });
   }
 
-  // Labels stand above their lines. Where there is no room for all, the newest have them.
-  let room = width;
+  // Labels sit above their markers. Where they would overlap, the newest wins.
+  let freeUntil = width;
   for (const event of events.filter(each => each.label && now - each.at < span).reverse()) {
     const left = x(event.at);
     add("line", { class: event.tone, x1: left, x2: left, y1: 14, y2: bottom });
     const label = add("text", { class: event.tone, y: 10 }, event.label), length = label.getComputedTextLength();
-    const start = Math.min(left, room - length);
+    const start = Math.min(left, freeUntil - length);
     label.setAttribute("x", String(start));
     if (start < left - length || start < 0) label.remove();
-    else room = start - 8;
+    else freeUntil = start - 8;
   }
 
-  set(at("chart-start"), `${Math.round(span / 60000)} min ago`);
+  setText(byId("chart-start"), `${Math.round(span / 60000)} min ago`);
   if (pointer === null) {
-    set(at("chart-words"), peak > 0 ? `peak ${short(peak)}/s` : "");
+    setText(byId("chart-caption"), peak > 0 ? `peak ${compact(peak)}/s` : "");
     return;
   }
   const pointedAt = pointer;
@@ -97,5 +97,6 @@ const draw = () => {
   const distance = each => Math.abs(x(each.at) - pointedAt);
   const pointed = samples.reduce((best, each) => distance(each) < distance(best) ? each : best);
   add("line", { class: "", x1: x(pointed.at), x2: x(pointed.at), y1: 14, y2: bottom });
-  set(at("chart-words"), `${clock(pointed.at)}: ${pointed.rate === null ? "unknown" : `${short(pointed.rate)}/s`}`);
+  setText(byId("chart-caption"),
+    `${formatTime(pointed.at)}: ${pointed.rate === null ? "unknown" : `${compact(pointed.rate)}/s`}`);
 };

@@ -1,5 +1,5 @@
-// A card for each node. Where there are many, each has a line, and only the first lines are shown.
-import { at, count, live, make, set, short, sync } from "./basics.js";
+// The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens.
+import { bind, byId, compact, el, plural, reconcile, setText } from "./common.js";
 
 /**
  * @typedef {object} Node
@@ -18,10 +18,10 @@ import { at, count, live, make, set, short, sync } from "./basics.js";
  * @property {string[]} warnings
  */
 
-const cardsMax = 6;
+const maxCards = 6;
 const isNarrow = matchMedia("(max-width: 58rem)");
 let showsAll = false;
-at("all-nodes").onclick = () => {
+byId("all-nodes").onclick = () => {
   showsAll = !showsAll;
   draw();
 };
@@ -30,7 +30,7 @@ at("all-nodes").onclick = () => {
 export const nameOf = node => node.apiAddress ?? node.address;
 
 /** @param {Node} node */
-export const fate = node => node.draining ? "stopped" : "lost";
+export const downLabel = node => node.draining ? "stopped" : "lost";
 
 /** @param {Node} node */
 const toneOf = node => node.quarantine || !node.alive ? "bad"
@@ -38,56 +38,56 @@ const toneOf = node => node.quarantine || !node.alive ? "bad"
 
 /** @type {Node[]} */
 let nodes = [];
-let own = "", isUnknown = false;
+let localAddress = "", isUnknown = false;
 
 /**
  * @param {Node[]} all
  * @param {string} ownAddress of the node that served this page
- * @param {boolean} isDown nobody tells what the nodes do while the cluster is down
+ * @param {boolean} isDown node activity is unknown while the cluster is down
  */
 export const showNodes = (all, ownAddress, isDown) => {
-  [nodes, own, isUnknown] = [all, ownAddress, isDown];
+  [nodes, localAddress, isUnknown] = [all, ownAddress, isDown];
   draw();
 };
 
 const draw = () => {
-  const areLines = nodes.length > cardsMax || isNarrow.matches, room = isNarrow.matches ? 4 : 12;
-  // Where some are hidden, those with problems come first.
-  const hidesSome = nodes.length > room, rank = { bad: 0, wait: 1, good: 2 };
-  const sorted = hidesSome ? [...nodes].sort((one, other) => rank[toneOf(one)] - rank[toneOf(other)]) : nodes;
-  at("nodes").classList.toggle("lines", areLines);
-  at("all-nodes").hidden = !hidesSome;
-  at("all-nodes").ariaExpanded = String(showsAll);
-  set(at("all-nodes"), showsAll ? "Show fewer nodes" : `Show all ${nodes.length} nodes`);
-  sync(at("nodes"), showsAll ? sorted : sorted.slice(0, room), node => node.address, makeNode);
+  const isCompact = nodes.length > maxCards || isNarrow.matches, maxShown = isNarrow.matches ? 4 : 12;
+  // If the list is truncated, unhealthy nodes come first.
+  const isTruncated = nodes.length > maxShown, rank = { bad: 0, wait: 1, good: 2 };
+  const sorted = isTruncated ? [...nodes].sort((one, other) => rank[toneOf(one)] - rank[toneOf(other)]) : nodes;
+  byId("nodes").classList.toggle("lines", isCompact);
+  byId("all-nodes").hidden = !isTruncated;
+  byId("all-nodes").ariaExpanded = String(showsAll);
+  setText(byId("all-nodes"), showsAll ? "Show fewer nodes" : `Show all ${nodes.length} nodes`);
+  reconcile(byId("nodes"), showsAll ? sorted : sorted.slice(0, maxShown), node => node.address, makeNode);
 };
 
 const makeNode = () => {
-  const name = make("a"), tag = make("span", { className: "tag" }), rate = make("b");
-  const lanes = make("div", { className: "lanes", ariaHidden: "true" }), words = make("p", { className: "soft" });
-  return live(make("li", {}, make("div", {}, make("i", { className: "dot" }), name, tag, rate), lanes, words), (
+  const name = el("a"), tag = el("span", { className: "tag" }), rate = el("b");
+  const lanes = el("div", { className: "lanes", ariaHidden: "true" }), detail = el("p", { className: "soft" });
+  return bind(el("li", {}, el("div", {}, el("i", { className: "dot" }), name, tag, rate), lanes, detail), (
     /** @type {Node} */ node) => {
     const isKnown = node.alive && !isUnknown;
-    const state = node.quarantine ? "in quarantine" : !node.alive ? fate(node) : node.failure ? "failing"
-      : node.draining ? "leaving" : isKnown ? "" : "waiting for the others";
+    const state = node.quarantine ? "quarantined" : !node.alive ? downLabel(node) : node.failure ? "failing"
+      : node.draining ? "leaving" : isKnown ? "" : "waiting for quorum";
     const item = /** @type {HTMLElement} */ (lanes.parentElement);
     item.className = toneOf(node);
-    set(name, nameOf(node));
-    if (node.apiAddress && node.address !== own) name.href = `${location.protocol}//${node.apiAddress}/`;
-    // Among many, the leader is the exception.
-    set(tag, node.role === "voter" || (node.role === "worker" && nodes.length > cardsMax) ? "" : node.role);
-    set(rate, isKnown ? `${short(node.iterationsPerSecondNow)}/s` : state);
-    // A bar stands for several lanes where there are many.
-    const bars = Math.min(node.lanes, nodes.length > cardsMax || isNarrow.matches ? 8 : 32);
+    setText(name, nameOf(node));
+    if (node.apiAddress && node.address !== localAddress) name.href = `${location.protocol}//${node.apiAddress}/`;
+    // In a large cluster, only the leader is tagged.
+    setText(tag, node.role === "voter" || (node.role === "worker" && nodes.length > maxCards) ? "" : node.role);
+    setText(rate, isKnown ? `${compact(node.iterationsPerSecondNow)}/s` : state);
+    // With more lanes than bars, each bar represents several.
+    const bars = Math.min(node.lanes, nodes.length > maxCards || isNarrow.matches ? 8 : 32);
     const busy = isKnown ? bars * node.lanesBusy / node.lanes : 0;
-    sync(lanes, [...Array(bars).keys()], String, () => make("i"));
+    reconcile(lanes, [...Array(bars).keys()], String, () => el("i"));
     [...lanes.children].forEach((bar, index) => bar.classList.toggle("busy", index < busy));
-    set(words, [
+    setText(detail, [
       isKnown && state,
-      isKnown && (node.lanes > 0 ? `${node.lanesBusy} of ${count(node.lanes, "lane")} busy` : "does not compute"),
-      isKnown && node.entriesBehind && `${count(node.entriesBehind, "log entry", "log entries")} behind`,
+      isKnown && (node.lanes > 0 ? `${node.lanesBusy} of ${plural(node.lanes, "lane")} busy` : "does not compute"),
+      isKnown && node.entriesBehind && `${plural(node.entriesBehind, "log entry", "log entries")} behind`,
       node.zone,
     ].filter(Boolean).join(" · "));
-    item.title = words.textContent ?? "";
+    item.title = detail.textContent ?? "";
   });
 };

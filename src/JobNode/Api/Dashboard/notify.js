@@ -1,52 +1,53 @@
-// Tells, if wanted, when a batch or the last single job is done. Works while the page is open in any tab.
-import { at, count, set } from "./basics.js";
+// Opt-in desktop notifications when a batch, or the last unbatched job, completes. The page must be open in some tab.
+import { byId, plural, setText } from "./common.js";
 
-const wishName = "jobnode-notify";
-const wish = at("notify", HTMLInputElement);
+const enabledKey = "jobnode-notify";
+const checkbox = byId("notify", HTMLInputElement);
 
-// Browsers allow it over HTTPS and on localhost only.
-const isPossible = isSecureContext && "Notification" in window;
-at("notify-wish").hidden = !isPossible;
+// The Notifications API requires a secure context (HTTPS or localhost).
+const isSupported = isSecureContext && "Notification" in window;
+byId("notify-option").hidden = !isSupported;
 
-export const watches = () => isPossible && Notification.permission === "granted" && localStorage.getItem(wishName) !== null;
+export const isNotifying = () =>
+  isSupported && Notification.permission === "granted" && localStorage.getItem(enabledKey) !== null;
 
-/** What was unfinished when it was last seen. @type {Set<string>} */
+/** Keys of the items that were unfinished at the previous poll. @type {Set<string>} */
 let open = new Set();
 
 /** @param {{ key: string, name: string, isOpen: boolean, results: number, job?: unknown }[]} work */
 export const notify = work => {
-  const before = open, singles = work.filter(each => each.job);
+  const before = open, unbatched = work.filter(each => each.job);
   open = new Set(work.filter(each => each.isOpen).map(each => each.key));
-  if (!watches()) return;
+  if (!isNotifying()) return;
   const done = work.filter(each => before.has(each.key) && !each.isOpen && each.results > 0);
   const batches = done.filter(each => !each.job), jobs = done.filter(each => each.job);
-  for (const { name, results } of batches) tell(name, `Done: ${count(results, "result")}`);
-  if (jobs.length > 0 && !singles.some(each => each.isOpen)) {
-    tell(jobs.length === 1 ? jobs[0].name : count(jobs.length, "job"), "Done");
+  for (const { name, results } of batches) showNotification(name, `Done: ${plural(results, "result")}`);
+  if (jobs.length > 0 && !unbatched.some(each => each.isOpen)) {
+    showNotification(jobs.length === 1 ? jobs[0].name : plural(jobs.length, "job"), "Done");
   }
 };
 
 /** @param {string} title @param {string} body */
-const tell = (title, body) => {
+const showNotification = (title, body) => {
   try {
-    const news = new Notification(title, { body, tag: `jobnode ${title}` }); // several tabs show it once
-    news.onclick = () => {
+    const notification = new Notification(title, { body, tag: `jobnode ${title}` }); // the tag deduplicates across tabs
+    notification.onclick = () => {
       focus();
-      news.close();
+      notification.close();
     };
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error; // phones want more than a page for this
+    if (!(error instanceof TypeError)) throw error; // mobile browsers require a service worker
   }
 };
 
-wish.checked = watches();
-wish.onchange = async () => {
-  localStorage.removeItem(wishName);
-  if (!wish.checked) return;
+checkbox.checked = isNotifying();
+checkbox.onchange = async () => {
+  localStorage.removeItem(enabledKey);
+  if (!checkbox.checked) return;
   if (await Notification.requestPermission() === "granted") {
-    localStorage.setItem(wishName, "1");
+    localStorage.setItem(enabledKey, "1");
     return;
   }
-  wish.checked = false;
-  set(at("notify-words"), "This browser does not allow it: change that in the settings of this site.");
+  checkbox.checked = false;
+  setText(byId("notify-message"), "Notifications are blocked. Allow them in the browser's site settings.");
 };

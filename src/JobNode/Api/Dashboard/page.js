@@ -1,14 +1,14 @@
-// The cluster as it is now: a verdict in words, four numbers, and the nodes. What changes from one answer of GET /status to the
-// next becomes an event.
-import { at, clock, lasts, make, say, set, short, sync } from "./basics.js";
-import { call, readCaller, Refused } from "./calls.js";
-import { note, sample } from "./chart.js";
-import { keepJobsFresh, showCounts } from "./jobs.js";
-import { fate, nameOf, showNodes } from "./nodes.js";
-import "./places.js";
-import { route, startWith } from "./route.js";
+// Entry point and cluster overview: health summary, four figures, and the nodes. Polls GET /status and derives events from the
+// differences between consecutive responses.
+import { announce, byId, compact, duration, el, formatTime, reconcile, setText } from "./common.js";
+import { ApiError, readCaller, request } from "./api.js";
+import { addEvent, sample } from "./chart.js";
+import { pollJobs, showCounts } from "./jobs.js";
+import { downLabel, nameOf, showNodes } from "./nodes.js";
+import "./sections.js";
+import { route, setDefaultView } from "./route.js";
 import { isSender } from "./send.js";
-import "./text.js";
+import "./viewer.js";
 import "./work.js";
 
 /**
@@ -23,133 +23,134 @@ import "./work.js";
  * @property {Verdict} verdict
  */
 
-const patienceMs = 3000; // hiccups are shorter, and no news
-const tickMs = 1000;
+const graceMs = 3000; // shorter delays are not reported
+const pollIntervalMs = 1000;
 const headlineMs = 5000;
 const tones = { well: "good", concern: "wait", down: "bad" };
 
 /** @type {Status} */
 let status;
-/** The status that events were last found in. @type {Status | undefined} */
-let compared;
-let heardAt = 0; // when this page's node last answered
-let tookMs = 0; // how long that answer took
-let isLost = false; // whether the last call failed. Otherwise, its answer may only take long.
-let isWorking = true;
+/** The baseline for the next diff. @type {Status | undefined} */
+let baseline;
+let respondedAt = 0; // time of the last status response
+let latencyMs = 0; // latency of that response
+let hasFailed = false; // the last request failed, as opposed to merely being slow
+let isAvailable = true;
 let headline = "", headlineAt = 0;
 
-const silenceMs = () => Date.now() - heardAt;
-const isSlow = () => silenceMs() > Math.max(patienceMs, 2 * tookMs);
-const isGone = () => isLost && silenceMs() > patienceMs;
+const staleMs = () => Date.now() - respondedAt;
+const isSlow = () => staleMs() > Math.max(graceMs, 2 * latencyMs);
+const isUnreachable = () => hasFailed && staleMs() > graceMs;
 
-/** The node says how the cluster is. Only whether it answers is for this page to say. @returns {Verdict} */
-const judge = () => isGone() ? {
+/** The node's verdict, unless the node itself is unreachable or slow. @returns {Verdict} */
+const currentVerdict = () => isUnreachable() ? {
   health: "down", headline: "Disconnected", findings: [],
-  detail: `${location.host} is down, or this browser cannot reach it. This is how the cluster was at ${clock(heardAt)}. `
+  detail: `${location.host} is down, or this browser cannot reach it. Showing the state as of ${formatTime(respondedAt)}. `
     + "Try another node below.",
 } : isSlow() ? {
-  health: "concern", headline: "Slow to answer", findings: [],
-  detail: `The last answer came ${lasts(silenceMs() / 1000)} ago. This is how the cluster was then.`,
+  health: "concern", headline: "Slow to respond", findings: [],
+  detail: `The last response arrived ${duration(staleMs() / 1000)} ago. The data below may be stale.`,
 } : status.verdict;
 
-/** Short jobs come and go: what is left to do changes every five seconds at most. @param {string} latest */
-const calm = latest => {
+/** Throttles the ETA to one change in five seconds; short jobs would make it flicker. @param {string} latest */
+const throttle = latest => {
   const isSame = latest.split(". ")[0] === headline.split(". ")[0];
   if (!isSame || Date.now() - headlineAt > headlineMs) [headline, headlineAt] = [latest, Date.now()];
   return headline;
 };
 
 const show = () => {
-  const { health, headline: latest, detail, findings } = judge(), rate = isWorking ? status.iterationsPerSecondNow : null;
-  at("verdict").className = at("health").className = tones[health];
-  set(at("verdict"), `${calm(latest)}.`.replace(". ", ".\n"));
-  // Elsewhere, the link to the cluster says if something is wrong there.
+  const { health, headline: latest, detail, findings } = currentVerdict();
+  const rate = isAvailable ? status.iterationsPerSecondNow : null;
+  byId("verdict").className = byId("health").className = tones[health];
+  setText(byId("verdict"), `${throttle(latest)}.`.replace(". ", ".\n"));
+  // Outside the overview, the link to it doubles as a health indicator.
   const isElsewhere = ["job", "work"].includes(route().view);
-  set(at("health"), isElsewhere && health !== "well" ? latest.split(". ")[0] : "Cluster");
-  set(at("reason"), detail);
+  setText(byId("health"), isElsewhere && health !== "well" ? latest.split(". ")[0] : "Cluster");
+  setText(byId("reason"), detail);
   if (!isElsewhere) {
     document.title = `${health === "well" ? "" : `${latest.split(". ")[0]} · `}jobnode ${status.node.apiAddress}`;
   }
-  for (const part of ["figures", "jobs"]) at(part).classList.toggle("stale", !isWorking || status.queue.lastKnown);
-  at("nodes").classList.toggle("stale", isGone());
-  set(at("node"), status.node.apiAddress);
-  set(at("rate"), rate === null ? "–" : `${short(rate)}/s`);
+  for (const part of ["figures", "jobs"]) byId(part).classList.toggle("stale", !isAvailable || status.queue.lastKnown);
+  byId("nodes").classList.toggle("stale", isUnreachable());
+  setText(byId("node"), status.node.apiAddress);
+  setText(byId("rate"), rate === null ? "–" : `${compact(rate)}/s`);
   const { running, pending, completed, lastKnown } = status.queue;
-  set(at("running"), lastKnown ? "–" : short(running));
-  set(at("waiting"), pending < 0 ? "–" : short(lastKnown ? pending + running : pending));
-  set(at("ready"), completed < 0 ? "–" : short(completed));
+  setText(byId("running"), lastKnown ? "–" : compact(running));
+  setText(byId("waiting"), pending < 0 ? "–" : compact(lastKnown ? pending + running : pending));
+  setText(byId("ready"), completed < 0 ? "–" : compact(completed));
   sample(rate);
   showCounts(status.queue);
-  sync(at("findings"), findings, text => text, text => make("li", {}, text));
-  at("findings").className = tones[health];
+  reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
+  byId("findings").className = tones[health];
   showNodes(status.nodes, status.node.address, status.verdict.health === "down");
 };
 
-/** @param {string} text @param {string} [tone] @param {string} [label] in the chart */
-const tell = (text, tone, label) => {
-  note(text, tone, label);
-  say(text);
+/** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
+const report = (text, tone, label) => {
+  addEvent(text, tone, label);
+  announce(text);
 };
 
-const noteChanges = () => {
-  // During an election nobody knows how the others are.
+const diffNodes = () => {
+  // Node liveness is unknown during an election.
   if (status.leader === null && status.verdict.health !== "down") return;
-  const before = compared ?? status, old = new Map(before.nodes.map(node => [node.address, node]));
-  compared = status;
+  const before = baseline ?? status, old = new Map(before.nodes.map(node => [node.address, node]));
+  baseline = status;
   if (before.leader !== status.leader && status.nodes.some(node => node.apiAddress === status.leader)) {
-    tell(`${status.leader} is the leader now`);
+    report(`${status.leader} is now the leader`);
   }
   for (const node of status.nodes) {
     const name = nameOf(node), was = old.get(node.address);
-    if (!was) tell(`${name} joined`);
+    if (!was) report(`${name} joined`);
     if (was?.alive && !node.alive) {
-      tell(`${name} ${node.draining ? "has stopped" : "is not answering"}`, "bad", `${name} ${fate(node)}`);
+      report(`${name} ${node.draining ? "has stopped" : "is unreachable"}`, "bad", `${name} ${downLabel(node)}`);
     }
-    if (was?.alive === false && node.alive) tell(`${name} is back`, "good", `${name} back`);
-    if (node.failure && !was?.failure) tell(`${name} had to start over: ${node.failure}`, "bad", `${name} failing`);
-    if (node.draining && !was?.draining) tell(`${name} is handing over its work and leaving`);
-    if (node.quarantine && !was?.quarantine) tell(`${name} gets no work: ${node.quarantine}`, "bad", `${name} faulty`);
+    if (was?.alive === false && node.alive) report(`${name} is back`, "good", `${name} back`);
+    if (node.failure && !was?.failure) report(`${name} restarted after a failure: ${node.failure}`, "bad", `${name} failing`);
+    if (node.draining && !was?.draining) report(`${name} is draining`);
+    if (node.quarantine && !was?.quarantine) report(`${name} is quarantined: ${node.quarantine}`, "bad", `${name} faulty`);
     old.delete(node.address);
   }
-  for (const node of old.values()) tell(`${nameOf(node)} is gone`);
+  for (const node of old.values()) report(`${nameOf(node)} left the cluster`);
 };
 
-const noteWork = () => {
-  const works = !isGone() && status.verdict.health !== "down";
-  if (works === isWorking) return;
-  isWorking = works;
-  if (works) tell("The cluster is working again", "good", "working again");
-  else if (!isGone()) tell("The cluster stopped: most of its voters are gone", "bad", "stopped");
-  else tell("This page lost its connection", "bad", "disconnected");
+const diffAvailability = () => {
+  const available = !isUnreachable() && status.verdict.health !== "down";
+  if (available === isAvailable) return;
+  isAvailable = available;
+  if (available) report("The cluster has recovered", "good", "recovered");
+  else if (!isUnreachable()) report("The cluster stopped: it lost its quorum", "bad", "stopped");
+  else report("This page lost its connection", "bad", "disconnected");
 };
 
 const update = () => {
   if (status) {
-    noteWork();
+    diffAvailability();
     show();
-  } else if (silenceMs() > patienceMs && !at("reason").textContent) {
-    set(at("reason"), "This takes long. The line is slow, or the node is busy.");
+  } else if (staleMs() > graceMs && !byId("reason").textContent) {
+    setText(byId("reason"), "Still waiting. The connection is slow, or the node is busy.");
   }
 };
 
 const poll = async () => {
-  const askedAt = Date.now();
+  const sentAt = Date.now();
   try {
     await readCaller();
     const isFirst = !status;
-    status = JSON.parse(await call("GET", "status"));
-    [heardAt, tookMs, isLost] = [Date.now(), Date.now() - askedAt, false];
-    if (isFirst && isSender()) startWith("work");
-    noteChanges();
+    status = JSON.parse(await request("GET", "status"));
+    [respondedAt, latencyMs, hasFailed] = [Date.now(), Date.now() - sentAt, false];
+    if (isFirst && isSender()) setDefaultView("work");
+    diffNodes();
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
-    isLost = true;
-    if (!status) set(at("reason"), error.message);
+    if (!(error instanceof ApiError)) throw error;
+    hasFailed = true;
+    if (!status) setText(byId("reason"), error.message);
   }
   update();
-  setTimeout(poll, tickMs);
+  setTimeout(poll, pollIntervalMs);
 };
-heardAt = Date.now();
+respondedAt = Date.now();
 poll();
-keepJobsFresh();
-setInterval(() => { if (silenceMs() > patienceMs) update(); }, tickMs);
+pollJobs();
+setInterval(() => { if (staleMs() > graceMs) update(); }, pollIntervalMs);

@@ -1,4 +1,4 @@
-// What the page shows is in its address, so that it can be sent to a colleague: #job/ID, or #completed?batch=night%2F1.
+// Routing. The view state lives in the URL fragment, so that links can be shared: #job/ID, or #completed?batch=night%2F1.
 
 /**
  * @typedef {object} Route
@@ -12,41 +12,41 @@
 
 const filters = /** @type {const} */ (["batch", "client", "search", "sort"]);
 
-/** What an address without a view shows. */
-const start = { view: "active" };
+/** The default for a URL without a view. */
+const defaults = { view: "active" };
 
 /** @returns {Route} */
 export const route = () => {
   const [path = "", query] = location.hash.slice(1).split("?"), [view, id = ""] = path.split("/");
   const given = new URLSearchParams(query), [batch, client, search, sort] = filters.map(name => given.get(name) ?? "");
-  return { view: view || start.view, id, batch, client, search, sort };
+  return { view: view || defaults.view, id, batch, client, search, sort };
 };
 
 /** @param {Partial<Route>} to */
-export const addressOf = ({ view = "all", id, ...rest }) => {
+export const hrefOf = ({ view = "all", id, ...rest }) => {
   const query = String(new URLSearchParams(filters.flatMap(name => rest[name] ? [[name, rest[name] ?? ""]] : [])));
   return `#${view}${id ? `/${id}` : ""}${query && `?${query}`}`;
 };
 
 /** @type {(() => void)[]} */
-const readers = [];
-const tellReaders = () => { for (const reader of readers) reader(); };
+const listeners = [];
+const notifyListeners = () => { for (const listener of listeners) listener(); };
 
-/** @param {() => void} reader called whenever the address has changed */
-export const onRoute = reader => { readers.push(reader); };
+/** @param {() => void} listener called on every route change */
+export const onRoute = listener => { listeners.push(listener); };
 
 /**
  * @param {Partial<Route>} changes
- * @param {boolean} [replaces] whether the "back" button skips the present address
+ * @param {boolean} [replace] replace the current history entry instead of adding one
  */
-export const go = (changes, replaces = false) => {
-  history[replaces ? "replaceState" : "pushState"](null, "", addressOf({ ...route(), ...changes }));
-  tellReaders();
+export const navigate = (changes, replace = false) => {
+  history[replace ? "replaceState" : "pushState"](null, "", hrefOf({ ...route(), ...changes }));
+  notifyListeners();
 };
-addEventListener("hashchange", tellReaders);
+addEventListener("hashchange", notifyListeners);
 
 /** @param {string} view */
-export const startWith = view => {
-  start.view = view;
-  tellReaders();
+export const setDefaultView = view => {
+  defaults.view = view;
+  notifyListeners();
 };

@@ -1,37 +1,38 @@
-// The form for new jobs. What is dropped on the page, files or whole folders, goes through it, too.
-import { at, count, say, set } from "./basics.js";
-import { caller, readToken } from "./calls.js";
-import { go } from "./route.js";
+// The form for new jobs, which also handles files and folders dropped on the page.
+import { announce, byId, plural, setText } from "./common.js";
+import { caller, readToken } from "./api.js";
+import { navigate } from "./route.js";
 import { bytes, sizeOf, upload } from "./upload.js";
 
 /**
- * @typedef {import("./basics.js").Job} Job
- * @typedef {import("./upload.js").Piece} Piece
+ * @typedef {import("./common.js").Job} Job
+ * @typedef {import("./upload.js").JobData} JobData
  */
 
-/** Whether jobs were sent from this browser: then the page opens on them. */
-const sendsName = "jobnode-sends";
+/** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
+const hasSentKey = "jobnode-sends";
 
-// An operator's token opens the cluster. Without tokens, everybody may do everything, so this says nothing about them.
+// An admin token opens the cluster view. Without tokens everyone is an admin, so go by whether this browser has sent jobs.
 export const isSender = () => caller.name !== ""
-  && (!caller.may.includes("admin") || (!readToken() && localStorage.getItem(sendsName) !== null));
+  && (!caller.may.includes("admin") || (!readToken() && localStorage.getItem(hasSentKey) !== null));
 
-const dialog = at("send-dialog", HTMLDialogElement), form = at("send", HTMLFormElement);
-const chosen = at("files", HTMLInputElement), written = at("text", HTMLTextAreaElement), batch = at("batch", HTMLInputElement);
-const iterations = at("iterations", HTMLInputElement), priority = at("priority", HTMLInputElement);
+const dialog = byId("send-dialog", HTMLDialogElement), form = byId("send", HTMLFormElement);
+const fileInput = byId("files", HTMLInputElement), textInput = byId("text", HTMLTextAreaElement);
+const batch = byId("batch", HTMLInputElement);
+const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
 
-/** What was dropped, and waits for the iterations. @type {Piece[]} */
+/** Dropped files, held until the form is submitted. @type {JobData[]} */
 let dropped = [];
-let folder = ""; // names its batch
+let folder = ""; // the dropped folder's name is the default batch name
 
-const open = (words = "") => {
-  set(at("send-error"), "");
-  set(at("send-words"), words);
-  at("send-choice").hidden = dropped.length > 0;
+const open = (message = "") => {
+  setText(byId("send-error"), "");
+  setText(byId("send-message"), message);
+  byId("send-choice").hidden = dropped.length > 0;
   if (!dialog.open) dialog.showModal();
   if (dropped.length > 0) iterations.select();
 };
-at("open-send").onclick = () => open();
+byId("open-send").onclick = () => open();
 dialog.onclose = () => {
   dropped = [];
   if (batch.value === folder) batch.value = "";
@@ -47,49 +48,49 @@ export const sendAgain = job => {
 
 form.onsubmit = event => {
   event.preventDefault();
-  const text = written.value, pieces = [...dropped];
+  const text = textInput.value, jobs = [...dropped];
   if (dropped.length === 0) {
-    for (const file of chosen.files ?? []) pieces.push({ name: file.name, body: file });
-    if (text !== "") pieces.push({ name: `“${text.length > 24 ? `${text.slice(0, 24)}…` : text}”`, body: text });
+    for (const file of fileInput.files ?? []) jobs.push({ name: file.name, body: file });
+    if (text !== "") jobs.push({ name: `“${text.length > 24 ? `${text.slice(0, 24)}…` : text}”`, body: text });
   }
-  if (pieces.length === 0) {
-    set(at("send-error"), "Choose a file, or write some text.");
+  if (jobs.length === 0) {
+    setText(byId("send-error"), "Choose a file, or enter some text.");
     return;
   }
   const fields = new URLSearchParams({
     iterations: iterations.value.trim(), priority: priority.value, batch: batch.value.trim(),
   });
-  if (at("proof", HTMLInputElement).checked) fields.set("proof", "true");
-  upload(pieces, fields);
-  localStorage.setItem(sendsName, "1");
-  chosen.value = written.value = "";
+  if (byId("proof", HTMLInputElement).checked) fields.set("proof", "true");
+  upload(jobs, fields);
+  localStorage.setItem(hasSentKey, "1");
+  fileInput.value = textInput.value = "";
   dialog.close();
-  go({ view: caller.name ? "work" : "active", id: "", batch: "", client: "", search: "", sort: "" });
+  navigate({ view: caller.name ? "work" : "active", id: "", batch: "", client: "", search: "", sort: "" });
 };
 for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (document.querySelectorAll("dialog [value=close]"))) {
   button.onclick = () => button.closest("dialog")?.close();
 }
 
-/** All files in a folder, with its name in theirs. @param {FileSystemEntry} entry @returns {Promise<Piece[]>} */
+/** Lists files recursively, named by relative path. @param {FileSystemEntry} entry @returns {Promise<JobData[]>} */
 const readEntry = async entry => {
   if (entry.isFile) {
     /** @type {File} */
-    const body = await new Promise((done, failed) => /** @type {FileSystemFileEntry} */ (entry).file(done, failed));
+    const body = await new Promise((resolve, reject) => /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject));
     return [{ name: entry.fullPath.slice(1), body }];
   }
   const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader(), found = [];
-  while (true) { // it gives a hundred at a time
+  while (true) { // readEntries returns at most 100 entries at a time
     /** @type {FileSystemEntry[]} */
-    const some = await new Promise((done, failed) => reader.readEntries(done, failed));
-    if (some.length === 0) return found;
-    for (const each of some) found.push(...await readEntry(each));
+    const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+    if (entries.length === 0) return found;
+    for (const each of entries) found.push(...await readEntry(each));
   }
 };
 
 /** @param {DragEvent} event */
 const accepts = event => {
   if (!event.dataTransfer?.types.includes("Files")) return false;
-  event.preventDefault(); // otherwise, the browser would leave this page and show the file
+  event.preventDefault(); // the browser would otherwise navigate to the file
   return !document.body.matches("[data-may]:not([data-may~=enqueue])");
 };
 
@@ -108,12 +109,12 @@ addEventListener("drop", async event => {
     dropped.push(...found);
   } catch (error) {
     if (!(error instanceof DOMException)) throw error;
-    open(`This cannot be read: ${error.message}`);
+    open(`Cannot read the dropped files: ${error.message}`);
     return;
   }
   const first = entries.find(entry => entry && "isDirectory" in entry && entry.isDirectory);
   if (first) batch.value = folder = first.name;
-  const words = `${count(dropped.length, "file")}, ${bytes(dropped.reduce((sum, piece) => sum + sizeOf(piece), 0))}`;
-  open(words);
-  say(words);
+  const message = `${plural(dropped.length, "file")}, ${bytes(dropped.reduce((sum, job) => sum + sizeOf(job), 0))}`;
+  open(message);
+  announce(message);
 });

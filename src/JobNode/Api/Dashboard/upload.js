@@ -1,142 +1,142 @@
-// Files on their way. Small ones go many in one call. Each call has a key of its own: trying again never makes a second job.
-import { at, count, lasts, make, newKey, say, set, short } from "./basics.js";
-import { headers, Refused } from "./calls.js";
+// The upload queue. Small files share a request. Each request has its own idempotency key, so retries create no duplicates.
+import { announce, byId, compact, duration, el, newKey, plural, setText } from "./common.js";
+import { ApiError, headers } from "./api.js";
 
 /**
- * @typedef {{ name: string, body: Blob | string }} Piece a file or a text: one job
- * @typedef {object} Parcel what goes in one call
- * @property {Piece[]} pieces
- * @property {URLSearchParams} fields that all its jobs have
+ * @typedef {{ name: string, body: Blob | string }} JobData the data of one job: a file or text
+ * @typedef {object} Upload one request
+ * @property {JobData[]} jobs
+ * @property {URLSearchParams} fields shared by all its jobs
  * @property {string} key
- * @property {XMLHttpRequest} [request]
- * @property {HTMLElement} line
+ * @property {XMLHttpRequest} [xhr]
+ * @property {HTMLElement} row
  * @property {(sent: number, all: number) => void} showProgress
- * @property {(words: string, mayTryAgain: boolean) => void} showWords
+ * @property {(label: string, canRetry: boolean) => void} showStatus
  */
 
-const triesMax = 6;
-const small = { bytes: 1 << 20, bytesTogether: 16 << 20, filesTogether: 500 };
+const maxAttempts = 6;
+const small = { bytes: 1 << 20, requestBytes: 16 << 20, requestFiles: 500 };
 let sending = Promise.resolve();
 
 /** @param {number} number */
-export const bytes = number => number < 9999.5 ? count(number, "byte") : `${short(number)}B`;
+export const bytes = number => number < 9999.5 ? plural(number, "byte") : `${compact(number)}B`;
 
-/** @param {Piece} piece */
+/** @param {JobData} job */
 export const sizeOf = ({ body }) => body instanceof Blob ? body.size : body.length;
 
-// fetch does not tell how much of a body has left; XMLHttpRequest does.
-/** @param {Parcel} parcel @returns {Promise<void>} fails with null if it was stopped */
-const post = parcel => new Promise((done, failed) => {
-  const request = parcel.request = new XMLHttpRequest(), { pieces, fields, key } = parcel, [{ name, body }] = pieces;
-  const isOne = pieces.length === 1, form = new FormData();
-  if (isOne) request.open("PUT", `enqueue?${new URLSearchParams([...fields, ["name", name]])}`);
-  else request.open("POST", `jobs?${fields}`);
-  const own = { "Idempotency-Key": key, ...isOne && { "Content-Type": "application/octet-stream" } };
-  for (const [header, value] of Object.entries(headers(own))) request.setRequestHeader(header, value);
-  if (!isOne) for (const piece of pieces) form.append("file", new Blob([piece.body]), piece.name);
-  request.upload.onprogress = event => parcel.showProgress(event.loaded, event.total);
-  request.onload = () => {
-    // Many jobs are answered by a line each: an id, or what is wrong.
-    const lines = request.responseText.trim().split("\n"), wrong = lines.find(line => !line.startsWith('{"id"'));
-    if (request.status === 200 && wrong === undefined) done();
-    else failed(new Refused(wrong && request.status === 200 ? JSON.parse(wrong).status : request.status, wrong));
+// Uses XMLHttpRequest because fetch does not report upload progress.
+/** @param {Upload} task @returns {Promise<void>} rejects with null if aborted */
+const post = task => new Promise((resolve, reject) => {
+  const xhr = task.xhr = new XMLHttpRequest(), { jobs, fields, key } = task, [{ name, body }] = jobs;
+  const isOne = jobs.length === 1, form = new FormData();
+  if (isOne) xhr.open("PUT", `enqueue?${new URLSearchParams([...fields, ["name", name]])}`);
+  else xhr.open("POST", `jobs?${fields}`);
+  const extra = { "Idempotency-Key": key, ...isOne && { "Content-Type": "application/octet-stream" } };
+  for (const [header, value] of Object.entries(headers(extra))) xhr.setRequestHeader(header, value);
+  if (!isOne) for (const job of jobs) form.append("file", new Blob([job.body]), job.name);
+  xhr.upload.onprogress = event => task.showProgress(event.loaded, event.total);
+  xhr.onload = () => {
+    // A bulk response has one line per job: an ID or a problem.
+    const lines = xhr.responseText.trim().split("\n"), problem = lines.find(row => !row.startsWith('{"id"'));
+    if (xhr.status === 200 && problem === undefined) resolve();
+    else reject(new ApiError(problem && xhr.status === 200 ? JSON.parse(problem).status : xhr.status, problem));
   };
-  request.onerror = () => failed(new Refused(0));
-  request.onabort = () => failed(null);
-  request.send(isOne ? body : form);
+  xhr.onerror = () => reject(new ApiError(0));
+  xhr.onabort = () => reject(null);
+  xhr.send(isOne ? body : form);
 });
 
-/** Files may be gone, or belong to somebody else. One of them would stop all others. @param {Parcel} parcel */
-const dropUnreadable = async parcel => {
-  const checks = await Promise.allSettled(parcel.pieces.map(({ body }) => new Blob([body]).slice(0, 1).arrayBuffer()));
-  const unreadable = parcel.pieces.filter((_, index) => checks[index].status === "rejected");
+/** A single deleted or inaccessible file would fail the whole request. @param {Upload} task */
+const dropUnreadable = async task => {
+  const checks = await Promise.allSettled(task.jobs.map(({ body }) => new Blob([body]).slice(0, 1).arrayBuffer()));
+  const unreadable = task.jobs.filter((_, index) => checks[index].status === "rejected");
   if (unreadable.length === 0) return;
-  parcel.pieces = parcel.pieces.filter(piece => !unreadable.includes(piece));
-  parcel.key = newKey();
+  task.jobs = task.jobs.filter(job => !unreadable.includes(job));
+  task.key = newKey();
   for (const { name } of unreadable) {
-    const line = make("li", {}, make("b", {}, name), make("span", { className: "bad" }, "This file cannot be read."),
-      make("button", { type: "button", onclick: () => line.remove(), ariaLabel: `Dismiss: ${name}` }, "Dismiss"));
-    at("uploads").append(line);
+    const row = el("li", {}, el("b", {}, name), el("span", { className: "bad" }, "This file cannot be read."),
+      el("button", { type: "button", onclick: () => row.remove(), ariaLabel: `Dismiss: ${name}` }, "Dismiss"));
+    byId("uploads").append(row);
   }
 };
 
-/** @param {Parcel} parcel */
-const send = async parcel => {
-  const what = nameOf(parcel.pieces);
-  for (let tries = 1; parcel.pieces.length > 0; tries++) {
-    parcel.showWords("", false);
+/** @param {Upload} task */
+const send = async task => {
+  const what = nameOf(task.jobs);
+  for (let attempt = 1; task.jobs.length > 0; attempt++) {
+    task.showStatus("", false);
     try {
-      await post(parcel);
-      say(`${what}: accepted`);
+      await post(task);
+      announce(`${what}: accepted`);
       break;
     } catch (error) {
-      if (!(error instanceof Refused)) return;
-      if (error.status === 0) await dropUnreadable(parcel);
-      const givesUp = !error.isPassing || tries === triesMax;
-      parcel.showWords(error.message, givesUp);
+      if (!(error instanceof ApiError)) return;
+      if (error.status === 0) await dropUnreadable(task);
+      const givesUp = !error.isTransient || attempt === maxAttempts;
+      task.showStatus(error.message, givesUp);
       if (givesUp) {
-        say(`${what}: not accepted`);
+        announce(`${what}: not accepted`);
         return;
       }
-      await new Promise(done => setTimeout(done, 1000 * tries));
-      if (!parcel.line.isConnected) return;
+      await new Promise(resolve => setTimeout(resolve, 1000 * attempt));
+      if (!task.row.isConnected) return;
     }
   }
-  parcel.line.remove();
+  task.row.remove();
   dispatchEvent(new Event("changed"));
 };
 
-/** @param {Piece[]} pieces */
-const nameOf = pieces => pieces.length === 1 ? pieces[0].name : count(pieces.length, "file");
+/** @param {JobData[]} jobs */
+const nameOf = jobs => jobs.length === 1 ? jobs[0].name : plural(jobs.length, "file");
 
-/** @param {Piece[]} pieces @param {URLSearchParams} fields */
-const add = (pieces, fields) => {
-  const name = nameOf(pieces), bar = make("progress", { value: 0, ariaLabel: `Sending ${name}` });
-  const words = make("span", { className: "soft" }, "waiting");
-  const again = make("button", { type: "button", hidden: true }, "Try again");
-  const stop = make("button", { type: "button", ariaLabel: `Stop sending ${name}` }, "Stop");
+/** @param {JobData[]} jobs @param {URLSearchParams} fields */
+const add = (jobs, fields) => {
+  const name = nameOf(jobs), bar = el("progress", { value: 0, ariaLabel: `Sending ${name}` });
+  const label = el("span", { className: "soft" }, "waiting");
+  const again = el("button", { type: "button", hidden: true }, "Try again");
+  const stop = el("button", { type: "button", ariaLabel: `Stop sending ${name}` }, "Stop");
   let startedAt = 0;
-  /** @type {Parcel} */
-  const parcel = {
-    pieces, fields, key: newKey(), line: make("li", {}, make("b", {}, name), bar, words, again, stop),
+  /** @type {Upload} */
+  const task = {
+    jobs, fields, key: newKey(), row: el("li", {}, el("b", {}, name), bar, label, again, stop),
     showProgress: (sent, all) => {
       const secondsLeft = (Date.now() - startedAt) / 1000 * (all / sent - 1);
       bar.value = sent / all;
-      set(words, sent === all ? "waits until a majority has it"
-        : `${bytes(sent)} of ${bytes(all)}${secondsLeft < 1e9 ? ` · ${lasts(secondsLeft)} left` : ""}`);
+      setText(label, sent === all ? "waiting for commit"
+        : `${bytes(sent)} of ${bytes(all)}${secondsLeft < 1e9 ? ` · ${duration(secondsLeft)} left` : ""}`);
     },
-    showWords: (text, mayTryAgain) => {
+    showStatus: (text, canRetry) => {
       startedAt = Date.now();
-      set(words, text);
-      again.hidden = !mayTryAgain;
+      setText(label, text);
+      again.hidden = !canRetry;
     },
   };
-  const enqueue = () => { sending = sending.then(() => parcel.line.isConnected ? send(parcel) : undefined); };
+  const enqueue = () => { sending = sending.then(() => task.row.isConnected ? send(task) : undefined); };
   again.onclick = enqueue;
   stop.onclick = () => {
-    parcel.line.remove();
-    parcel.request?.abort();
+    task.row.remove();
+    task.xhr?.abort();
   };
-  at("uploads").append(parcel.line);
+  byId("uploads").append(task.row);
   enqueue();
 };
 
-/** @param {Piece[]} pieces @param {URLSearchParams} fields */
-export const upload = (pieces, fields) => {
-  /** @type {Piece[]} */
-  let together = [];
+/** @param {JobData[]} jobs @param {URLSearchParams} fields */
+export const upload = (jobs, fields) => {
+  /** @type {JobData[]} */
+  let group = [];
   let size = 0;
   const flush = () => {
-    if (together.length > 0) add(together, fields);
-    [together, size] = [[], 0];
+    if (group.length > 0) add(group, fields);
+    [group, size] = [[], 0];
   };
-  for (const piece of pieces.filter(each => sizeOf(each) <= small.bytes)) {
-    if (together.length === small.filesTogether || size + sizeOf(piece) > small.bytesTogether) flush();
-    together.push(piece);
-    size += sizeOf(piece);
+  for (const job of jobs.filter(each => sizeOf(each) <= small.bytes)) {
+    if (group.length === small.requestFiles || size + sizeOf(job) > small.requestBytes) flush();
+    group.push(job);
+    size += sizeOf(job);
   }
   flush();
-  for (const piece of pieces.filter(each => sizeOf(each) > small.bytes)) add([piece], fields);
+  for (const job of jobs.filter(each => sizeOf(each) > small.bytes)) add([job], fields);
 };
 
-addEventListener("beforeunload", event => { if (at("uploads").querySelector("progress")) event.preventDefault(); });
+addEventListener("beforeunload", event => { if (byId("uploads").querySelector("progress")) event.preventDefault(); });

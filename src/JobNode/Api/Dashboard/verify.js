@@ -1,15 +1,15 @@
-// Checks a result on this computer: whoever has the file need not trust the cluster. With a proof, all its cores take part.
-import { at, lasts, set } from "./basics.js";
-import { call, Refused } from "./calls.js";
+// Verifies a result in the browser, without trusting the cluster. With a proof, the segments are checked on all cores.
+import { byId, duration, setText } from "./common.js";
+import { ApiError, request } from "./api.js";
 
 /**
- * @typedef {import("./basics.js").Job} Job
- * @typedef {{ position: number, digest: string }} Point of a chain: its digest after so many iterations
+ * @typedef {import("./common.js").Job} Job
+ * @typedef {{ position: number, digest: string }} Point a chain's digest after `position` iterations
  */
 
-const dialog = at("check-dialog", HTMLDialogElement), bar = at("check-progress", HTMLProgressElement);
-const chosen = at("check-file", HTMLInputElement), written = at("check-text", HTMLTextAreaElement);
-const start = at("check-start", HTMLButtonElement);
+const dialog = byId("check-dialog", HTMLDialogElement), bar = byId("check-progress", HTMLProgressElement);
+const fileInput = byId("check-file", HTMLInputElement), textInput = byId("check-text", HTMLTextAreaElement);
+const start = byId("check-start", HTMLButtonElement);
 
 /** @type {Set<Worker>} */
 const workers = new Set();
@@ -19,22 +19,22 @@ const stop = () => {
 };
 
 /** @param {Int32Array} digest */
-const write = digest => Array.from(digest, part => (part >>> 0).toString(16).padStart(8, "0")).join("");
+const toHex = digest => Array.from(digest, part => (part >>> 0).toString(16).padStart(8, "0")).join("");
 
 /** @param {string} digest */
-const parse = digest => Int32Array.from(digest.match(/.{8}/g) ?? [], part => Number.parseInt(part, 16));
+const fromHex = digest => Int32Array.from(digest.match(/.{8}/g) ?? [], part => Number.parseInt(part, 16));
 
 /**
  * @param {Worker} worker
  * @param {{ file: Blob } | { digest: Int32Array, steps: number }} task
- * @param {(steps: number) => void} tell
+ * @param {(steps: number) => void} onProgress
  * @returns {Promise<string>} the digest
  */
-const compute = (worker, task, tell) => new Promise((done, failed) => {
+const compute = (worker, task, onProgress) => new Promise((done, reject) => {
   worker.onmessage = ({ data: { digest, failure, done: steps } }) => {
-    if (digest) done(write(digest));
-    else if (failure) failed(new Refused(400, JSON.stringify({ detail: `This file cannot be read: ${failure}` })));
-    else tell(steps);
+    if (digest) done(toHex(digest));
+    else if (failure) reject(new ApiError(400, JSON.stringify({ detail: `This file cannot be read: ${failure}` })));
+    else onProgress(steps);
   };
   worker.postMessage(task);
 });
@@ -45,13 +45,13 @@ const newWorker = () => {
   return worker;
 };
 
-/** The digests that the cluster kept on the way, if the job was to have a proof. @param {Job} job @returns {Promise<Point[]>} */
+/** The job's proof points; empty if it was sent without a proof. @param {Job} job @returns {Promise<Point[]>} */
 const readProof = async job => {
   try {
-    const lines = (await call("GET", `jobs/${job.id}/proof`)).trim().split("\n").slice(1);
+    const lines = (await request("GET", `jobs/${job.id}/proof`)).trim().split("\n").slice(1);
     return lines.map(line => line.split(" ")).map(([position, digest]) => ({ position: Number(position), digest }));
   } catch (error) {
-    if (!(error instanceof Refused) || error.status !== 404) throw error;
+    if (!(error instanceof ApiError) || error.status !== 404) throw error;
     return [];
   }
 };
@@ -59,52 +59,52 @@ const readProof = async job => {
 /**
  * @param {Job} job
  * @param {Blob} file
- * @param {(done: number) => void} tell
- * @returns {Promise<boolean>} whether the result is right
+ * @param {(done: number) => void} onProgress
+ * @returns {Promise<boolean>} whether the result is correct
  */
-const check = async (job, file, tell) => {
+const check = async (job, file, onProgress) => {
   const first = newWorker(), proof = await readProof(job), end = { position: job.iterations, digest: job.result ?? "" };
-  const points = [{ position: 1, digest: await compute(first, { file }, tell) }, ...proof, end];
-  let next = 1, isRight = true;
+  const points = [{ position: 1, digest: await compute(first, { file }, onProgress) }, ...proof, end];
+  let next = 1, isCorrect = true;
   /** @param {Worker} worker */
   const work = async worker => {
-    while (isRight && next < points.length) {
+    while (isCorrect && next < points.length) {
       const from = points[next - 1], to = points[next++], steps = to.position - from.position;
-      const digest = steps > 0 ? await compute(worker, { digest: parse(from.digest), steps }, tell) : from.digest;
-      isRight &&= digest === to.digest;
+      const digest = steps > 0 ? await compute(worker, { digest: fromHex(from.digest), steps }, onProgress) : from.digest;
+      isCorrect &&= digest === to.digest;
     }
   };
   const others = Math.min(navigator.hardwareConcurrency, points.length - 1) - 1;
   await Promise.all([first, ...Array.from({ length: others }, newWorker)].map(work));
-  return isRight;
+  return isCorrect;
 };
 
 /** @param {Job} job */
-export const offerCheck = job => {
-  const words = at("check-words");
-  set(words, "");
-  set(at("check-command"), `jobnode verify FILE ${job.id}`);
+export const openVerify = job => {
+  const message = byId("check-message");
+  setText(message, "");
+  setText(byId("check-command"), `jobnode verify FILE ${job.id}`);
   bar.hidden = true;
   start.disabled = false;
-  at("check").onsubmit = async event => {
+  byId("check").onsubmit = async event => {
     event.preventDefault();
-    const file = chosen.files?.[0] ?? new Blob([written.value]), startedAt = performance.now();
+    const file = fileInput.files?.[0] ?? new Blob([textInput.value]), startedAt = performance.now();
     let done = 1;
     bar.value = 0;
     bar.hidden = false;
     start.disabled = true;
-    set(words, "Reading the file …");
+    setText(message, "Reading the file …");
     try {
-      const isRight = await check(job, file, steps => {
+      const isCorrect = await check(job, file, steps => {
         done += steps;
         bar.value = done / job.iterations;
-        set(words, `${lasts((performance.now() - startedAt) / 1000 * (job.iterations / done - 1))} left`);
+        setText(message, `${duration((performance.now() - startedAt) / 1000 * (job.iterations / done - 1))} left`);
       });
-      set(words, isRight ? "The result is right." : "These data give another result. Did you choose the right file?");
-      words.className = isRight ? "good" : "bad";
+      setText(message, isCorrect ? "The result is correct." : "The result does not match. Did you choose the right file?");
+      message.className = isCorrect ? "good" : "bad";
     } catch (error) {
-      if (!(error instanceof Refused)) throw error;
-      set(words, error.message);
+      if (!(error instanceof ApiError)) throw error;
+      setText(message, error.message);
     }
     stop();
     bar.hidden = true;
@@ -114,5 +114,5 @@ export const offerCheck = job => {
 };
 dialog.onclose = () => {
   stop();
-  chosen.value = written.value = "";
+  fileInput.value = textInput.value = "";
 };

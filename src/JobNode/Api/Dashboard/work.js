@@ -1,20 +1,20 @@
-// What this client has sent: its batches and single jobs, the time when each is done, and its results.
-import { at, clock, copy, count, lasts, live, make, set, short, sync } from "./basics.js";
-import { caller, Refused, sendExample } from "./calls.js";
-import { notify, watches } from "./notify.js";
-import { readBatches, readJobs } from "./queue.js";
+// The "My work" view: this client's batches and unbatched jobs, with ETAs and results.
+import { bind, byId, compact, copy, duration, el, formatTime, plural, reconcile, setText } from "./common.js";
+import { ApiError, caller, curlExample } from "./api.js";
+import { isNotifying, notify } from "./notify.js";
+import { readBatches, readJobs } from "./paging.js";
 import { saveList } from "./results.js";
-import { addressOf, onRoute, route } from "./route.js";
+import { hrefOf, onRoute, route } from "./route.js";
 import { doneOf, isOpen, linkTo, percentOf } from "./rows.js";
 
 /**
- * @typedef {import("./basics.js").Job} Job
- * @typedef {import("./queue.js").Batch} Batch
- * @typedef {object} Work a batch, or a job without one
+ * @typedef {import("./common.js").Job} Job
+ * @typedef {import("./paging.js").Batch} Batch
+ * @typedef {object} Work a batch, or an unbatched job
  * @property {string} key
  * @property {string} name
  * @property {string} href
- * @property {string} words how much of it is done
+ * @property {string} label progress as text
  * @property {number} progress
  * @property {boolean} isOpen
  * @property {boolean} isPaused
@@ -23,31 +23,31 @@ import { doneOf, isOpen, linkTo, percentOf } from "./rows.js";
  * @property {Job} [job]
  */
 
-const jobsRead = 100; // of each state
-const shownFirst = 25, calmMs = 10000;
-let limit = shownFirst, turn = 0, timer = 0;
+const jobsPerState = 100; // per state
+const initialRows = 25, idleIntervalMs = 10000;
+let limit = initialRows, generation = 0, timer = 0;
 
 /** @param {Batch} batch @returns {Work} */
 const ofBatch = batch => ({
-  key: `batch ${batch.name}`, name: batch.name, href: addressOf({ batch: batch.name }), words: `${doneOf(batch)} done`,
+  key: `batch ${batch.name}`, name: batch.name, href: hrefOf({ batch: batch.name }), label: `${doneOf(batch)} done`,
   progress: batch.progress, isOpen: batch.pending > 0, isPaused: batch.pending > 0 && batch.paused === batch.pending,
   etaSeconds: batch.etaSeconds, results: batch.completed + batch.pulled,
 });
 
 /** @param {Job} job @returns {Work} */
 const ofJob = job => ({
-  key: job.id, name: job.name ?? job.id, href: addressOf({ view: "job", id: job.id }),
-  words: isOpen(job) ? percentOf(job) : job.state === "cancelled" ? "cancelled" : "done", progress: job.progress,
+  key: job.id, name: job.name ?? job.id, href: hrefOf({ view: "job", id: job.id }),
+  label: isOpen(job) ? percentOf(job) : job.state === "cancelled" ? "cancelled" : "done", progress: job.progress,
   isOpen: isOpen(job), isPaused: job.paused === true, etaSeconds: job.etaSeconds, results: job.result ? 1 : 0, job,
 });
 
-/** Unfinished work first, and the newest of both. @returns {Promise<Work[]>} */
+/** Unfinished items first; within each group, batches before jobs, newest first. @returns {Promise<Work[]>} */
 const readWork = async () => {
   const states = ["unfinished", "completed", "pulled", "cancelled"].map(view =>
-    readJobs({ view, client: caller.name }, jobsRead, () => true));
+    readJobs({ view, client: caller.name }, jobsPerState, () => true));
   const [batches, ...lists] = await Promise.all([readBatches(), ...states]);
   const jobs = lists.flatMap(list => list.jobs).sort((one, other) => other.enqueuedAt.localeCompare(one.enqueuedAt));
-  // An earlier version does not say who sent a batch, but who sent a job.
+  // Older nodes report the sender only for jobs, so infer it for batches.
   const latest = [...new Set(jobs.map(job => job.batch))];
   const own = batches.filter(({ name, client }) => client === undefined ? latest.includes(name)
     : client?.split(" or ").includes(caller.name));
@@ -59,8 +59,8 @@ const readWork = async () => {
 };
 
 /** @param {number} seconds */
-const timeAfter = seconds => seconds < 90 ? `in ${lasts(seconds)}`
-  : `at ${clock(Date.now() + 1000 * seconds).replace(/:\d\d$/, "")}`;
+const timeAfter = seconds => seconds < 90 ? `in ${duration(seconds)}`
+  : `at ${formatTime(Date.now() + 1000 * seconds).replace(/:\d\d$/, "")}`;
 
 /** @param {Work[]} work */
 const headlineOf = work => {
@@ -73,26 +73,26 @@ const headlineOf = work => {
 
 /** @param {Work} item */
 const makeItem = ({ name, href, job }) => {
-  const bar = make("progress", { max: 1, ariaLabel: "Progress" }), words = make("span", { className: "soft" });
-  const time = make("span"), results = make("button", { type: "button" });
-  return live(make("li", {}, linkTo(name, href), make("div", {}, bar, words), time, results), (/** @type {Work} */ item) => {
+  const bar = el("progress", { max: 1, ariaLabel: "Progress" }), label = el("span", { className: "soft" });
+  const time = el("span"), results = el("button", { type: "button" });
+  return bind(el("li", {}, linkTo(name, href), el("div", {}, bar, label), time, results), (/** @type {Work} */ item) => {
     bar.hidden = !item.isOpen;
     bar.value = item.progress;
-    set(words, item.words);
-    set(time, !item.isOpen ? "" : item.isPaused ? "paused"
+    setText(label, item.label);
+    setText(time, !item.isOpen ? "" : item.isPaused ? "paused"
       : typeof item.etaSeconds === "number" ? `done ${timeAfter(item.etaSeconds)}` : "");
     results.hidden = item.results === 0;
     if (job) {
-      if (results.textContent === "") set(results, "Copy result");
+      if (results.textContent === "") setText(results, "Copy result");
       results.ariaLabel = `Copy result: ${name}`;
       results.onclick = () => copy(item.job?.result ?? "", results);
       return;
     }
     results.ariaLabel = `Save the results: ${name}`;
-    if (!results.disabled) set(results, `${count(item.results, "result", "results", short)}`);
+    if (!results.disabled) setText(results, `${plural(item.results, "result", "results", compact)}`);
     results.onclick = async () => {
       results.disabled = true;
-      await saveList({ view: "finished", batch: name }, "csv", text => set(results, text));
+      await saveList({ view: "finished", batch: name }, "csv", text => setText(results, text));
       setTimeout(() => { results.disabled = false; }, 3000);
     };
   });
@@ -100,37 +100,37 @@ const makeItem = ({ name, href, job }) => {
 
 const refresh = async () => {
   clearTimeout(timer);
-  const own = ++turn, started = performance.now(), isShown = route().view === "work" && !document.hidden;
+  const own = ++generation, started = performance.now(), isShown = route().view === "work" && !document.hidden;
   try {
-    if (caller.name && (isShown || watches())) {
+    if (caller.name && (isShown || isNotifying())) {
       const work = await readWork();
-      if (own !== turn) return;
+      if (own !== generation) return;
       notify(work);
       show(work);
     }
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
-    set(at("work-words"), error.message);
+    if (!(error instanceof ApiError)) throw error;
+    setText(byId("work-message"), error.message);
   }
   const took = performance.now() - started;
-  if (own === turn) timer = setTimeout(refresh, isShown ? Math.min(calmMs, 1000 + 9 * took) : calmMs);
+  if (own === generation) timer = setTimeout(refresh, isShown ? Math.min(idleIntervalMs, 1000 + 9 * took) : idleIntervalMs);
 };
 
 /** @param {Work[]} work */
 const show = work => {
   const headline = headlineOf(work);
-  set(at("work-headline"), headline);
-  at("work-headline").className = work.some(each => each.isOpen) || work.length === 0 ? "" : "good";
-  set(at("work-words"), work.length > 0 ? `Sent by ${caller.name}`
-    : `Drop files on this page, or use: ${sendExample()}`);
+  setText(byId("work-headline"), headline);
+  byId("work-headline").className = work.some(each => each.isOpen) || work.length === 0 ? "" : "good";
+  setText(byId("work-message"), work.length > 0 ? `Sent by ${caller.name}`
+    : `Drop files on this page, or use: ${curlExample()}`);
   if (route().view === "work") document.title = `${headline.slice(0, -1)} · jobnode`;
-  sync(at("own-work"), work.slice(0, limit), each => each.key, makeItem);
-  at("more-work").hidden = work.length <= limit;
-  at("all-own", HTMLAnchorElement).href = addressOf({ client: caller.name });
-  at("all-own").hidden = work.length === 0;
+  reconcile(byId("own-work"), work.slice(0, limit), each => each.key, makeItem);
+  byId("more-work").hidden = work.length <= limit;
+  byId("all-own", HTMLAnchorElement).href = hrefOf({ client: caller.name });
+  byId("all-own").hidden = work.length === 0;
 };
 
-at("more-work").onclick = () => {
+byId("more-work").onclick = () => {
   limit *= 4;
   refresh();
 };

@@ -1,8 +1,8 @@
-// The last day, as the nodes remember it. What happened before this page was opened joins its events, and the chart can show
-// the whole day. A click on an event marks it there.
-import { at, clock, count, make, say, set, short } from "./basics.js";
-import { call, Refused } from "./calls.js";
-import { events, shapesIn } from "./chart.js";
+// The cluster's 24-hour history (GET /events). Merges the events from before the page was opened into its event list, and adds
+// a 24-hour view to the chart. Clicking an event highlights it there.
+import { announce, byId, compact, el, formatTime, plural, setText } from "./common.js";
+import { ApiError, request } from "./api.js";
+import { events, shapeAppender } from "./chart.js";
 
 /**
  * @typedef {{ at: number, text: string, tone: string, label: string }} Event
@@ -17,34 +17,34 @@ const tones = { lost: "bad", refusing: "bad", returned: "good", accepting: "good
 /** @type {Minute[]} */
 let minutes = [];
 /** @type {Event | undefined} */
-let marked;
+let highlighted;
 let readAt = 0;
-let pointer = -1; // x of the mouse in the chart
+let pointer = -1; // x coordinate of the pointer over the chart, or -1
 
-const svg = at("chart", SVGSVGElement), recent = /** @type {SVGGElement} */ (svg.querySelector("g"));
+const svg = byId("chart", SVGSVGElement), recent = /** @type {SVGGElement} */ (svg.querySelector("g"));
 const day = document.createElementNS("http://www.w3.org/2000/svg", "g");
 const figure = /** @type {HTMLElement} */ (svg.parentElement), caption = /** @type {HTMLElement} */ (svg.nextElementSibling);
-const words = make("span"), captionOfDay = make("figcaption", { className: "soft", hidden: true },
-  make("span", {}, "24 h ago"), words, make("span", {}, "now"));
+const summary = el("span"), dayCaption = el("figcaption", { className: "soft", hidden: true },
+  el("span", {}, "24 h ago"), summary, el("span", {}, "now"));
 
-const choice = make("button", { type: "button", onclick: () => show(day.hasAttribute("hidden")) }, "Show 24 h");
+const toggle = el("button", { type: "button", onclick: () => show(day.hasAttribute("hidden")) }, "Show 24 h");
 
 /** @param {boolean} isDay */
 const show = isDay => {
   day.toggleAttribute("hidden", !isDay);
   recent.toggleAttribute("hidden", isDay);
-  captionOfDay.hidden = !isDay;
+  dayCaption.hidden = !isDay;
   caption.hidden = isDay;
-  set(choice, isDay ? "Show 15 min" : "Show 24 h");
-  (isDay ? captionOfDay : caption).lastElementChild?.before(choice);
+  setText(toggle, isDay ? "Show 15 min" : "Show 24 h");
+  (isDay ? dayCaption : caption).lastElementChild?.before(toggle);
   draw();
 };
 
-const add = shapesIn(day);
+const add = shapeAppender(day);
 
 /** @param {Minute | undefined} minute */
 const describe = minute => minute === undefined ? "unknown"
-  : `${short(minute.rate)}/s, ${count(minute.jobs, "job")} to do, ${count(minute.nodes, "node")}`;
+  : `${compact(minute.rate)}/s, ${plural(minute.jobs, "job")} remaining, ${plural(minute.nodes, "node")}`;
 
 const draw = () => {
   const width = svg.clientWidth, bottom = svg.clientHeight - 1, now = Date.now();
@@ -54,7 +54,7 @@ const draw = () => {
   day.replaceChildren();
   add("line", { x1: 0, x2: width, y1: bottom, y2: bottom });
 
-  // A minute that no node knows is a gap in the lines.
+  // Break the lines at minutes for which no node has data.
   const runs = [/** @type {Minute[]} */ ([])];
   minutes.forEach((minute, index) => {
     if (index > 0 && minute.at - minutes[index - 1].at > refreshMs) runs.push([]);
@@ -71,52 +71,52 @@ const draw = () => {
   }
 
   for (const event of events) add("line", { class: event.tone, x1: x(event.at), x2: x(event.at), y1: bottom - 8, y2: bottom });
-  if (marked) {
-    const left = x(marked.at);
-    add("line", { class: marked.tone, x1: left, x2: left, y1: 14, y2: bottom });
-    const label = add("text", { class: marked.tone, y: 10 }, `${clock(marked.at)} ${marked.text}`);
+  if (highlighted) {
+    const left = x(highlighted.at);
+    add("line", { class: highlighted.tone, x1: left, x2: left, y1: 14, y2: bottom });
+    const label = add("text", { class: highlighted.tone, y: 10 }, `${formatTime(highlighted.at)} ${highlighted.text}`);
     const length = label.getComputedTextLength();
     label.setAttribute("x", String(Math.max(0, Math.min(left, width - length))));
   }
-  const time = pointer >= 0 ? now - dayMs * (1 - pointer / width) : marked?.at;
-  set(words, time === undefined ? `up to ${short(fastest)}/s (filled), ${count(most, "job")} to do (line)`
-    : `${clock(time)}: ${describe(minutes.find(minute => time >= minute.at && time < minute.at + refreshMs))}`);
+  const time = pointer >= 0 ? now - dayMs * (1 - pointer / width) : highlighted?.at;
+  setText(summary, time === undefined ? `up to ${compact(fastest)}/s (filled), ${plural(most, "job")} remaining (line)`
+    : `${formatTime(time)}: ${describe(minutes.find(minute => time >= minute.at && time < minute.at + refreshMs))}`);
 };
 
-/** Shows in the chart when this happened. @param {Event} event */
-export const mark = event => {
-  marked = event;
+/** Highlights an event in the 24-hour chart. @param {Event} event */
+export const highlight = event => {
+  highlighted = event;
   show(true);
   svg.scrollIntoView({ block: "nearest" });
-  say(words.textContent ?? "");
+  announce(summary.textContent ?? "");
 };
 
 const read = async () => {
   try {
     /** @type {{ events: { time: string, kind: string, text: string }[], minutes: Record<string, any>[] }} */
-    const answer = JSON.parse(await call("GET", "events"));
-    minutes = answer.minutes.map(minute => ({
+    const response = JSON.parse(await request("GET", "events"));
+    minutes = response.minutes.map(minute => ({
       at: Date.parse(minute.time), jobs: minute.pending + minute.running, rate: minute.iterationsPerSecond, nodes: minute.nodes,
     }));
 
-    // What happens while this page is awake, it notices itself.
+    // While polling, the page detects events itself. Merge the server's only on load, or after the tab was suspended.
     if (Date.now() - readAt > 3 * refreshMs) {
-      const missed = answer.events.map(({ time, kind, text }) => ({
+      const missed = response.events.map(({ time, kind, text }) => ({
         at: Date.parse(time), text, tone: tones[kind] ?? "", label: kind === "lost" || kind === "returned" ? text : "",
       })).filter(event => event.at > readAt && (readAt > 0 || event.at < openedAt));
-      const noticed = events.filter(event => readAt > 0 || event.at >= openedAt);
-      events.splice(0, events.length, ...[...missed, ...noticed].sort((one, other) => one.at - other.at));
+      const observed = events.filter(event => readAt > 0 || event.at >= openedAt);
+      events.splice(0, events.length, ...[...missed, ...observed].sort((one, other) => one.at - other.at));
     }
     readAt = Date.now();
     draw();
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
+    if (!(error instanceof ApiError)) throw error;
   }
   setTimeout(read, refreshMs);
 };
 
 svg.append(day);
-figure.append(captionOfDay);
+figure.append(dayCaption);
 svg.addEventListener("pointermove", event => { pointer = event.offsetX; draw(); });
 svg.addEventListener("pointerleave", () => { pointer = -1; draw(); });
 new ResizeObserver(draw).observe(svg);

@@ -1,15 +1,15 @@
-// Elements, and numbers as people read them.
+// Shared DOM helpers and formatters.
 
 /**
- * A job, as GET /jobs shows it.
+ * A job, as returned by GET /jobs.
  * @typedef {object} Job
  * @property {string} id
  * @property {"pending" | "running" | "completed" | "pulled" | "cancelled"} state
  * @property {number} iterations
  * @property {number} iterationsDone
  * @property {number} progress 0 to 1
- * @property {number | null} etaSeconds until it is finished
- * @property {number | null} [startsInSeconds] only nodes of this version know it, and whether a job is paused
+ * @property {number | null} etaSeconds estimated time to completion
+ * @property {number | null} [startsInSeconds] older nodes omit this and `paused`
  * @property {boolean} [paused]
  * @property {number} priority
  * @property {string} enqueuedAt
@@ -22,13 +22,13 @@
  */
 
 /**
- * The element with this id, which must be of this type.
+ * Returns the element with this ID. Throws if it is missing or of another type.
  * @template {Element} [T=HTMLElement]
  * @param {string} id
  * @param {new () => T} [type]
  * @returns {T}
  */
-export const at = (id, type = /** @type {any} */ (HTMLElement)) => {
+export const byId = (id, type = /** @type {any} */ (HTMLElement)) => {
   const element = document.getElementById(id);
   if (!(element instanceof type)) throw new Error(`The page has no ${type.name} "${id}".`);
   return element;
@@ -40,7 +40,7 @@ export const at = (id, type = /** @type {any} */ (HTMLElement)) => {
  * @param {Record<string, unknown>} [properties]
  * @param {...(Node | string)} children
  */
-export const make = (tag, properties = {}, ...children) => {
+export const el = (tag, properties = {}, ...children) => {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
     if (name in element) Object.assign(element, { [name]: value });
@@ -51,11 +51,11 @@ export const make = (tag, properties = {}, ...children) => {
 };
 
 /**
- * Writes only what changed, so that a selection outlives the next second.
+ * Skips the write if the text is unchanged, so that the user's selection survives a refresh.
  * @param {Element} element
  * @param {string | number} text
  */
-export const set = (element, text) => {
+export const setText = (element, text) => {
   if (element.textContent !== String(text)) element.textContent = String(text);
 };
 
@@ -63,25 +63,25 @@ export const set = (element, text) => {
 const updates = new WeakMap();
 
 /**
- * Says how an element shows its item, each time that it is read.
+ * Registers the callback that `reconcile` invokes with the element's item on every refresh.
  * @template {Element} [T=HTMLElement]
  * @param {T} element
  * @param {(item: any) => void} update
  */
-export const live = (element, update) => {
+export const bind = (element, update) => {
   updates.set(element, update);
   return element;
 };
 
 /**
- * Keeps one child for each item, in order. Children that stay are not moved, and keep the focus.
+ * Keyed list rendering: one child per item, in order. Children already in position are not moved, so they keep the focus.
  * @template T
  * @param {Element} parent
  * @param {T[]} items
  * @param {(item: T) => string} keyOf
  * @param {(item: T) => HTMLElement} create
  */
-export const sync = (parent, items, keyOf, create) => {
+export const reconcile = (parent, items, keyOf, create) => {
   const children = /** @type {HTMLElement[]} */ ([...parent.children]), wanted = new Set(items.map(keyOf));
   for (const child of children) if (!wanted.has(child.dataset.key ?? "")) child.remove();
   const known = new Map(children.map(child => [child.dataset.key, child]));
@@ -95,60 +95,60 @@ export const sync = (parent, items, keyOf, create) => {
   }
 };
 
-/** As `jobnode status` has them, but for small ones, which stay whole. @param {number} number */
-export const short = number => {
+/** SI prefixes as in `jobnode status`, except that values below 10,000 are written in full. @param {number} number */
+export const compact = number => {
   if (number < 9999.5) return Math.round(number).toLocaleString("en");
   let value = number, unit = 0;
   for (; value >= 999.95 && unit < 6; unit++) value /= 1000;
   return `${Number(value.toFixed(1))} ${" kMGTPE"[unit]}`;
 };
 
-/** @param {number} number @param {string} one @param {string} [many] @param {(number: number) => string} [write] */
-export const count = (number, one, many = `${one}s`, write = each => each.toLocaleString("en")) =>
-  `${write(number)} ${number === 1 ? one : many}`;
+/** @param {number} number @param {string} one @param {string} [many] @param {(number: number) => string} [format] */
+export const plural = (number, one, many = `${one}s`, format = each => each.toLocaleString("en")) =>
+  `${format(number)} ${number === 1 ? one : many}`;
 
 /** @param {number} seconds */
-export const lasts = seconds => seconds < 90 ? `${Math.ceil(seconds)} s`
+export const duration = seconds => seconds < 90 ? `${Math.ceil(seconds)} s`
   : seconds < 5400 ? `${Math.round(seconds / 60)} min`
   : seconds < 172800 ? `${(seconds / 3600).toFixed(1)} h`
-  : seconds < 1e8 ? `${Math.round(seconds / 86400)} days` : `${short(seconds / 31557600)} years`;
+  : seconds < 1e8 ? `${Math.round(seconds / 86400)} days` : `${compact(seconds / 31557600)} years`;
 
-/** With the day, where it is not today's. @param {string | number} time */
-export const clock = time => {
+/** Formats the time of day, with the date unless it is today. @param {string | number} time */
+export const formatTime = time => {
   const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
   return (isToday ? "" : `${date.getDate()} ${date.toLocaleString("en", { month: "short" })}, `)
     + date.toLocaleTimeString("en-GB");
 };
 
-/** For screen readers only. @param {string} words */
-export const say = words => { at("spoken").textContent = words; };
+/** Announces a message to screen readers. @param {string} message */
+export const announce = message => { byId("announcer").textContent = message; };
 
 /** @param {string} text @param {HTMLButtonElement} button */
 export const copy = async (text, button) => {
-  // Browsers offer the clipboard over HTTPS and on localhost only. Elsewhere, the old way still works.
+  // The Clipboard API requires a secure context (HTTPS or localhost). Elsewhere, fall back to execCommand.
   if (navigator.clipboard) {
     await navigator.clipboard.writeText(text);
   } else {
-    const field = make("textarea", { value: text });
+    const field = el("textarea", { value: text });
     button.after(field);
     field.select();
     document.execCommand("copy");
     field.remove();
     button.focus();
   }
-  const words = button.textContent ?? "";
-  if (words === "Copied") return;
-  set(button, "Copied");
-  say("Copied");
-  setTimeout(() => set(button, words), 2000);
+  const message = button.textContent ?? "";
+  if (message === "Copied") return;
+  setText(button, "Copied");
+  announce("Copied");
+  setTimeout(() => setText(button, message), 2000);
 };
 
 /** @param {string} name @param {BlobPart[]} parts @param {string} type */
 export const save = (name, parts, type) => {
   const href = URL.createObjectURL(new Blob(parts, { type }));
-  make("a", { href, download: name }).click();
+  el("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 10000);
 };
 
-// 128 random bits. Browsers offer crypto.randomUUID over HTTPS only.
+// 128 random bits. crypto.randomUUID is unavailable outside secure contexts.
 export const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16)).join("-");

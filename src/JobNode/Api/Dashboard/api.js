@@ -1,0 +1,94 @@
+// API requests to the node that served this page, authentication, and the caller's permissions.
+import { byId, setText } from "./common.js";
+
+// The token is kept in sessionStorage, or in localStorage if the user chose to stay signed in.
+const tokenKey = "jobnode-token";
+
+export const readToken = () => sessionStorage.getItem(tokenKey) ?? localStorage.getItem(tokenKey);
+
+/** @param {Record<string, string>} [extra] @returns {Record<string, string>} */
+export const headers = extra => {
+  const token = readToken();
+  return token ? { Authorization: `Bearer ${token}`, ...extra } : extra ?? {};
+};
+
+/** A curl command that enqueues a file. The URL is relative to the page, so it also works behind a proxy. */
+export const curlExample = () => `curl ${readToken() ? '-H "Authorization: Bearer $TOKEN" ' : ""}-T FILE `
+  + `"${new URL("enqueue?iterations=1000", document.baseURI)}"`;
+
+export class ApiError extends Error {
+  /** @param {number} status 0 if there was no response @param {string} [text] */
+  constructor(status, text = "") {
+    let detail = `The node returned HTTP ${status}.`;
+    try { detail = JSON.parse(text).detail ?? detail; } catch { /* not a problem document, e.g. a proxy's error page */ }
+    super(status === 0 ? "The node is unreachable." : detail);
+    this.status = status;
+    if (status === 401) askForToken(detail);
+  }
+
+  // A retry may succeed, and is safe with the same Idempotency-Key.
+  get isTransient() { return this.status === 0 || this.status === 429 || this.status >= 500; }
+}
+
+/**
+ * @param {string} method
+ * @param {string} path
+ * @param {Record<string, string>} [extra] headers
+ * @param {number} [timeoutMs] generous by default, for slow connections
+ * @returns {Promise<string>} the body
+ */
+export const request = async (method, path, extra, timeoutMs = 60000) => {
+  const token = readToken();
+  const response = await fetch(path, {
+    method, cache: "no-store", headers: headers(extra), signal: AbortSignal.timeout(timeoutMs),
+  }).catch(() => { throw new ApiError(0); });
+  const text = await response.text().catch(() => { throw new ApiError(0); });
+
+  // The user may have entered another token while the request was in flight.
+  if (response.status === 401 && token !== readToken()) return request(method, path, extra, timeoutMs);
+  if (!response.ok) throw new ApiError(response.status, text);
+  return text;
+};
+
+/** The response of GET /caller; `name` is empty until known. @type {{ name: string, may: string[], token: string | null }} */
+export const caller = { name: "", may: [], token: "" };
+
+/** Fetches the caller's permissions once per token. The style sheet hides the controls that they do not allow. */
+export const readCaller = async () => {
+  const token = readToken();
+  if (caller.token === token) return;
+  try {
+    Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
+    document.body.dataset.may = caller.may.join(" ");
+    byId("open-work").hidden = false;
+  } catch (error) {
+    // Older nodes lack this endpoint. All controls then stay visible, and the node rejects what is not allowed.
+    if (!(error instanceof ApiError) || error.status !== 404) throw error;
+    caller.token = token;
+  }
+};
+
+/** @param {string} message */
+const askForToken = message => {
+  const dialog = byId("login-dialog", HTMLDialogElement);
+  if (dialog.open) return;
+  setText(byId("login-error"), readToken() ? message : "");
+  dialog.showModal();
+};
+byId("login-dialog").oncancel = event => event.preventDefault();
+byId("login").onsubmit = event => {
+  event.preventDefault();
+  const field = byId("token", HTMLInputElement);
+  clearToken();
+  (byId("keep-token", HTMLInputElement).checked ? localStorage : sessionStorage).setItem(tokenKey, field.value.trim());
+  field.value = "";
+  byId("sign-out").hidden = false;
+  byId("login-dialog", HTMLDialogElement).close();
+};
+
+const clearToken = () => { for (const store of [sessionStorage, localStorage]) store.removeItem(tokenKey); };
+byId("sign-out").hidden = !readToken();
+byId("sign-out").onclick = () => {
+  clearToken();
+  location.reload();
+};

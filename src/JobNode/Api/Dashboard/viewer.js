@@ -1,0 +1,31 @@
+// Shows an API response in a dialog, because a plain link cannot send the token.
+import { byId, save, setText } from "./common.js";
+import { ApiError, readToken, request } from "./api.js";
+
+const dialog = byId("text-dialog", HTMLDialogElement);
+
+/** @param {string} title @param {string} path @param {string} file file name for saving */
+export const showText = async (title, path, file) => {
+  const button = byId("save-text");
+  setText(byId("text-title"), title);
+  setText(byId("text-content"), "Loading …");
+  button.hidden = true;
+  dialog.showModal();
+  try {
+    const text = await request("GET", path);
+    setText(byId("text-content"), text.startsWith("{") ? JSON.stringify(JSON.parse(text), null, 2) : text);
+    button.hidden = false;
+    button.onclick = () => save(file, [text], "text/plain");
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    setText(byId("text-content"), error.message);
+  }
+};
+
+for (const link of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll("footer a[data-file]"))) {
+  link.onclick = event => {
+    if (!readToken()) return;
+    event.preventDefault();
+    showText(link.textContent ?? "", link.getAttribute("href") ?? "", link.dataset.file ?? "");
+  };
+}
