@@ -1,9 +1,11 @@
 // Sends a thousand jobs and checks their results. Usage: node examples/many-jobs.mjs [NODE]
 import { createHash } from "node:crypto";
+import { argv } from "node:process";
 import { Cluster } from "../clients/javascript/jobnode.mjs";
 
+/** @param {string | Uint8Array} data */
 const hash = data => createHash("sha512").update(data).digest();
-const cluster = new Cluster(process.argv[2]);
+const cluster = new Cluster(argv[2]);
 const texts = Array.from({ length: 1000 }, (_, number) => `job ${number}`);
 const jobs = await cluster.enqueueMany(texts.map(text => [text, text]), 2, { batch: "more jobs" });
 const expected = new Map(jobs.map((job, number) => [job, hash(hash(texts[number])).toString("hex")]));

@@ -1,4 +1,4 @@
-"""Lamport's one-time passwords: each is the hash of the next one, so the server only needs to keep the last one used.
+"""Lamport's one-time passwords: each is the hash of the next one, so the server stores only the last one used.
 
 Usage: PYTHONPATH=clients/python python3 examples/password_chain.py SEED COUNT     (prints COUNT passwords in order of use)
 """

@@ -12,27 +12,27 @@ from typing import NoReturn
 LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128})\n")
 
 
-def refuse(line: int, reason: str) -> NoReturn:
+def reject(line: int, reason: str) -> NoReturn:
     sys.exit(f"WRONG: line {line} of the proof: {reason}")
 
 
 def read(path: str) -> list[tuple[int, bytes]]:
     with open(path, encoding="latin-1") as file:
         if file.readline() != "jobnode-proof 1 sha512\n":
-            refuse(1, "not a proof of SHA-512, or of another version")
+            reject(1, "not a proof of SHA-512, or of another version")
         found: list[tuple[int, bytes]] = []
         for number, line in enumerate(file, 2):
             parts = LINE.fullmatch(line)
             if not parts:
-                refuse(number, "not a position and a digest" if line.endswith("\n") else "the last line is cut off")
+                reject(number, "not a position and a digest" if line.endswith("\n") else "the last line is cut off")
             if found and int(parts[1]) <= found[-1][0]:
-                refuse(number, "the positions must rise")
+                reject(number, "the positions must rise")
             found.append((int(parts[1]), bytes.fromhex(parts[2])))
     return found
 
 
-def compute(piece: tuple[bytes, int]) -> bytes:
-    digest, iterations = piece
+def compute(segment: tuple[bytes, int]) -> bytes:
+    digest, iterations = segment
     for _ in range(iterations):
         digest = hashlib.sha512(digest).digest()
     return digest
@@ -45,16 +45,16 @@ def main(path: str, iterations: int, proof: str) -> None:
             data.update(chunk)
     found = read(proof)
     if not found or found[0] != (1, data.digest()):
-        refuse(2, "this chain does not start with the data")
+        reject(2, "this chain does not start with the data")
     if found[-1][0] != iterations:
-        refuse(len(found) + 1, f"proves {found[-1][0]} iterations, not {iterations}")
+        reject(len(found) + 1, f"proves {found[-1][0]} iterations, not {iterations}")
 
-    pieces = [(digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
+    segments = [(digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
     with Pool() as cores:
-        for number, digest in enumerate(cores.imap(compute, pieces), 1):
+        for number, digest in enumerate(cores.imap(compute, segments), 1):
             if digest != found[number][1]:
-                refuse(number + 2, "wrong digest, or the one before it")
-            print(f"\r{number} of {len(pieces)} pieces are right", end="", file=sys.stderr)
+                reject(number + 2, "wrong digest, or the one before it")
+            print(f"\r{number} of {len(segments)} segments are right", end="", file=sys.stderr)
     print(file=sys.stderr)
     print(found[-1][1].hex())
 

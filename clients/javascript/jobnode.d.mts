@@ -5,7 +5,7 @@ export interface Result {
   iterations: number;
   completedAt: string;
   name: string | null;
-  /** How often it was pulled with a lease, this time included. Missing if this pull had none. */
+  /** Number of leased deliveries, including this one. Absent if this pull had no lease. */
   deliveries?: number;
 }
 
@@ -16,9 +16,9 @@ export interface Job {
   iterationsDone: number;
   /** From 0 to 1. */
   progress: number;
-  /** Until it is finished. */
+  /** Estimated time to completion. */
   etaSeconds: number | null;
-  /** Until a node computes it; null unless it is waiting. Missing before version 0.7. */
+  /** Estimated time until the job starts; null unless it is waiting. Absent before version 0.7. */
   startsInSeconds?: number | null;
   priority: number;
   enqueuedAt: string;
@@ -35,18 +35,18 @@ export interface Status {
 
 export class Refused extends Error {
   readonly status: number;
-  /** A stable name, such as "iterations-invalid". */
+  /** The problem type, a stable identifier such as "iterations-invalid". */
   readonly kind: string;
 }
 
-/** `enqueueMany` stopped before its end, because of `cause`. */
+/** `enqueueMany` failed partway; `cause` is the underlying error. */
 export class EnqueueError extends Error {
-  /** An entry for each job up to there: its id, or null if the cluster has not acknowledged it. */
+  /** One entry per job read so far: its ID, or null if the cluster has not acknowledged it. */
   readonly ids: (string | null)[];
   readonly cause: Error;
 }
 
-/** Of any size: a file: URL, what fs.promises.open or fs.createReadStream returns, a Blob, or any other stream. */
+/** For data of any size, pass a file: URL, a FileHandle, a Blob, or a stream. */
 export type Data =
   | string | ArrayBufferLike | ArrayBufferView | URLSearchParams | Blob | FormData | URL | ReadableStream
   | { createReadStream(): unknown } | AsyncIterable<string | Uint8Array> | Iterator<string | Uint8Array>;
@@ -58,7 +58,7 @@ export class Cluster {
     iterations: number | string,
     options?: { name?: string | null; batch?: string | null; priority?: number; key?: string },
   ): Promise<string>;
-  /** Returns the ids in the order of the jobs. The first failure throws an EnqueueError. */
+  /** Returns the job IDs in input order. The first failure throws an EnqueueError. */
   enqueueMany(
     jobs: Iterable<Data | readonly [name: string, data: Data]> | AsyncIterable<Data | readonly [name: string, data: Data]>,
     iterations: number | string,
@@ -69,7 +69,7 @@ export class Cluster {
   ack(ids: string | string[]): Promise<string[]>;
   results(count: number, options?: { batch?: string; lease?: number }): AsyncGenerator<Result>;
   read(job: string): Promise<Job>;
-  /** `timeout` is in seconds. After it, throws a DOMException named TimeoutError. */
+  /** Throws a DOMException named TimeoutError after `timeout` seconds. */
   wait(job: string, options?: { timeout?: number }): Promise<Job>;
   cancel(job: string): Promise<void>;
   status(): Promise<Status>;

@@ -5,10 +5,10 @@
 //     const job = await cluster.enqueue("some bytes", "5M", { name: "first" });
 //     console.log((await cluster.wait(job)).result);
 //
-// If a node fails, the client repeats the call on another one, with the same idempotency key. So every job is enqueued only
-// once, and no result is lost. What a program has not finished when it dies comes back (`results`).
+// If a node fails, the client retries on another one with the same idempotency key, so every job is enqueued exactly once and
+// no result is lost. `results` uses leases: whatever a crashed consumer left unacknowledged is redelivered.
 
-/** The cluster refused a call. `kind` is a stable name ("iterations-invalid"); the message says what to do. */
+/** The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do. */
 export class Refused extends Error {
   constructor(status, kind, detail) {
     super(detail);
@@ -19,8 +19,8 @@ export class Refused extends Error {
 }
 
 /**
- * `enqueueMany` stopped before its end, because of `cause`. `ids` has an entry for each job up to there: its id, or null if the
- * cluster has not acknowledged it.
+ * `enqueueMany` failed partway; `cause` is the underlying error. `ids` has one entry per job read so far: its ID, or null if
+ * the cluster has not acknowledged it.
  */
 export class EnqueueError extends Error {
   /** @param {Error} cause @param {(string | null)[]} ids */
@@ -32,19 +32,19 @@ export class EnqueueError extends Error {
 }
 
 /** @param {number} status @param {{ type?: string, detail?: string }} [problem] */
-const refusalOf = (status, problem) =>
-  new Refused(status, problem?.type?.split("/").at(-1) ?? "unknown", problem?.detail ?? `The node answered ${status}.`);
+const toRefused = (status, problem) =>
+  new Refused(status, problem?.type?.split("/").at(-1) ?? "unknown", problem?.detail ?? `The node returned HTTP ${status}.`);
 
-// `enqueueMany` puts jobs up to the first size into a form, and sends the form once it reaches either of the other limits.
-// The idempotency keys of the jobs depend on these: after a change, a repeated call would create jobs again.
+// `enqueueMany` packs jobs of up to SMALL_BYTES into a multipart form, and sends it on reaching FORM_BYTES or FORM_JOBS.
+// The jobs' idempotency keys depend on these limits: changing them makes a repeated call create duplicates.
 const SMALL_BYTES = 1 << 20;
 const FORM_BYTES = 8 << 20;
 const FORM_JOBS = 500;
 
-/** A host, perhaps a port, and perhaps a path. */
+/** host[:port][/path] */
 const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(\/.*)?$/i;
 
-/** Reads a URL, or a host with or without a port. IPv6 addresses need no brackets. */
+/** Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional. */
 function urlOf(node, scheme) {
   let url = node;
   if (!node.includes("://")) {
@@ -63,26 +63,26 @@ const utf8 = text => new TextEncoder().encode(text);
 
 const isNode = Boolean(globalThis.process?.versions?.node);
 
-/** Loads a module of Node.js, which browsers lack, and bundlers should not look for. */
+/** Imports a Node.js built-in lazily, and hides the import from bundlers: browsers have no such modules. */
 const load = name => import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${name}`);
 
 const newKey = async () => {
-  // Node.js 18 has no global one.
+  // Node.js 18 has no global `crypto`.
   const random = globalThis.crypto ?? (await load("crypto")).webcrypto;
   return Array.from(random.getRandomValues(new Uint8Array(16)), byte => byte.toString(16)).join("-");
 };
 
-/** With this prefix, the first answer is final, so a late copy of the call takes nothing. */
+/** The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results. */
 const newPullKey = async () => `once:${await newKey()}`;
 
-// Proxies may write a date instead of a number. At most a minute, because clocks differ.
-const milliseconds = retryAfter => {
+// Proxies may send Retry-After as an HTTP date. The delay is capped at a minute in case of clock skew.
+const retryDelayMs = retryAfter => {
   const wait = isNaN(retryAfter) ? Date.parse(retryAfter) - Date.now() : 1000 * retryAfter;
   return Math.min(60000, Math.max(0, isNaN(wait) ? 1000 : wait));
 };
 
-// A thread that renews a lease while the program computes, and its own timers stand still. Each message puts that off.
-const STAND_IN = `
+// A worker thread that renews the lease while the consumer blocks the event loop. Each message resets its timer.
+const RENEWER_SOURCE = `
   let timer;
   require("node:worker_threads").parentPort.on("message", ({ urls, headers, everyMs }) => {
     clearInterval(timer);
@@ -94,20 +94,20 @@ const STAND_IN = `
     }, everyMs);
   });`;
 
-async function startStandIn() {
+async function startRenewer() {
   try {
     const { Worker } = await load("worker_threads");
-    const thread = new Worker(STAND_IN, { eval: true, execArgv: [] });
+    const thread = new Worker(RENEWER_SOURCE, { eval: true, execArgv: [] });
     thread.on("error", () => {}).unref();
     return thread;
   } catch {
-    // In a browser, loops must pause from time to time anyway.
+    // Not available in browsers, where code must yield to the event loop regularly anyway.
     return null;
   }
 }
 
-/** Makes so many calls at a time. A node accepts 1,024 connections from one address. */
-class Lane {
+/** Limits concurrent requests: a node accepts at most 1,024 connections per client address. */
+class Semaphore {
   #free;
   #queue = [];
 
@@ -132,41 +132,41 @@ class Lane {
   }
 }
 
-const files = new Lane(100);
-const calls = new Lane(100);
-/** For calls that wait for a job or result, so that others need not wait for them. */
-const waits = new Lane(300);
+const fileSlots = new Semaphore(100);
+const requestSlots = new Semaphore(100);
+/** Long polls have their own limit, so that they cannot starve other requests. */
+const longPollSlots = new Semaphore(300);
 
-/** Makes one call. Each block that is read from `blocks` gets the time-out anew, so that slow uploads do not fail. */
+/** Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail. */
 async function send(url, timeoutMs, { blocks, ...options }) {
   const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(new Error(`no answer within ${timeoutMs / 1000} s`)), timeoutMs);
+  const timer = setTimeout(() => stop.abort(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   async function* read() {
     for await (const block of blocks()) {
       timer.refresh();
       yield block;
     }
   }
-  // Without the last two, Node.js keeps a copy of all blocks in memory.
+  // Without `redirect` and `window`, Node.js buffers the whole body in memory.
   const upload = blocks && { body: read(), duplex: "half", redirect: "error", window: null };
   try {
-    const answer = await fetch(url, { ...options, ...upload, signal: stop.signal });
-    return { answer, json: await (answer.ok ? answer.json() : answer.json().catch(() => {})) };
+    const response = await fetch(url, { ...options, ...upload, signal: stop.signal });
+    return { response, json: await (response.ok ? response.json() : response.json().catch(() => {})) };
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** Returns the path of a file: URL, or of what fs.createReadStream has opened, which is then closed. */
+/** Returns the path behind a file: URL or an unread fs.ReadStream. In the latter case, closes the stream. */
 function pathOf(data) {
   if (data.protocol === "file:") return data;
-  // Errors are for those who read the stream.
+  // Suppress the unhandled 'error' event; the error surfaces when the data is read.
   data.on?.("error", () => {});
   const isWhole = data.path && data.bytesRead === 0 && !data.start && data.end === Infinity;
   return isWhole ? data.destroy().path : undefined;
 }
 
-/** What can be read only once is first copied to the disk. */
+/** Opens the data for repeated reads. Pipes and streams are first spooled to a temporary file. */
 async function openFile(path, stream) {
   const [{ mkdtemp, open, rm }, { tmpdir }] = await Promise.all([load("fs/promises"), load("os")]);
   const file = path && await open(path);
@@ -193,14 +193,14 @@ async function* readFile(file) {
 }
 
 /**
- * Returns the bytes of a job that fits into a form, or undefined for a large one, and for a stream, whose size is unknown.
+ * Returns a job's bytes if it fits into a form; undefined if it is too large, or a stream of unknown size.
  * @param {import("./jobnode.mjs").Data} data
  * @returns {Promise<Uint8Array | undefined>}
  */
 async function readSmall(data) {
   if (isNode && data?.protocol === "file:") {
     const { readFileSync, statSync } = await load("fs");
-    // Asynchronous calls would take longer than the read itself.
+    // For small files, the overhead of async I/O exceeds the read itself.
     const stats = statSync(data);
     return stats.isFile() && stats.size <= SMALL_BYTES ? readFileSync(data) : undefined;
   }
@@ -208,7 +208,7 @@ async function readSmall(data) {
   const bytes = typeof data === "string" ? utf8(data)
     : ArrayBuffer.isView(data) ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
     : data instanceof ArrayBuffer ? new Uint8Array(data) : undefined;
-  // A copy, because a generator may use its buffer again.
+  // Copy, because a generator may reuse its buffer.
   return bytes?.length <= SMALL_BYTES ? bytes.slice() : undefined;
 }
 
@@ -216,7 +216,7 @@ async function readSmall(data) {
 const nameOf = data => data?.protocol === "file:" ? decodeURIComponent(data.pathname.split("/").at(-1)) : data?.name ?? "";
 
 /**
- * Returns the body of a call with jobs as multipart/form-data. FormData is slower, and loses a job without name and data.
+ * Encodes jobs as multipart/form-data. FormData is slower, and drops a job that has neither name nor data.
  * @param {{ name: string, content: Uint8Array }[]} jobs
  * @param {string} boundary
  */
@@ -231,43 +231,43 @@ function formOf(jobs, boundary) {
     const body = new Blob(parts);
     return { size: body.size, body };
   }
-  // Few large writes are faster than many small ones, and each renews the timeout.
+  // Large chunks are faster than many small writes. Each chunk resets the timeout.
   const size = 1 << 22, bytes = Buffer.concat(parts);
   const blocks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
   return { size, blocks: () => blocks };
 }
 
 export class Cluster {
-  /** The addresses that the program named. */
-  #named;
-  /** The addresses that the nodes have themselves. */
-  #own = [];
-  /** All of them. The first one gets the next call. */
+  /** The addresses passed to the constructor. */
+  #seeds;
+  /** The addresses that the nodes advertise. */
+  #advertised = [];
+  /** All known addresses. The next request goes to the first. */
   #nodes;
   #headers;
-  #patienceMs;
-  #askForOthersAt = 0;
+  #retryTimeoutMs;
+  #discoverAt = 0;
   #hasWarned = false;
-  /** Pulls that failed, and may have taken results. @type {{ batch: string, key: string }[]} */
-  #unanswered = [];
+  /** Failed pulls that may have removed results. @type {{ batch: string, key: string }[]} */
+  #unresolvedPulls = [];
 
   /**
-   * `nodes`: one or more nodes, as "host:port" or URL; the client finds the others. Or the address of a balancer.
-   * `patience`: seconds to keep retrying.
+   * `nodes`: one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
+   * `patience`: the retry timeout, in seconds.
    */
   constructor(nodes = "127.0.0.1:5000", { token, patience = 60 } = {}) {
     const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
-    if (names.length === 0) throw new TypeError("The address of the node is empty: name one, such as 127.0.0.1:5000.");
+    if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
     const urls = names.map(node => urlOf(node, "http:"));
-    // Node.js 18 tries only one address of a name, and that of localhost may be ::1.
-    this.#nodes = this.#named = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
+    // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
+    this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
     this.#headers = new Headers(token ? { Authorization: `Bearer ${token.trim()}` } : {});
-    this.#patienceMs = 1000 * patience;
+    this.#retryTimeoutMs = 1000 * patience;
   }
 
   /**
-   * Sends a job and returns its id. Of a form, the file is hashed. Sending the job again with the same `key`, even after a
-   * restart, creates no second one.
+   * Enqueues a job and returns its ID. For FormData, the file in the form is hashed. Repeating the call with the same `key`,
+   * even after a restart, creates no duplicate.
    *
    * A file of any size can be sent as a file: URL, an open file or a stream.
    */
@@ -285,7 +285,7 @@ export class Cluster {
     const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
     if (isNode && (isStream || data?.createReadStream)) {
       const path = isStream && pathOf(data);
-      return files.run(async () => {
+      return fileSlots.run(async () => {
         const file = isStream ? await openFile(path, data) : data;
         try {
           return await call({ size: 1 << 22, blocks: () => readFile(file) });
@@ -304,18 +304,18 @@ export class Cluster {
   }
 
   /**
-   * Sends many jobs, and returns their ids in the same order. Small ones go together in multipart forms, whose files a node
-   * hashes in SIMD lanes. That is much faster than `enqueue` in a loop, except for streams and open files.
+   * Enqueues many jobs and returns their IDs in input order. Small jobs are packed into multipart forms, which a node hashes in
+   * SIMD lanes. This is much faster than calling `enqueue` in a loop, except for streams and open files.
    *
-   * Each job is data as for `enqueue`, or a pair of a name and data. A File or file: URL without a name gets that of its file.
-   * The first failure throws an EnqueueError. Sending the same jobs again with the same `key` creates only the missing ones.
+   * Each job is data as for `enqueue`, or a [name, data] pair. For a File or file: URL, the name defaults to the file name.
+   * The first failure throws an EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
    */
   async enqueueMany(jobs, iterations, { batch, priority = 0, key } = {}) {
     if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
       throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
     }
-    // What a request contains, and its idempotency key, depend only on the jobs up to its last one. So a second run that gets
-    // further first repeats the same requests.
+    // A request's content and idempotency key depend only on the jobs up to its last one, so a rerun replays identical requests
+    // before it gets any further.
     const prefix = key || await newKey();
     /** @type {(string | null)[]} */
     const ids = [];
@@ -325,22 +325,22 @@ export class Cluster {
     const sendOne = async (index, name, data) => {
       ids[index] = await this.enqueue(data, iterations, { name, batch, priority, key: `${prefix}-${index}` });
     };
-    // Each job is answered by its id or a problem. A last problem may stand for all remaining jobs.
-    const findRefusal = answers => {
-      for (const [part, { index }] of form.entries()) ids[index] = answers[part]?.id ?? ids[index];
-      const problem = answers.find(answer => !answer.id);
-      return problem && refusalOf(problem.status, problem);
+    // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
+    const findRejection = entries => {
+      for (const [part, { index }] of form.entries()) ids[index] = entries[part]?.id ?? ids[index];
+      const problem = entries.find(entry => !entry.id);
+      return problem && toRefused(problem.status, problem);
     };
     const flush = async () => {
       const boundary = await newKey();
       try {
         await this.#call("POST", "/jobs", { iterations, batch: batch ?? "", priority }, {
-          key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRefusal,
+          key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRejection,
           ...formOf(form, boundary),
         });
       } catch (error) {
         if (error.status !== 413) throw error;
-        // A proxy may limit the size of a request.
+        // A proxy may limit the request size. Fall back to one request per job.
         for (const { index, name, content } of form) await sendOne(index, name, content);
       }
       [form, formBytes] = [[], 0];
@@ -366,25 +366,25 @@ export class Cluster {
   }
 
   /**
-   * Takes the results that are ready, the oldest first. If there are none, waits up to `wait` seconds for one.
+   * Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
    *
-   * With a `lease`, results that are not acknowledged within so many seconds come back to the queue. To renew it, pull again
-   * with the same `key`: that returns what this pull still holds.
+   * With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull again
+   * with the same `key`, which returns the results still held.
    *
-   * A pull without a lease that fails may have taken results. The next pull of the same batch returns them. So does a pull with
-   * the `key` that the error has as a property, in any program.
+   * A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does a
+   * pull from any process with the error's `key` property.
    */
   async pull(top = 100, { batch = "", lease, wait = 0, key } = {}) {
     if (key || lease != null) return this.#pull(top, batch, lease, wait, key || await newPullKey());
     for (;;) {
-      const index = this.#unanswered.findIndex(pull => pull.batch === batch);
+      const index = this.#unresolvedPulls.findIndex(pull => pull.batch === batch);
       const isRetry = index >= 0;
-      const pull = isRetry ? this.#unanswered.splice(index, 1)[0] : { batch, key: await newPullKey() };
+      const pull = isRetry ? this.#unresolvedPulls.splice(index, 1)[0] : { batch, key: await newPullKey() };
       try {
         const found = await this.#pull(top, batch, null, isRetry ? 0 : wait, pull.key);
         if (found.length > 0 || !isRetry) return found;
       } catch (error) {
-        this.#unanswered.push(pull);
+        this.#unresolvedPulls.push(pull);
         throw Object.assign(error, { key: pull.key });
       }
     }
@@ -396,8 +396,8 @@ export class Cluster {
   }
 
   /**
-   * Acknowledges results that were pulled with a lease, so that they do not come back. Returns the ids without those that were
-   * acknowledged before, or are unknown.
+   * Acknowledges leased results, so that they are not redelivered. Returns the IDs, omitting those that are unknown or were
+   * already acknowledged.
    */
   async ack(ids) {
     const left = [ids].flat();
@@ -410,14 +410,14 @@ export class Cluster {
   }
 
   /**
-   * Waits for `count` results, and yields them as they come: `for await (const result of cluster.results(10)) …`
+   * Waits for `count` results, and yields them as they complete: `for await (const result of cluster.results(10)) …`
    *
-   * A result is acknowledged once the loop asks for the next one, and the last one when the loop ends. If the program dies before
-   * that, the result comes back to the queue after `lease` seconds; if the loop ends early, after one. So before a `break`,
-   * `ack` the result.
+   * A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
+   * before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
+   * result before a `break`.
    */
   async * results(count, { batch = "", lease = 60 } = {}) {
-    const held = new Held(this, batch, lease, () => ({ nodes: this.#nodes, headers: [...this.#headers] }));
+    const held = new LeasedResults(this, batch, lease, () => ({ nodes: this.#nodes, headers: [...this.#headers] }));
     try {
       for (; count > 0; count--) {
         const result = await held.next(count);
@@ -434,7 +434,7 @@ export class Cluster {
     }
   }
 
-  /** Reads the state of a job, without taking its result. */
+  /** Returns a job's state without pulling its result. */
   read(job) {
     return this.#call("GET", `/jobs/${encodeURIComponent(job)}`, {});
   }
@@ -443,7 +443,7 @@ export class Cluster {
   async wait(job, { timeout = Infinity } = {}) {
     for (const end = performance.now() + 1000 * timeout; ;) {
       const left = Math.max(0, end - performance.now());
-      const wait = time(Math.min(waits.isFull ? 1 : 20, left / 1000));
+      const wait = time(Math.min(longPollSlots.isFull ? 1 : 20, left / 1000));
       const found = await this.#call("GET", `/jobs/${encodeURIComponent(job)}`, { wait }, { limit: end + 1000 });
       if (found.state !== "pending" && found.state !== "running") return found;
       if (left === 0) throw new DOMException(`The job is still ${found.state} after ${timeout} s.`, "TimeoutError");
@@ -455,7 +455,7 @@ export class Cluster {
     await this.#call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
-  /** Returns the answer of GET /status. Its `verdict` describes the health of the cluster in words. */
+  /** Returns the response of GET /status. Its `verdict` is a human-readable health summary. */
   status() {
     return this.#status();
   }
@@ -463,106 +463,105 @@ export class Cluster {
   async #status(limit) {
     const found = await this.#call("GET", "/status", {}, { limit });
     const scheme = new URL(this.#nodes[0]).protocol;
-    this.#own = found.nodes.filter(node => node.apiAddress).map(node => urlOf(node.apiAddress, scheme));
-    this.#nodes = [...new Set([...this.#nodes, ...this.#own])];
+    this.#advertised = found.nodes.filter(node => node.apiAddress).map(node => urlOf(node.apiAddress, scheme));
+    this.#nodes = [...new Set([...this.#nodes, ...this.#advertised])];
     return found;
   }
 
   /**
-   * Repeats a call until the patience ends, or at the time `limit`. `findRefusal` gets the JSON of a successful answer. If it
-   * returns a Refused, that counts as the answer.
+   * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
+   * successful response; a Refused that it returns is handled like an error response.
    */
-  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, findRefusal, ...body } = {}) {
-    if (performance.now() >= this.#askForOthersAt) {
-      // Ask again regularly: nodes come and go, and a cluster that has just started may not know all of its nodes yet.
-      this.#askForOthersAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
+  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, findRejection, ...body } = {}) {
+    if (performance.now() >= this.#discoverAt) {
+      // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
+      this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
       await this.#status(limit);
     }
     const headers = new Headers(this.#headers);
     headers.set("Accept", "application/json");
     if (type) headers.set("Content-Type", type);
-    // fetch takes only Latin-1, but nodes read UTF-8.
+    // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
     if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
     for (let end, node; ;) {
-      const { answer, json, error } = await (query.wait ? waits : calls).run(() => {
+      const { response, json, error } = await (query.wait ? longPollSlots : requestSlots).run(() => {
         const now = performance.now();
-        end ??= Math.min(limit, now + 1000 * wait + this.#patienceMs);
+        end ??= Math.min(limit, now + 1000 * wait + this.#retryTimeoutMs);
         [node] = this.#nodes;
-        // An upload gets more time: a second for each 16 kB.
+        // Uploads get an extra second per 16 kB.
         const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
         return send(`${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
       }).catch(error => ({ error }));
-      const failure = error ?? (answer.ok ? findRefusal?.(json) : refusalOf(answer.status, json));
+      const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
       if (!failure) return json;
-      // 501: the cluster has a node of an earlier version.
-      if (answer && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
+      // 501 means that the cluster has an older node, so retrying does not help.
+      if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
       if (performance.now() > end) {
-        throw end === limit ? new DOMException(`No answer in time: ${failure.message}`, "TimeoutError") : failure;
+        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
       }
-      if (error && this.#own.length === 0 && !this.#hasWarned) {
+      if (error && this.#advertised.length === 0 && !this.#hasWarned) {
         this.#hasWarned = true;
-        console.warn(`jobnode: no answer from ${node} (${error.cause?.message ?? error.message}). Still trying.`);
+        console.warn(`jobnode: ${node} is unreachable (${error.cause?.message ?? error.message}). Retrying.`);
       }
-      this.#turn(node, Boolean(answer));
-      const pauseMs = answer ? milliseconds(answer.headers.get("Retry-After") ?? "1") : 200;
-      await sleep(Math.min(pauseMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
+      this.#failOver(node, Boolean(response));
+      const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
+      await sleep(Math.min(delayMs * (0.5 + Math.random() / 2), Math.max(0, limit - performance.now())));
     }
   }
 
   /**
-   * Chooses another node after a failed call, unless another call has done so. A named address that no node has may be a
-   * balancer's. Then the nodes' own addresses may lead nowhere, so they get a call only after one that the balancer did not
-   * answer.
+   * Fails over to the next address, unless a concurrent request already has. A seed that no node advertises may be a load
+   * balancer, and the nodes behind it may not be routable. They are therefore tried only after the balancer fails to respond.
    */
-  #turn(failed, answered) {
+  #failOver(failed, responded) {
     const [first, ...others] = this.#nodes;
     if (first !== failed) return;
     this.#nodes = [...others, failed];
-    const balancers = this.#nodes.filter(node => this.#named.includes(node) && !this.#own.includes(node));
-    if (answered || !balancers.includes(failed)) this.#nodes = [...new Set([...balancers, ...this.#nodes])];
+    const balancers = this.#nodes.filter(node => this.#seeds.includes(node) && !this.#advertised.includes(node));
+    if (responded || !balancers.includes(failed)) this.#nodes = [...new Set([...balancers, ...this.#nodes])];
   }
 }
 
 /**
- * The results that a loop has pulled. While it works on one, a timer renews the lease of all that are left. Clusters with nodes
- * of earlier versions have no leases. There, a pull takes results for good.
+ * The results leased by one `results` loop. While the loop processes one, a timer renews the lease on all that remain. Clusters
+ * with older nodes do not support leases; there, a pull removes results permanently.
  */
-class Held {
+class LeasedResults {
   #cluster;
   #batch;
   #lease;
   #timer;
-  #standIn;
-  #place;
+  #renewer;
+  #getTarget;
   #noLeasesUntil = 0;
   #finished = [];
   #acknowledgedAt = performance.now();
   #pulledAt = performance.now();
-  /** The key of the last pull, while it holds any results. */
+  /** The idempotency key of the last pull, as long as it holds any results. */
   #key;
   #top = 1;
   #ready = [];
-  #begun = new Set();
+  #started = new Set();
 
-  /** `place` returns where calls go, for the stand-in. */
-  constructor(cluster, batch, lease, place) {
+  /** `getTarget` returns the current nodes and headers, for the renewal thread. */
+  constructor(cluster, batch, lease, getTarget) {
     this.#cluster = cluster;
     this.#batch = batch;
     this.#lease = lease;
-    this.#place = place;
+    this.#getTarget = getTarget;
     this.#timer = setInterval(() => this.#renew(), 1000 * lease / 3);
-    // Node.js may end although a loop was abandoned. Browsers have only a number here.
+    // An abandoned loop must not keep the process alive. In browsers, the timer is a plain number.
     this.#timer.unref?.();
   }
 
-  /** Returns the next of `count` results that the loop still wants. */
+  /** Returns the next result. `count` is how many the loop still needs. */
   async next(count) {
     while (this.#ready.length === 0) {
       await this.#acknowledge();
       await this.#pull(count);
     }
     const result = this.#ready.shift();
-    this.#begun.add(result.id);
+    this.#started.add(result.id);
     return result;
   }
 
@@ -572,19 +571,19 @@ class Held {
     if (performance.now() > this.#acknowledgedAt + 1000) await this.#acknowledge();
   }
 
-  /** Acknowledges what is finished, and gives back the rest. */
+  /** Acknowledges the processed results, and releases the rest by shortening their lease to a second. */
   async close() {
     clearInterval(this.#timer);
-    this.#standIn?.terminate();
+    this.#renewer?.terminate();
     await this.#acknowledge();
     if (this.#key) await this.#cluster.pull(this.#top, { batch: this.#batch, lease: 1, key: this.#key });
   }
 
   #hold(key) {
     this.#key = key;
-    const { nodes, headers } = this.#place();
+    const { nodes, headers } = this.#getTarget();
     const query = new URLSearchParams({ top: this.#top, batch: this.#batch, lease: time(this.#lease) });
-    this.#standIn?.postMessage({
+    this.#renewer?.postMessage({
       urls: key ? nodes.map(node => `${node}/pullCompleted?${query}`) : [],
       headers: [...headers, ["Idempotency-Key", key]],
       everyMs: 500 * this.#lease,
@@ -597,7 +596,7 @@ class Held {
     try {
       if (ids.length > 0) await this.#cluster.ack(ids);
     } catch (error) {
-      this.#doWithoutLeases(error);
+      this.#suspendLeases(error);
       console.warn(`jobnode: ${ids.length} finished results may be delivered again. ${error.message}`);
     }
     this.#acknowledgedAt = performance.now();
@@ -609,25 +608,25 @@ class Held {
     if (performance.now() < this.#noLeasesUntil) {
       found = await this.#cluster.pull(Math.min(count, 1000), { batch: this.#batch });
     } else {
-      // As many as the loop finishes in a second, so that several programs share slow work.
-      const speed = 1000 * this.#begun.size / Math.max(1, performance.now() - this.#pulledAt);
+      // Prefetch about one second of work, so that slow work is spread across consumers.
+      const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
       this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
       try {
         found = await this.#cluster.pull(this.#top, { batch: this.#batch, lease: this.#lease, wait: 20, key });
       } catch (error) {
-        this.#doWithoutLeases(error);
+        this.#suspendLeases(error);
       }
     }
-    this.#begun = new Set();
+    this.#started = new Set();
     this.#ready = found;
-    if (found[0]?.deliveries && this.#standIn === undefined) this.#standIn = await startStandIn();
+    if (found[0]?.deliveries && this.#renewer === undefined) this.#renewer = await startRenewer();
     this.#hold(found[0]?.deliveries ? key : undefined);
     this.#pulledAt = performance.now();
     if (found.length === 0) await sleep(200);
   }
 
-  /** For a minute, if a node has an earlier version. It may be updated soon. */
-  #doWithoutLeases(error) {
+  /** Disables leases for a minute if the error comes from an older node, which may soon be upgraded. Otherwise rethrows. */
+  #suspendLeases(error) {
     if (!["node-outdated", "parameter-invalid", "path-unknown"].includes(error.kind)) throw error;
     this.#noLeasesUntil = performance.now() + 60000;
   }
@@ -638,10 +637,10 @@ class Held {
     try {
       const held = await this.#cluster.pull(this.#top, { batch: this.#batch, lease: this.#lease, key });
       if (key === this.#key) this.#hold(key);
-      // If the lease had ended, others may have them now.
-      if (key === this.#key) this.#ready = held.filter(result => !this.#begun.has(result.id));
+      // If the lease had already expired, another consumer may hold some of the results now.
+      if (key === this.#key) this.#ready = held.filter(result => !this.#started.has(result.id));
     } catch (error) {
-      console.warn(`jobnode: the lease of the results could not be renewed: ${error.message}`);
+      console.warn(`jobnode: could not renew the lease: ${error.message}`);
     }
   }
 }

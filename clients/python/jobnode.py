@@ -6,8 +6,8 @@
     job = cluster.enqueue(b"some bytes", iterations="5M", name="first")
     print(cluster.wait(job).result)
 
-If a node fails, the client repeats the call on another one, with the same idempotency key. So every job is
-enqueued only once, and no result is lost. What a program has not finished when it dies comes back (`results`).
+If a node fails, the client retries on another one with the same idempotency key, so every job is enqueued exactly once
+and no result is lost. `results` uses leases: whatever a crashed consumer left unacknowledged is redelivered.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ __all__ = ["Cluster", "Data", "EnqueueError", "Job", "Refused", "Result"]
 
 Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
 
-# `enqueue_many` puts jobs up to the first size into a form, and sends the form once it reaches either of the other limits.
-# The idempotency keys of the jobs depend on these: after a change, a repeated call would create jobs again.
+# `enqueue_many` packs jobs of up to _SMALL_BYTES into a multipart form, and sends it on reaching _FORM_BYTES or _FORM_JOBS.
+# The jobs' idempotency keys depend on these limits: changing them makes a repeated call create duplicates.
 _SMALL_BYTES = 1 << 20
 _FORM_BYTES = 8 << 20
 _FORM_JOBS = 500
@@ -51,15 +51,15 @@ _FORM_JOBS = 500
 _log = logging.getLogger("jobnode")
 
 # The node is down, or the connection broke.
-_NO_ANSWER = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
+_TRANSPORT_ERRORS = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 
-# A host, perhaps a port, and perhaps a path.
+# host[:port][/path]
 _ADDRESS = re.compile(
     r"(\[.+]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(/.*)?", re.IGNORECASE)
 
 
 class Refused(Exception):
-    """The cluster refused a call. `kind` is a stable name ("iterations-invalid"); the text says what to do."""
+    """The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do."""
 
     def __init__(self, status: int, kind: str, detail: str) -> None:
         super().__init__(detail)
@@ -67,14 +67,14 @@ class Refused(Exception):
         self.kind = kind
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Otherwise, a pool of processes would break when one of them is refused a call."""
+        """Makes the exception picklable. Otherwise, raising it in a worker would break a multiprocessing pool."""
         return type(self), (self.status, self.kind, str(self))
 
 
 class EnqueueError(Exception):
-    """`enqueue_many` stopped before its end, because of `__cause__`.
+    """`enqueue_many` failed partway; `__cause__` is the underlying error.
 
-    `ids` has an entry for each job up to there: its id, or None if the cluster has not acknowledged it.
+    `ids` has one entry per job read so far: its ID, or None if the cluster has not acknowledged it.
     """
 
     def __init__(self, message: str, ids: list[str | None]) -> None:
@@ -89,7 +89,7 @@ class EnqueueError(Exception):
 class Result:
     """A pulled result. `result` has 128 hexadecimal digits.
 
-    `deliveries` counts how often it was pulled with a lease, this time included. It is None if this pull had none.
+    `deliveries` is the number of leased deliveries, including this one, or None if this pull had no lease.
     """
 
     id: str
@@ -103,7 +103,7 @@ class Result:
 class Job:
     """The current state of a job: pending, running, completed, pulled or cancelled. `progress` goes from 0 to 1.
 
-    `eta_seconds` is an estimate of when it is done, and `starts_in_seconds` of when a node computes it, if it waits."""
+    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a waiting job starts."""
 
     id: str
     state: str
@@ -118,9 +118,9 @@ class Job:
 class Cluster:
     """A client for one cluster.
 
-    `node` is one or more nodes, as "host:port" or URL; the client finds the others. Or it is the address of a balancer.
-    `patience` is how many seconds to keep retrying a call before raising an error.
-    Threads can share a client, and other processes can get a copy.
+    `node` is one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
+    `patience` is the retry timeout: how many seconds to keep retrying a request before raising an error.
+    The client is thread-safe, and can be pickled for use in other processes.
     """
 
     def __init__(
@@ -129,47 +129,47 @@ class Cluster:
     ) -> None:
         scheme = "https" if ca_file else "http"
         names = re.split(r"[\s,\ufeff]+", node if isinstance(node, str) else " ".join(node))
-        # The addresses that the program named, those that the nodes have themselves, and all. The first gets the next call.
-        self._named = [_url(name, scheme) for name in names if name]
-        if not self._named:
-            raise ValueError("The address of the node is empty: name one, such as 127.0.0.1:5000.")
-        self._own: list[str] = []
-        self._nodes = self._named
+        # _seeds were passed in, _advertised come from the nodes, and _nodes is their union. Requests go to _nodes[0].
+        self._seeds = [_url(name, scheme) for name in names if name]
+        if not self._seeds:
+            raise ValueError("The node address is empty: specify one, such as 127.0.0.1:5000.")
+        self._advertised: list[str] = []
+        self._nodes = self._seeds
         self._token = token and token.strip("\ufeff \t\r\n")
-        # The text, because a copy of this client may be on another machine.
+        # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = Path(ca_file).read_text("ascii", "ignore") if ca_file else None
         _opener(self._ca, True)
-        self._patience = patience
+        self._retry_timeout = patience
         self._ask_for_others_at = 0.0
         self._has_warned = False
-        # The keys of pulls that failed, and may have taken results, by process and batch.
-        self._unanswered: dict[tuple[int, str], list[str]] = {}
+        # Keys of failed pulls that may have removed results, by process ID and batch.
+        self._unresolved_pulls: dict[tuple[int, str], list[str]] = {}
 
     def __getstate__(self) -> dict[str, Any]:
-        """For copies. Each machine has a monotonic clock of its own."""
-        return {**vars(self), "_ask_for_others_at": 0.0, "_unanswered": {}}
+        """Drops per-process state when pickling: monotonic time is not comparable across machines."""
+        return {**vars(self), "_ask_for_others_at": 0.0, "_unresolved_pulls": {}}
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
         key: str | None = None,
     ) -> str:
-        """Sends a job and returns its id. Sending it again with the same `key`, even after a restart, creates no second job.
+        """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
 
         `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
         """
         query = {"iterations": iterations, "name": name or "", "batch": batch or "", "priority": priority}
         with contextlib.ExitStack() as files:
-            answer = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
-        return str(answer["id"])
+            response = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
+        return str(response["id"])
 
     def enqueue_many(
         self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
         batch: str | None = "", priority: int = 0, key: str | None = None,
     ) -> list[str]:
-        """Sends many jobs, and returns their ids in the same order. Much faster than `enqueue` in a loop.
+        """Enqueues many jobs and returns their IDs in input order. Much faster than calling `enqueue` in a loop.
 
-        Each job is data as for `enqueue`, or a pair of a name and data. A path without a name gets that of its file.
-        The first failure raises EnqueueError. Sending the same jobs again with the same `key` creates only the missing ones.
+        Each job is data as for `enqueue`, or a (name, data) pair. For a path, the name defaults to the file name.
+        The first failure raises EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
         """
         if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
             raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
@@ -185,35 +185,35 @@ class Cluster:
     def pull(
         self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None
     ) -> list[Result]:
-        """Takes the results that are ready, the oldest first. If there are none, waits up to `wait` seconds for one.
+        """Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
 
-        With a `lease`, results that are not acknowledged within so many seconds come back to the queue. To renew it, pull
-        again with the same `key`: that returns what this pull still holds.
+        With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull
+        again with the same `key`, which returns the results still held.
 
-        A pull without a lease that fails may have taken results. The next pull of the same batch returns them. So does a pull
-        with the `key` that the error has as an attribute, in any program.
+        A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does
+        a pull from any process with the exception's `key` attribute.
         """
         if key or lease is not None:
             return self._pull(top, batch, lease, wait, key or _new_pull_key())
         owner = os.getpid(), batch
         while True:
             try:
-                key, is_retry = self._unanswered[owner].pop(), True
+                key, is_retry = self._unresolved_pulls[owner].pop(), True
             except LookupError:
                 key, is_retry = _new_pull_key(), False
             try:
                 found = self._pull(top, batch, None, 0 if is_retry else wait, key)
             except BaseException as error:
-                self._unanswered.setdefault(owner, []).append(key)
+                self._unresolved_pulls.setdefault(owner, []).append(key)
                 vars(error)["key"] = key
                 raise
             if found or not is_retry:
                 return found
 
     def ack(self, ids: str | Iterable[str]) -> list[str]:
-        """Acknowledges results that were pulled with a lease, so that they do not come back.
+        """Acknowledges leased results, so that they are not redelivered.
 
-        Returns the ids without those that were acknowledged before, or are unknown.
+        Returns the IDs, omitting those that are unknown or were already acknowledged.
         """
         ids = [ids] if isinstance(ids, str) else list(ids)
         done: list[str] = []
@@ -223,20 +223,20 @@ class Cluster:
         return done
 
     def results(self, count: int, *, batch: str = "", lease: float = 60) -> Iterator[Result]:
-        """Waits for `count` results, and yields them as they come.
+        """Waits for `count` results, and yields them as they complete.
 
-        A result is acknowledged once the loop asks for the next one, and the last one when the loop ends. If the program dies
-        before that, the result comes back to the queue after `lease` seconds; if the loop ends early, after one. So before
-        a `break`, `ack` the result.
+        A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
+        before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
+        result before a `break`.
         """
-        process, held = os.getpid(), _Held(self, batch, lease)
+        process, held = os.getpid(), _LeasedResults(self, batch, lease)
         try:
             while count > 0:
                 if os.getpid() != process:
-                    # What was pulled before a fork belongs to the parent.
-                    process, held = os.getpid(), _Held(self, batch, lease)
+                    # Results pulled before a fork belong to the parent.
+                    process, held = os.getpid(), _LeasedResults(self, batch, lease)
                 result = held.next(count)
-                # For example after next(cluster.results(1)).
+                # Acknowledge the last result even if the generator is never resumed, as in next(cluster.results(1)).
                 is_finished = count == 1
                 try:
                     yield result
@@ -250,7 +250,7 @@ class Cluster:
                 held.close()
 
     def read(self, job: str) -> Job:
-        """Reads the state of a job, without taking its result."""
+        """Returns a job's state without pulling its result."""
         return self._job(job, 0)
 
     def wait(self, job: str, timeout: float | None = None) -> Job:
@@ -269,7 +269,7 @@ class Cluster:
         self._call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
 
     def status(self) -> dict[str, Any]:
-        """Returns the answer of GET /status. Its `verdict` describes the health of the cluster in words."""
+        """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
         return self._status(math.inf)
 
     def _pull(self, top: int, batch: str, lease: float | None, wait: float, key: str) -> list[Result]:
@@ -284,8 +284,8 @@ class Cluster:
     def _status(self, limit: float) -> dict[str, Any]:
         found: dict[str, Any] = self._call("GET", "/status", {}, limit=limit)
         scheme = self._nodes[0].split("://")[0]
-        self._own = [_url(node["apiAddress"], scheme) for node in found["nodes"] if node["apiAddress"]]
-        self._nodes = list(dict.fromkeys([*self._nodes, *self._own]))
+        self._advertised = [_url(node["apiAddress"], scheme) for node in found["nodes"] if node["apiAddress"]]
+        self._nodes = list(dict.fromkeys([*self._nodes, *self._advertised]))
         return found
 
     def _job(self, job: str, wait: float, limit: float = math.inf) -> Job:
@@ -297,27 +297,27 @@ class Cluster:
     def _call(
         self, method: str, path: str, query: dict[str, Any], body: IO[bytes] | None = None, key: str | None = None, *,
         media_type: str = "application/octet-stream", wait: float = 0, limit: float = math.inf,
-        read: Callable[[Any], Any] = lambda answer: answer,
+        read: Callable[[Any], Any] = lambda response: response,
     ) -> Any:
-        """Repeats the call until the patience ends, or at `limit` (of the monotonic clock).
+        """Retries a request until the retry timeout expires or the deadline `limit` (monotonic time) passes.
 
-        `read` gets the JSON of a successful answer. If it raises Refused, that counts as the answer.
+        `read` receives the JSON of a successful response. A Refused that it raises is handled like an error response.
         """
         now = time.monotonic()
         if now >= self._ask_for_others_at:
-            # Ask again regularly: nodes come and go, and a cluster that has just started may not know all of its nodes yet.
+            # Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
             self._ask_for_others_at = now + (60 if len(self._nodes) > 1 else 1)
             self._status(limit)
-        end = min(limit, now + wait + self._patience)
+        end = min(limit, now + wait + self._retry_timeout)
         headers = {"Accept": "application/json"}
         if body:
             headers["Content-Type"] = media_type
         start = body.tell() if body else 0
         if isinstance(body, io.BytesIO):
-            # Files are sent without, because they may grow.
+            # Files may grow, so they are sent chunked instead.
             headers["Content-Length"] = str(len(body.getbuffer()) - start)
         if key:
-            # Python writes headers as Latin-1, but nodes read UTF-8.
+            # http.client encodes headers as Latin-1, but nodes decode them as UTF-8.
             headers["Idempotency-Key"] = key.encode().decode("latin-1")
         if self._token:
             headers["Authorization"] = f"Bearer {self._token}"
@@ -328,50 +328,50 @@ class Cluster:
                 body.seek(start)
                 blocks = iter(functools.partial(body.read, 1 << 16), b"")
             request = urllib.request.Request(f"{node}{path}?{urllib.parse.urlencode(query)}", blocks, headers, method=method)
-            pause = 0.2
-            answered = False
+            delay = 0.2
+            responded = False
             error: Exception
             try:
-                # Of a stream, each block has a time-out of its own, so that a slow upload does not fail.
+                # The timeout applies per socket operation, so a slow upload does not fail.
                 timeout = min(30 + wait, max(0.1, limit - time.monotonic()))
-                with _opener(self._ca, _is_near(node)).open(request, timeout=timeout) as answer:
-                    return read(json.load(answer))
-            except (urllib.error.HTTPError, Refused) as refusal:
-                error = refusal if isinstance(refusal, Refused) else _explain(refusal)
-                # 501: the cluster has a node of an earlier version.
+                with _opener(self._ca, _bypasses_proxy(node)).open(request, timeout=timeout) as response:
+                    return read(json.load(response))
+            except (urllib.error.HTTPError, Refused) as rejection:
+                error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
+                # 501 means that the cluster has an older node, so retrying does not help.
                 if (error.status != 429 and error.status < 500) or error.status == 501:
                     raise error from None
-                pause = _seconds(None if isinstance(refusal, Refused) else refusal.headers.get("Retry-After"))
-                answered = True
-            except _NO_ANSWER as problem:
+                delay = _retry_delay(None if isinstance(rejection, Refused) else rejection.headers.get("Retry-After"))
+                responded = True
+            except _TRANSPORT_ERRORS as problem:
                 error = problem
-                if not self._own and not self._has_warned:
+                if not self._advertised and not self._has_warned:
                     self._has_warned = True
-                    _log.warning("jobnode: no answer from %s (%s). Still trying.", node, getattr(error, "reason", error))
+                    _log.warning("jobnode: %s is unreachable (%s). Retrying.", node, getattr(error, "reason", error))
             if time.monotonic() > end:
-                raise TimeoutError(f"The cluster did not answer in time: {error}") if end == limit else error
-            self._turn(node, answered)
-            time.sleep(max(0, min(pause * random.uniform(0.5, 1), limit - time.monotonic())))
+                raise TimeoutError(f"The cluster did not respond in time: {error}") if end == limit else error
+            self._fail_over(node, responded)
+            time.sleep(max(0, min(delay * random.uniform(0.5, 1), limit - time.monotonic())))
 
-    def _turn(self, failed: str, answered: bool) -> None:
-        """Chooses another node after a failed call, unless another thread has done so.
+    def _fail_over(self, failed: str, responded: bool) -> None:
+        """Fails over to the next address, unless another thread already has.
 
-        A named address that no node has may be a balancer's. Then the nodes' own addresses may lead nowhere, so they get
-        a call only after one that the balancer did not answer.
+        A seed that no node advertises may be a load balancer, and the nodes behind it may not be routable. They are therefore
+        tried only after the balancer fails to respond.
         """
         first, *others = self._nodes
         if first != failed:
             return
         nodes = [*others, failed]
-        balancers = [node for node in nodes if node in self._named and node not in self._own]
-        self._nodes = list(dict.fromkeys([*balancers, *nodes])) if answered or failed not in balancers else nodes
+        balancers = [node for node in nodes if node in self._seeds and node not in self._advertised]
+        self._nodes = list(dict.fromkeys([*balancers, *nodes])) if responded or failed not in balancers else nodes
 
 
 class _BulkUpload:
-    """Sends small jobs together in multipart forms, whose files a node hashes in SIMD lanes, and large ones singly.
+    """Packs small jobs into multipart forms, which a node hashes in SIMD lanes, and sends large ones individually.
 
-    What a request contains, and its idempotency key, depend only on the jobs up to its last one. So a second run that gets
-    further first repeats the same requests.
+    A request's content and idempotency key depend only on the jobs up to its last one, so a rerun replays identical requests
+    before it gets any further.
     """
 
     def __init__(self, cluster: Cluster, settings: dict[str, Any], key: str | None) -> None:
@@ -413,10 +413,10 @@ class _BulkUpload:
             self._cluster._call(
                 "POST", "/jobs", self._settings, body, f"{self._key}-form-{self._form[0][0]}",
                 media_type=f"multipart/form-data; boundary={boundary}", read=self._read_ids)
-        except Refused as refusal:
-            if refusal.status != 413:
+        except Refused as rejection:
+            if rejection.status != 413:
                 raise
-            # A proxy may limit the size of a request.
+            # A proxy may limit the request size. Fall back to one request per job.
             for job in self._form:
                 self._send_one(*job)
         self._form, self._form_bytes = [], 0
@@ -424,19 +424,19 @@ class _BulkUpload:
     def _send_one(self, index: int, name: str, data: Data) -> None:
         self.ids[index] = self._cluster.enqueue(data, name=name, key=f"{self._key}-{index}", **self._settings)
 
-    def _read_ids(self, answers: list[dict[str, Any]]) -> None:
-        """Each job is answered by its id or a problem. A last problem may stand for all remaining jobs."""
-        for (index, _, _), answer in zip(self._form, answers):
-            self.ids[index] = answer.get("id", self.ids[index])
-        for answer in answers:
-            if "id" not in answer:
-                raise _refusal(answer["status"], answer)
+    def _read_ids(self, entries: list[dict[str, Any]]) -> None:
+        """The response has an ID or a problem for each job. A final problem may apply to all remaining jobs."""
+        for (index, _, _), entry in zip(self._form, entries):
+            self.ids[index] = entry.get("id", self.ids[index])
+        for entry in entries:
+            if "id" not in entry:
+                raise _to_refused(entry["status"], entry)
 
 
-class _Held:
-    """The results that a loop has pulled. While it works on one, a thread renews the lease of all that are left.
+class _LeasedResults:
+    """The results leased by one `results` loop. While the loop processes one, a thread renews the lease on all that remain.
 
-    Clusters with nodes of earlier versions have no leases. There, a pull takes results for good.
+    Clusters with older nodes do not support leases; there, a pull removes results permanently.
     """
 
     def __init__(self, cluster: Cluster, batch: str, lease: float) -> None:
@@ -446,21 +446,21 @@ class _Held:
         self._no_leases_until = 0.0
         self._finished: list[str] = []
         self._acknowledged_at = self._pulled_at = time.monotonic()
-        self._is_over = threading.Event()
-        # Guards what follows. The key is that of the last pull, while it holds any results.
+        self._closed = threading.Event()
+        # Guards the fields below. _key is the idempotency key of the last pull, as long as it holds any results.
         self._lock = threading.Lock()
         self._key: str | None = None
         self._top = 1
         self._ready: list[Result] = []
-        self._begun: set[str] = set()
+        self._started: set[str] = set()
         threading.Thread(target=self._renew, name="jobnode leases", daemon=True).start()
 
     def next(self, count: int) -> Result:
-        """Returns the next of `count` results that the loop still wants."""
+        """Returns the next result. `count` is how many the loop still needs."""
         while True:
             with self._lock:
                 if self._ready:
-                    self._begun.add(self._ready[0].id)
+                    self._started.add(self._ready[0].id)
                     return self._ready.pop(0)
             self._acknowledge()
             self._pull(count)
@@ -475,8 +475,8 @@ class _Held:
                 self._acknowledge()
 
     def close(self) -> None:
-        """Acknowledges what is finished, and gives back the rest."""
-        self._is_over.set()
+        """Acknowledges the processed results, and releases the rest by shortening their lease to a second."""
+        self._closed.set()
         self._acknowledge()
         if self._key:
             self._cluster.pull(self._top, batch=self._batch, lease=1, key=self._key)
@@ -486,9 +486,9 @@ class _Held:
         try:
             if ids:
                 self._cluster.ack(ids)
-        except Refused as refusal:
-            self._do_without_leases(refusal)
-            _log.warning("jobnode: %d finished results may be delivered again. %s", len(ids), refusal)
+        except Refused as rejection:
+            self._suspend_leases(rejection)
+            _log.warning("jobnode: %d finished results may be delivered again. %s", len(ids), rejection)
         self._acknowledged_at = time.monotonic()
 
     def _pull(self, count: int) -> None:
@@ -497,49 +497,49 @@ class _Held:
         if time.monotonic() < self._no_leases_until:
             found = self._cluster.pull(min(count, 1000), batch=self._batch)
         else:
-            # As many as the loop finishes in a second, so that several programs share slow work.
-            speed = len(self._begun) / max(0.001, time.monotonic() - self._pulled_at)
+            # Prefetch about one second of work, so that slow work is spread across consumers.
+            speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
             self._top = min(count, 1000, max(1, int(speed)))
             try:
                 found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=20, key=key)
-            except Refused as refusal:
-                self._do_without_leases(refusal)
+            except Refused as rejection:
+                self._suspend_leases(rejection)
         with self._lock:
-            self._begun = set()
+            self._started = set()
             self._ready = found
             self._key = key if found and found[0].deliveries else None
         self._pulled_at = time.monotonic()
         if not found:
             time.sleep(0.2)
 
-    def _do_without_leases(self, refusal: Refused) -> None:
-        """For a minute, if a node has an earlier version. It may be updated soon."""
-        if refusal.kind not in ("node-outdated", "parameter-invalid", "path-unknown"):
-            raise refusal
+    def _suspend_leases(self, rejection: Refused) -> None:
+        """Disables leases for a minute if the error comes from an older node, which may soon be upgraded. Otherwise re-raises."""
+        if rejection.kind not in ("node-outdated", "parameter-invalid", "path-unknown"):
+            raise rejection
         self._no_leases_until = time.monotonic() + 60
 
     def _renew(self) -> None:
-        while not self._is_over.wait(self._lease / 3):
+        while not self._closed.wait(self._lease / 3):
             key = self._key
             if key:
                 try:
                     held = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, key=key)
-                except (Refused, *_NO_ANSWER) as error:
-                    _log.warning("jobnode: the lease of the results could not be renewed: %s", error)
+                except (Refused, *_TRANSPORT_ERRORS) as error:
+                    _log.warning("jobnode: could not renew the lease: %s", error)
                     continue
                 with self._lock:
-                    # If the lease had ended, others may have them now.
+                    # If the lease had already expired, another consumer may hold some of the results now.
                     if key == self._key:
-                        self._ready = [result for result in held if result.id not in self._begun]
+                        self._ready = [result for result in held if result.id not in self._started]
 
 
 def _new_pull_key() -> str:
-    """With this prefix, the first answer is final, so a late copy of the call takes nothing."""
+    """The "once:" prefix makes the first response final, even if empty, so a delayed duplicate cannot remove results."""
     return f"once:{uuid.uuid4()}"
 
 
 def _url(node: str, scheme: str) -> str:
-    """Reads a URL, or a host with or without a port. IPv6 addresses need no brackets."""
+    """Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional."""
     if "://" not in node:
         parts = _ADDRESS.fullmatch(node)
         if not parts:
@@ -551,8 +551,8 @@ def _url(node: str, scheme: str) -> str:
     return node.rstrip("/")
 
 
-class _Connections(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
-    """A node may refuse an upload before its end, and close the connection. Then its answer is still there."""
+class _EarlyResponseHandler(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
+    """Ignores write errors: a node may reject an upload early and close the connection, leaving its response to be read."""
 
     def do_open(self, http_class: Any, req: urllib.request.Request, **settings: Any) -> Any:
         class Connection(http_class):
@@ -567,14 +567,14 @@ class _Connections(urllib.request.HTTPSHandler, urllib.request.HTTPHandler):
 
 
 @functools.lru_cache(16)
-def _opener(ca: str | None, is_near: bool) -> urllib.request.OpenerDirector:
-    """Not a part of the client, because it cannot be copied."""
-    connections = _Connections(context=ssl.create_default_context(cadata=ca))
-    return urllib.request.build_opener(connections, urllib.request.ProxyHandler({} if is_near else None))
+def _opener(ca: str | None, bypass_proxy: bool) -> urllib.request.OpenerDirector:
+    """Cached outside the client, because an SSL context cannot be pickled."""
+    handler = _EarlyResponseHandler(context=ssl.create_default_context(cadata=ca))
+    return urllib.request.build_opener(handler, urllib.request.ProxyHandler({} if bypass_proxy else None))
 
 
-def _is_near(node: str) -> bool:
-    """True for a private address, which the proxy of a company cannot reach, and if there is no proxy."""
+def _bypasses_proxy(node: str) -> bool:
+    """True if no proxy is configured, or if the address is private and thus out of a corporate proxy's reach."""
     try:
         return not urllib.request.getproxies() or not ipaddress.ip_address(
             socket.getaddrinfo(urllib.parse.urlsplit(node).hostname, None)[0][4][0]).is_global
@@ -582,8 +582,8 @@ def _is_near(node: str) -> bool:
         return False
 
 
-def _seconds(retry_after: str | None) -> float:
-    """Proxies may write a date instead of a number. At most a minute, because clocks differ."""
+def _retry_delay(retry_after: str | None) -> float:
+    """Proxies may send Retry-After as an HTTP date. The delay is capped at a minute in case of clock skew."""
     try:
         return min(60, float(retry_after or 1))
     except ValueError:
@@ -591,14 +591,14 @@ def _seconds(retry_after: str | None) -> float:
         return min(60, max(0, email.utils.mktime_tz(date) - time.time())) if date else 1
 
 
-def _explain(refusal: urllib.error.HTTPError) -> Refused:
+def _parse_error(rejection: urllib.error.HTTPError) -> Refused:
     try:
-        return _refusal(refusal.code, json.load(refusal))
-    except (*_NO_ANSWER, LookupError, TypeError):
-        return Refused(refusal.code, "unknown", f"The node answered {refusal.code}.")
+        return _to_refused(rejection.code, json.load(rejection))
+    except (*_TRANSPORT_ERRORS, LookupError, TypeError):
+        return Refused(rejection.code, "unknown", f"The node returned HTTP {rejection.code}.")
 
 
-def _refusal(status: int, problem: dict[str, Any]) -> Refused:
+def _to_refused(status: int, problem: dict[str, Any]) -> Refused:
     return Refused(status, problem["type"].rsplit("/", 1)[-1], problem["detail"])
 
 
@@ -608,14 +608,14 @@ def _name_of(data: Data) -> str:
 
 
 def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:
-    """Returns what can be sent again. So what can be read only once, such as a pipe, is first copied to the disk."""
+    """Returns a seekable stream, so that retries can resend it. Pipes and generators are first spooled to a temporary file."""
     if isinstance(data, os.PathLike):
         data = files.enter_context(open(data, "rb"))
     if isinstance(data, io.StringIO):
         data = data.read()
     if isinstance(data, str):
         data = data.encode()
-    # Of a text file, the bytes.
+    # For a text-mode file, use the underlying binary stream.
     stream: IO[bytes] = getattr(data, "buffer", data)
     if not hasattr(stream, "read") and not isinstance(stream, Iterator):
         return io.BytesIO(data if isinstance(data, bytes) else memoryview(data))

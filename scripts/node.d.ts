@@ -1,0 +1,13 @@
+// The Node.js APIs that examples/ uses, so that tsc can check it without a dependency on @types/node.
+
+declare module "node:crypto" {
+  interface Hash {
+    update(data: string | Uint8Array): Hash;
+    digest(): Uint8Array & { toString(encoding: "hex"): string };
+  }
+  export function createHash(algorithm: string): Hash;
+}
+
+declare module "node:process" {
+  export const argv: string[];
+}
