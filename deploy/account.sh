@@ -1,4 +1,4 @@
-# Sourced by deploy.sh and teardown.sh: the stack, its region, its bucket, and where this machine keeps its secrets.
+# Sourced by deploy.sh and teardown.sh. Resolves the stack name, region, bucket, and local secrets directory.
 # Environment: STACK (default jobnode), BUCKET, and the variables of the AWS CLI, such as AWS_PROFILE and AWS_REGION.
 # shellcheck shell=bash disable=SC2034
 
@@ -7,7 +7,7 @@ fail() {
     exit 1
 }
 
-# run COMMAND...: prints the command, then runs it. Prints to descriptor 3, since callers may capture the output.
+# run COMMAND...: echoes the command, then runs it. The echo goes to fd 3, because callers may capture stdout.
 exec 3>&1
 run() {
     printf '+%s\n' "$(printf ' %q' "$@")" >&3
@@ -17,13 +17,13 @@ run() {
 command -v aws >/dev/null || fail "install the AWS CLI first, or use AWS CloudShell, which has it."
 stack=${STACK:-jobnode}
 [[ $stack =~ ^[A-Za-z][A-Za-z0-9-]*$ ]] ||
-    fail "STACK=$stack cannot be a name: use letters, digits and '-', and begin with a letter."
+    fail "STACK=$stack is not a valid stack name: use letters, digits and '-', and begin with a letter."
 AWS_REGION=${AWS_REGION:-${AWS_DEFAULT_REGION:-$(aws configure get region || true)}}
 export AWS_REGION AWS_DEFAULT_REGION=$AWS_REGION
 [ -n "$AWS_REGION" ] || fail "set the region, for example AWS_REGION=eu-central-1."
 account=$(run aws sts get-caller-identity --query Account --output text) ||
-    fail "AWS does not know you. Run 'aws configure', or 'aws sso login'."
-# Names of buckets have no capital letters.
+    fail "no valid AWS credentials. Run 'aws configure', or 'aws sso login'."
+# Bucket names must be lowercase.
 bucket=${BUCKET:-$(tr '[:upper:]' '[:lower:]' <<<"$stack")-artifacts-$account-$AWS_REGION}
-[ ${#bucket} -le 63 ] || fail "$bucket is too long for the name of a bucket: use a shorter STACK, or set BUCKET."
+[ ${#bucket} -le 63 ] || fail "$bucket is too long for a bucket name: use a shorter STACK, or set BUCKET."
 secrets=$(dirname "${AWS_CONFIG_FILE:-$HOME/.aws/config}")/$stack-$AWS_REGION

@@ -1,8 +1,8 @@
-# Sourced by deploy.sh: finds out whether AWS will refuse something, before anything is created.
+# Sourced by deploy.sh. Preflight checks of permissions, quotas and instance availability, before anything is created.
 # shellcheck shell=bash disable=SC2154
 
-# What deploy.sh and the stack create, in the order in which they do.
-needed_rights=(
+# The IAM actions that deploy.sh and the stack need, in order of use.
+required_actions=(
     ssm:PutParameter s3:CreateBucket s3:PutObject cloudformation:CreateChangeSet cloudformation:ExecuteChangeSet
     ec2:CreateSecurityGroup ec2:AuthorizeSecurityGroupIngress ec2:CreateLaunchTemplate ec2:RunInstances ec2:CreateTags
     iam:CreateRole iam:PutRolePolicy iam:CreateInstanceProfile iam:AddRoleToInstanceProfile iam:PassRole
@@ -10,16 +10,16 @@ needed_rights=(
     elasticloadbalancing:CreateListener autoscaling:CreateAutoScalingGroup autoscaling:PutLifecycleHook
 )
 
-check_rights() {
+check_permissions() {
     local who missing
     who=$(run aws sts get-caller-identity --query Arn --output text)
     if [[ $who = *:assumed-role/* ]]; then
         who=${who#*:assumed-role/}
         who=$(run aws iam get-role --role-name "${who%%/*}" --query Role.Arn --output text 2>/dev/null || true)
     fi
-    # The owner of the account may do everything.
+    # The root user has all permissions.
     [[ $who = arn:*:role/* || $who = arn:*:user/* ]] || return 0
-    missing=$(run aws iam simulate-principal-policy --policy-source-arn "$who" --action-names "${needed_rights[@]}" \
+    missing=$(run aws iam simulate-principal-policy --policy-source-arn "$who" --action-names "${required_actions[@]}" \
         --query "EvaluationResults[?EvalDecision!='allowed'].EvalActionName" --output text 2>/dev/null) || {
         echo "Note: your permissions could not be checked, because that needs iam:SimulatePrincipalPolicy." >&2
         return 0
@@ -28,9 +28,9 @@ check_rights() {
         "which this check cannot see, set CHECKS=no."
 }
 
-# choose_machines: sets CoreInstanceType and SubnetIds. The types with the most iterations per dollar come first (docs/ec2.md),
-# but three zones must have one, and the account must be allowed to run all nodes, and another one during an update.
-choose_machines() {
+# choose_instances: sets CoreInstanceType and SubnetIds. Picks the type with the most iterations per dollar (docs/ec2.md) that
+# three zones offer and that fits the vCPU quota, with room for one extra node during a rolling update.
+choose_instances() {
     local nodes limit used types sizes offers where subnets in_zones type cpus
     nodes=$(parameter CoreNodes)
     nodes=${nodes:-3}
@@ -64,9 +64,9 @@ choose_machines() {
         default SubnetIds "$(head -n 3 <<<"$in_zones" | paste -sd, -)"
         return
     done
-    [ -n "$cpus" ] || fail "a cluster needs subnets in three zones that have ${types[*]}. Give others: SubnetIds=...,...,..."
-    fail "your account may run ${limit%.*} vCPUs at a time, and has $used. This cluster needs $(((nodes + 1) * cpus)). Ask for" \
-        "more, which is free: aws service-quotas request-service-quota-increase --service-code ec2 --quota-code L-1216C47A" \
+    [ -n "$cpus" ] || fail "a cluster needs subnets in three zones that offer ${types[*]}. Specify others: SubnetIds=...,...,..."
+    fail "your quota is ${limit%.*} vCPUs, of which $used are in use. This cluster needs $(((nodes + 1) * cpus)). Request" \
+        "an increase (free): aws service-quotas request-service-quota-increase --service-code ec2 --quota-code L-1216C47A" \
         "--desired-value 32"
 }
 

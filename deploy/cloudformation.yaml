@@ -1,7 +1,7 @@
 AWSTemplateFormatVersion: "2010-09-09"
 Description: >-
-  A jobnode cluster in three zones behind one address, with spot workers whose number follows the queue.
-  deploy/deploy.sh creates it, deploy/teardown.sh removes it, docs/ec2.md explains it.
+  A jobnode cluster across three availability zones behind a load balancer, with spot workers that scale with the queue.
+  Created by deploy/deploy.sh, removed by deploy/teardown.sh, and documented in docs/ec2.md.
 
 Parameters:
   VpcId:
@@ -11,7 +11,7 @@ Parameters:
     Description: One subnet in each of three zones, with access to S3 and the AWS APIs.
   AllowedCidr:
     Type: String
-    Description: The addresses that may call the API, for example 203.0.113.0/24. deploy.sh takes your own address.
+    Description: The address range allowed to call the API, for example 203.0.113.0/24. deploy.sh defaults to your public IP.
     AllowedPattern: '(\d{1,3}\.){3}\d{1,3}/\d{1,2}'
   Scheme:
     Type: String
@@ -26,8 +26,7 @@ Parameters:
     Default: ""
     AllowedPattern: "[A-Za-z0-9.,-]*"
     Description: >-
-      Names by which clients call the cluster, besides that of the balancer, separated by commas. deploy.sh takes them from
-      the certificate.
+      Comma-separated host names that clients use besides the load balancer's. deploy.sh reads them from the certificate.
   Processor:
     Type: String
     Default: x86_64
@@ -39,13 +38,13 @@ Parameters:
     AllowedPattern: "|/[A-Za-z0-9_./-]+"
     Description: >-
       Path of the parameters ca.pem, node.pem, node-key.pem, join-token and api-tokens (SecureString), for TLS and tokens.
-      deploy.sh makes them. If empty, there are neither, and only the security groups restrict access.
+      deploy.sh creates them. If empty, TLS and tokens are off, and only the security groups restrict access.
   CoreNodes:
     Type: Number
     Default: 3
     MinValue: 3
     MaxValue: 9
-    Description: On-demand nodes. Three of them keep the queue; a fourth can replace a lost one within minutes.
+    Description: On-demand nodes. Three are voters; a fourth can replace a failed voter within minutes.
   CoreInstanceType:
     Type: String
     Default: c7i.large
@@ -64,7 +63,7 @@ Parameters:
   DrainTarget:
     Type: String
     Default: 10m
-    Description: Workers are added until the queue can be emptied within this time.
+    Description: Workers are added until the queue can be drained within this time.
   ImageId:
     Type: AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>
     Default: /aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64
@@ -102,7 +101,7 @@ Resources:
       VpcId: !Ref VpcId
       SecurityGroupIngress:
         - {IpProtocol: tcp, FromPort: 5000, ToPort: 5000, SourceSecurityGroupId: !Ref BalancerSecurityGroup}
-        # With a certificate, only the balancer encrypts what clients send.
+        # With a certificate, TLS terminates at the load balancer, so clients must not reach the nodes directly.
         - !If
           - HasCertificate
           - !Ref AWS::NoValue
@@ -244,8 +243,8 @@ Resources:
       DefaultActions:
         - {Type: forward, TargetGroupArn: !Ref Nodes}
 
-  # Use EC2's health checks, never the load balancer's. Without a majority of the voters, no node is ready, and if the
-  # group replaced them all, the queue would be lost.
+  # Use EC2 health checks, never the load balancer's. Without a quorum no node is ready, so the group would replace them all and
+  # lose the queue.
   CoreGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
     DependsOn: [BetweenNodes, Listener]
@@ -275,7 +274,7 @@ Resources:
       Tags:
         - {Key: Name, Value: !Sub "${AWS::StackName}-core", PropagateAtLaunch: true}
 
-  # The leader sets the number of workers (deploy/ec2.sh). A policy of AWS needs minutes more, and cannot begin with none.
+  # The leader sets the desired capacity (deploy/ec2.sh). An AWS scaling policy reacts minutes later and cannot scale from zero.
   WorkerGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
     DependsOn: [CoreGroup]
@@ -321,7 +320,7 @@ Resources:
 
 Outputs:
   Address:
-    Description: The one address of the cluster
+    Description: The URL of the cluster's load balancer
     Value: !If
       - HasCertificate
       - !Sub "https://${Balancer.DNSName}"

@@ -1,6 +1,6 @@
 # Three nodes in containers on one machine, to try out a cluster:
 #     make dist && docker load <artifacts/dist/jobnode-image-amd64.tar.gz && docker compose -f deploy/compose.yaml up
-# Their APIs are at 127.0.0.1:5000, :5010 and :5020. They need no TLS, because they have a network of their own.
+# The APIs are at 127.0.0.1:5000, :5010 and :5020. Cluster traffic stays on a private network, so it needs no TLS.
 name: jobnode
 
 x-node: &node

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Creates or updates a cluster on AWS, and prints every operation. Run 'make deb' first.
 # Usage: deploy/deploy.sh [Name=Value...]
-# The names are those of the parameters in deploy/cloudformation.yaml. A cluster keeps the values that are not given again.
-# Environment: PACKAGE (artifacts/jobnode-linux-x64.tar.gz), TOKEN (for the API; default: the first one in SsmPath), CHECKS=no
-# (tries what AWS seems to refuse), and that of deploy/account.sh.
-# docs/ec2.md explains the cluster, and says what it costs. deploy/teardown.sh removes everything.
+# Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
+# Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz), TOKEN (API token; default: the first in SsmPath),
+# CHECKS=no (skip the preflight checks), and the variables of deploy/account.sh.
+# See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
@@ -28,30 +28,30 @@ if existing=$(run aws cloudformation describe-stacks --stack-name "$stack" --out
     2>&1); then
     existing=${existing//$'\t'/$'\n'}
     [[ $existing != *StackStatus=ROLLBACK_* ]] ||
-        fail "an earlier try failed. The events of the stack $stack say why. Run deploy/teardown.sh, then this again."
-    # It has no resources yet.
+        fail "a previous attempt failed; see the events of stack $stack. Run deploy/teardown.sh, then try again."
+    # A stack in review has no resources yet, so treat it as new.
     [[ $existing != *StackStatus=REVIEW_IN_PROGRESS* ]] || existing=
 else
     [[ $existing = *"does not exist"* ]] || fail "$existing"
     existing=
 fi
 
-# list: what was given, then what the cluster has. An empty array is an error in the bash of a Mac.
+# list: the given parameters, then the stack's current ones. Bash 3.2 on macOS treats an empty array as unset.
 list() { printf '%s\n' ${parameters[@]+"${parameters[@]}"} "$existing"; }
 parameter() { list | awk -v name="$1=" 'index($0, name) == 1 && !found++ { print substr($0, length(name) + 1) }'; }
 is_set() { [ "$(list | grep -c "^$1=")" -gt 0 ]; }
 
-# default NAME VALUE: sets a parameter that has no value.
+# default NAME VALUE: sets a parameter unless it already has a value.
 default() { [ -n "$(parameter "$1")" ] || parameters+=("$1=$2"); }
 
-# package_for MACHINE: 'make dist' moves the packages.
+# package_for ARCH: prints the package's path. 'make dist' moves packages to artifacts/dist.
 artifacts=$(dirname "$folder")/artifacts
 package_for() {
     local package=jobnode-linux-$1.tar.gz
     [ -r "$artifacts/$package" ] || [ ! -r "$artifacts/dist/$package" ] || package=dist/$package
     echo "$artifacts/$package"
 }
-# A Mac with Apple's processor builds packages for Arm.
+# A build on Apple silicon produces only Arm packages.
 [ -n "${PACKAGE:-}" ] || [ -r "$(package_for x64)" ] || [ ! -r "$(package_for arm64)" ] || default Processor arm64
 package=${PACKAGE:-$(package_for x64)}
 if [ "$(parameter Processor)" = arm64 ]; then
@@ -63,17 +63,17 @@ fi
 if [ -z "$(parameter AllowedCidr)" ]; then
     own=$(run curl -4 -fsS --max-time 20 https://checkip.amazonaws.com || true)
     [[ $own =~ ^[0-9]+(\.[0-9]+){3}$ ]] ||
-        fail "cannot find out your address. Say which ones may call the API, for example AllowedCidr=203.0.113.0/24."
+        fail "cannot determine your public IP. Specify who may call the API, for example AllowedCidr=203.0.113.0/24."
     default AllowedCidr "$own/32"
 fi
 if [ -z "$(parameter VpcId)" ]; then
     vpc=$(run aws ec2 describe-vpcs --filters Name=is-default,Values=true --query 'Vpcs[0].VpcId' --output text)
-    [[ $vpc = vpc-* ]] || fail "this region has no default VPC: give VpcId=... and SubnetIds=...,...,..."
+    [[ $vpc = vpc-* ]] || fail "this region has no default VPC: specify VpcId=... and SubnetIds=...,...,..."
     default VpcId "$vpc"
 fi
 if [ -z "$existing" ] && [ "${CHECKS:-}" != no ]; then
-    check_rights
-    choose_machines
+    check_permissions
+    choose_instances
 fi
 [ "$(parameter Processor)" != arm64 ] || default CoreInstanceType c7g.large
 if [ -z "$(parameter SubnetIds)" ]; then
@@ -81,17 +81,17 @@ if [ -z "$(parameter SubnetIds)" ]; then
         Name=default-for-az,Values=true --query 'Subnets[:3].SubnetId' --output text)
     default SubnetIds "${subnets//$'\t'/,}"
 fi
-[[ $(parameter SubnetIds) = *,*,* ]] || fail "a cluster needs three subnets in three zones: give SubnetIds=...,...,..."
+[[ $(parameter SubnetIds) = *,*,* ]] || fail "a cluster needs three subnets in three zones: specify SubnetIds=...,...,..."
 
 certificate=$(parameter CertificateArn)
 if [ -n "$certificate" ] && [ -z "$(parameter HostNames)" ]; then
     names=$(run aws acm describe-certificate --certificate-arn "$certificate" --output text \
         --query "Certificate.SubjectAlternativeNames[?!starts_with(@, '*')]")
-    [ -n "$names" ] || fail "which name of the certificate do clients use? Add it, for example HostNames=jobs.example.com."
+    [ -n "$names" ] || fail "the certificate has only wildcard names. Specify a host name, such as HostNames=jobs.example.com."
     default HostNames "${names//$'\t'/,}"
 fi
 
-# An open cluster stays open, unless it is told to get certificates and tokens.
+# An existing cluster without TLS and tokens stays that way unless SsmPath is given.
 is_set SsmPath || default SsmPath "/jobnode/$stack"
 path=$(parameter SsmPath)
 was_open=''
@@ -101,12 +101,12 @@ case $'\n'$existing$'\n' in
         [ "$path" = "/jobnode/$stack" ] || fail "to get certificates and tokens, this cluster needs SsmPath=/jobnode/$stack."
         was_open=yes
         ;;
-    *) fail "the nodes of a cluster refuse others with a different SsmPath. Leave it out." ;;
+    *) fail "SsmPath cannot be changed: the existing nodes would reject the new ones. Omit it." ;;
 esac
 if [ -n "$path" ]; then
     prepare_secrets
 else
-    echo "Warning: this cluster has no tokens, so everybody in $(parameter AllowedCidr) can cancel jobs. To change that, run" \
+    echo "Warning: this cluster has no tokens, so anyone in $(parameter AllowedCidr) can cancel jobs. To change that, run" \
         "deploy.sh SsmPath=/jobnode/$stack." >&2
 fi
 
@@ -114,7 +114,7 @@ if ! run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
     run aws s3 mb "s3://$bucket"
 fi
 
-# File names contain the checksum, so that the groups replace their instances when a file changes.
+# Object names include the checksum, so that a changed file triggers a rolling replacement of the instances.
 upload() {
     local sum
     sum=$(openssl dgst -sha256 -r "$2" | cut -d' ' -f1)
@@ -135,7 +135,7 @@ read_address() {
         --query "Stacks[0].Outputs[?OutputKey=='Address'].OutputValue"
 }
 if [ -n "$was_open" ]; then
-    # New nodes would not be accepted. So all old ones get their secrets first, at the same time, and pause for a moment.
+    # The existing nodes would reject new nodes with TLS. Switch them all over at once first, which causes a brief outage.
     update_stack SsmPath=
     run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId \
         --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" --parameters \
@@ -150,7 +150,7 @@ fi
 update_stack
 address=$(read_address)
 
-# The certificate is not valid for the balancer's own name, and the other one may not be in the DNS yet.
+# The certificate does not cover the load balancer's name, and the custom name may not be in DNS yet.
 options=(-sS)
 if [ -n "$certificate" ]; then
     balancer=${address#https://}
@@ -162,10 +162,10 @@ fi
 
 # wait_for ADDRESS
 wait_for() {
-    echo "waiting for a node to answer at $1"
+    echo "waiting for a node to become ready at $1"
     for ((second = 0; ; second += 5)); do
         if curl "${options[@]}" -f --max-time 5 -o /dev/null "$1/readyz" 2>/dev/null; then break; fi
-        [ $second -lt 900 ] || fail "no node answers. Only $(parameter AllowedCidr) may call the API: is that your address?" \
+        [ $second -lt 900 ] || fail "no node is reachable. Only $(parameter AllowedCidr) may call the API: is that your IP?" \
             "To see the nodes' log: aws logs tail /jobnode/$stack"
         sleep 5
     done
@@ -181,23 +181,23 @@ done <<<"$nodes"
 token=
 if [ -n "$path" ] && [ -z "$everybody" ]; then
     options+=(-H "Authorization: Bearer $TOKEN")
-    # shellcheck disable=SC2016  # for the reader's shell
+    # shellcheck disable=SC2016  # expanded by the user's shell
     token=' -H "Authorization: Bearer $TOKEN"'
 fi
 
-echo "sending it a job"
+echo "sending a test job"
 hash() { openssl dgst -sha512 -binary; }
 wanted=$(printf deployed | hash | hash | hash | od -An -v -tx1 | tr -d ' \n')
 job=$(curl "${options[@]}" -X PUT --data-binary deployed "$address/enqueue?iterations=3&batch=deploy")
 [[ $job =~ \"id\":\"([^\"]+) ]] || fail "the cluster does not accept jobs: $job"
 answer=$(curl "${options[@]}" "$address/jobs/${BASH_REMATCH[1]}?wait=60s")
-[[ $answer = *$wanted* ]] || fail "the cluster did not compute the right result: $answer"
+[[ $answer = *$wanted* ]] || fail "the cluster returned a wrong result: $answer"
 curl "${options[@]}" -o /dev/null -X POST "$address/pullCompleted?top=1&batch=deploy"
 
-# What the commands of jobnode need to manage the cluster from this machine.
+# Write an environment file for managing the cluster with the jobnode CLI from this machine.
 if [ -n "$path" ]; then
     manager=$address
-    # Certificates that were not made here may lack the balancer's name.
+    # User-supplied certificates may not cover the load balancer's name.
     if [ -z "$certificate" ] &&
         curl -fs --max-time 5 -o /dev/null --cacert "$secrets/ca.pem" "https://${address#http://}/readyz"; then
         manager=https://${address#http://}

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Makes an EC2 instance a node of the cluster. Installed as /usr/lib/jobnode/ec2. The user data (deploy/ec2-userdata.sh)
-# runs it with the settings as environment variables; the units it writes run it with the name of a single step.
+# Configures an EC2 instance as a cluster node. Installed as /usr/lib/jobnode/ec2. The user data (deploy/ec2-userdata.sh) runs
+# it with the settings in the environment; the systemd units that it writes pass the name of a single function to run.
 set -euo pipefail
 
 PEERS=${PEERS:-} EXPECT=${EXPECT:-3} SSM_PATH=${SSM_PATH:-} LOG_GROUP=${LOG_GROUP:-} CLUSTER_NAME=${CLUSTER_NAME:-}
 NODE_SETTINGS=${NODE_SETTINGS:-}
-# AWS limits the rate of calls, and a new group makes many at once.
+# AWS throttles API calls, and a new Auto Scaling group makes many at once.
 export AWS_MAX_ATTEMPTS=10
 readonly SETTINGS=/etc/jobnode AGENT=/usr/lib/jobnode/ec2 UNITS=/etc/systemd/system API=http://127.0.0.1:5000
 readonly IDLE=/run/jobnode-workers-idle
@@ -21,7 +21,7 @@ metadata() {
     curl -fsS --max-time 5 --retry 5 -H "X-aws-ec2-metadata-token: $token" "$url/meta-data/$1"
 }
 
-# Runs every quarter of an hour, too. Nodes notice changed files by themselves.
+# Also runs every 15 minutes. The node reloads changed files automatically.
 fetch_secrets() {
     local name text
     for name in ca.pem node.pem node-key.pem join-token api-tokens; do
@@ -32,8 +32,8 @@ fetch_secrets() {
     done
 }
 
-# Gives certificates and tokens to a node that has none. All nodes must do so at the same time, because those with certificates
-# and those without refuse each other.
+# Enables TLS and tokens on a running node. All nodes must switch at the same time, because nodes with and without TLS reject
+# each other.
 secure() {
     fetch_secrets
     sed -i "s|^SSM_PATH=.*|SSM_PATH=\"$SSM_PATH\"|" "$SETTINGS/ec2.env"
@@ -41,20 +41,20 @@ secure() {
     systemctl restart jobnode
 }
 
-# Runs before each start of the node, because the instances in PEERS may have changed. While AWS does not answer, the
-# settings stay.
+# Runs before every node start, because the instances matching PEERS may have changed. If AWS is unreachable, the previous
+# settings stay in effect.
 configure() {
     local address zone life hosts peers=$PEERS
     address=$(metadata local-ipv4)
     zone=$(metadata placement/availability-zone)
     life=$(metadata instance-life-cycle)
-    # Browsers and curl may call the node by its public name, if it has one.
+    # Allow the instance's public host name, if it has one.
     hosts=$(tr ' ' '\n' <<<"$NODE_SETTINGS" | sed -n 's/^JOBNODE_ALLOW_HOST=//p'),$(metadata public-hostname 2>/dev/null || true)
     if [[ $PEERS = *=* ]]; then
         peers=$(aws ec2 describe-instances --filters "Name=tag:${PEERS%%=*},Values=${PEERS#*=}" \
             Name=instance-state-name,Values=pending,running --output text \
             --query 'Reservations[].Instances[].PrivateIpAddress' | tr -s '[:space:]' '\n' | sort | paste -sd,)
-        # New instances may be missing from EC2's list. Without peers, the node would start a cluster of its own.
+        # DescribeInstances is eventually consistent. With no peers, the node would bootstrap a separate cluster.
         [ -n "$peers" ] || fail "EC2 does not list any instance with the tag $PEERS yet."
     fi
     {
@@ -65,7 +65,7 @@ configure() {
         if [ -n "$peers" ]; then
             echo "JOBNODE_PEERS=$peers"
             echo "JOBNODE_BOOTSTRAP_EXPECT=$EXPECT"
-            # Spot instances may all vanish at once, so they must not vote.
+            # Spot instances can all be reclaimed at once, so they must not be voters.
             [ "$life" != spot ] || echo "JOBNODE_COMPUTE_ONLY=true"
         fi
         if [ -n "$SSM_PATH" ]; then
@@ -88,7 +88,7 @@ configure() {
     mv "$SETTINGS/jobnode.env.new" "$SETTINGS/jobnode.env"
 }
 
-# Runs when the node stops. If the instance is being terminated, not just restarted, the node gives up its vote for good.
+# Runs when the node stops. If the instance is terminating rather than rebooting, the node leaves the cluster permanently.
 leave() {
     local state
     state=$(aws ec2 describe-instances --instance-ids "$(metadata instance-id)" --output text \
@@ -98,8 +98,8 @@ leave() {
     esac
 }
 
-# Publishes the number of nodes that it takes to empty the queue in time, and asks the group of workers for those that are
-# missing. Runs every minute, but only the leader does anything. It sends workers away once they were not needed five times.
+# Publishes the NodesWanted metric and scales the worker group to match. Runs every minute, but acts only on the leader.
+# Scales in only after five consecutive checks have found surplus workers.
 publish() {
     local status wanted min max workers times=0
     status=$(jobnode status --json)
@@ -162,7 +162,7 @@ RandomizedDelaySec=60
 [Install]
 WantedBy=timers.target
 UNIT
-    # For 'jobnode' commands in the shell of an administrator.
+    # For 'jobnode' commands in an administrator's shell.
     echo "[ ! -r $SETTINGS/api-tokens ] || export JOBNODE_TOKEN_FILE=$SETTINGS/api-tokens" >/etc/profile.d/jobnode.sh
 }
 
@@ -179,7 +179,7 @@ JSON
     $agent/bin/amazon-cloudwatch-agent-ctl -a fetch-config -m ec2 -s -c file:$agent/etc/jobnode.json
 }
 
-# Tells the Auto Scaling group that the node is ready. The group replaces instances that never report.
+# Completes the launch lifecycle hook once the node is ready. The group replaces instances that never complete it.
 report_when_ready() {
     local before group
     until curl -fs --max-time 5 $API/readyz; do
@@ -209,7 +209,7 @@ systemd-tmpfiles --create jobnode.conf
 write_units
 [ -z "$LOG_GROUP" ] || send_log
 until $AGENT configure; do
-    [ "$SECONDS" -lt 600 ] || fail "the node has no settings after 10 minutes."
+    [ "$SECONDS" -lt 600 ] || fail "the node could not be configured within 10 minutes."
     sleep 3
 done
 systemctl daemon-reload

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Collects the files of the container image. Usage: deploy/image-tree.sh BINARY LIBRARIES FOLDER
+# Assembles the container image's root file system. Usage: deploy/image-tree.sh BINARY LIBRARIES FOLDER
 # LIBRARIES is a directory with Debian's libc6, libssl3, libgcc-s1, libstdc++6 and zlib1g, or / for this machine's own.
 set -euo pipefail
 
@@ -9,7 +9,7 @@ tree=${3:?usage: image-tree.sh BINARY LIBRARIES FOLDER}
 
 mkdir -p "$tree/etc/ssl/certs" "$tree/tmp" "$tree/data"
 install -D "$binary" "$tree/usr/bin/jobnode"
-# The libraries that it links to, and those that it loads on demand for TLS and DNS.
+# The linked libraries, plus those loaded at run time for TLS and DNS.
 needed=$(readelf -d "$binary" | sed -n 's/.*Shared library: \[\(.*\)\]/\1/p')
 loader=$(readelf -l "$binary" | sed -n 's/.*interpreter: \(.*\)\]/\1/p')
 for name in $needed libssl.so.3 libcrypto.so.3 libnss_dns.so.2 libnss_files.so.2 libresolv.so.2 libgcc_s.so.1 libz.so.1; do

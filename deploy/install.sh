@@ -1,16 +1,15 @@
 #!/bin/sh
-# Install jobnode from the release at an address:   curl -fsSL RELEASE/install.sh | sudo sh -s RELEASE
+# Install jobnode from a release URL:               curl -fsSL RELEASE/install.sh | sudo sh -s RELEASE
 # Install it for one user, in ~/.local/bin:         curl -fsSL RELEASE/install.sh | sh -s RELEASE
 # Uninstall it, but keep its data:                  curl -fsSL RELEASE/install.sh | sudo sh -s -- --uninstall
 #
-# With sudo, this also installs a service, but does not start it: configure it in /etc/jobnode/jobnode.env first. To upgrade,
-# install the new release in the same way. This restarts the service. Without systemd, root gets only the program, in
-# ~/.local/bin.
+# With sudo, this also installs a systemd service but does not start it: configure /etc/jobnode/jobnode.env first. To upgrade,
+# install the new release the same way, which restarts the service. Without systemd, root gets only the binary, in ~/.local/bin.
 set -eu
 
-# The braces keep half a script from running if the connection is lost.
+# The braces prevent a truncated download from running partway.
 {
-# Address or directory of the release. By default, the directory of this script.
+# URL or directory of the release. Defaults to this script's directory.
 release=${1:-${JOBNODE_RELEASE:-@RELEASE@}}
 release=${release:-$(dirname "$0")}
 release=${release%/}
@@ -20,7 +19,7 @@ fail() {
     exit 1
 }
 
-# Where the program is, unless it was installed for the machine.
+# The per-user install directory.
 bin=${HOME:-/root}/.local/bin
 list=/usr/lib/jobnode/files
 
@@ -37,7 +36,7 @@ if [ "${1:-}" = --uninstall ]; then
     elif [ -e "$bin/jobnode" ]; then
         rm "$bin/jobnode"
     elif other=$(command -v jobnode); then
-        fail "nothing was removed. To remove $other, use sudo if it was installed for the machine, or else delete that file."
+        fail "nothing was removed. To remove $other, use sudo if it was installed system-wide, or else delete that file."
     else
         echo "jobnode is not installed."
         exit 0
@@ -60,13 +59,13 @@ fetch() {
         curl -fsSL --retry 5 -o "$1" "$release/$1"
     else
         wget -q -O "$1" "$release/$1"
-    fi || fail "cannot get $1 from $release. Say where the release is: curl -fsSL ADDRESS/install.sh | sh -s ADDRESS"
+    fi || fail "cannot fetch $1 from $release. Pass the release URL: curl -fsSL ADDRESS/install.sh | sh -s ADDRESS"
 }
 
 [ ! -d "$release" ] || release=$(cd "$release" && pwd)
 folder=$(mktemp -d)
 trap 'rm -rf "$folder" "$bin/.jobnode.new" 2>/dev/null' EXIT
-# apt-get reads the package as another user.
+# apt-get reads the package as the unprivileged user _apt.
 chmod 755 "$folder"
 cd "$folder"
 fetch SHA256SUMS
@@ -81,12 +80,12 @@ fetch "$package"
 grep "  $package\$" SHA256SUMS | sha256sum -c >/dev/null 2>&1 || fail "the checksum of $package is wrong. Try again."
 
 if [ "$package" != "jobnode-linux-$linux.tar.gz" ]; then
-    # Nobody can answer questions, because the input is this script: keeps the settings of the machine. A new one may still be
-    # installing its updates.
+    # stdin is this script, so nothing may prompt: keep the existing configuration. Wait for the dpkg lock, because a freshly
+    # booted machine may still be installing updates.
     DEBIAN_FRONTEND=noninteractive apt-get install -y -q --reinstall --allow-downgrades -o DPkg::Lock::Timeout=300 \
         -o Dpkg::Options::=--force-confold "./$package" </dev/null
 else
-    # Tries the program there, because it may not be allowed to run in the temporary folder.
+    # Test the binary in the target directory, because the temporary one may be mounted noexec.
     new=$bin/.jobnode.new
     if ! { mkdir -p "$bin" && tar -xzOf "$package" usr/bin/jobnode >"$new" && chmod 755 "$new"; }; then
         fail "cannot write to $bin."
@@ -101,7 +100,7 @@ else
         systemd-sysusers jobnode.conf
         systemd-tmpfiles --create jobnode.conf || true
         if [ -d /run/systemd/system ]; then
-            # These fail if the service is masked, for example.
+            # These may fail, for example if the service is masked.
             systemctl daemon-reload || true
             systemctl try-restart jobnode || true
         fi
@@ -114,7 +113,7 @@ fi
 
 first=$(command -v jobnode || true)
 program=jobnode
-# shellcheck disable=SC3013  # dash and BusyBox have -ef, too
+# shellcheck disable=SC3013  # dash and BusyBox support -ef
 if ! [ "$first" -ef "$bin/jobnode" ]; then
     program=$bin/jobnode
     [ -z "$first" ] || echo "The command 'jobnode' still runs another copy, $first. Delete that one if you do not need it."

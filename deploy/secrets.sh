@@ -1,24 +1,24 @@
-# Sourced by deploy.sh and teardown.sh: the certificates and tokens of a cluster. The nodes read them from AWS's parameter store.
+# Sourced by deploy.sh and teardown.sh. Manages the cluster's certificates and tokens, which nodes read from SSM Parameter Store.
 # shellcheck shell=bash disable=SC2154,SC2034
 
 secret_names=(ca.pem node.pem node-key.pem join-token api-tokens)
 
-# prepare_secrets: creates those that the cluster lacks, and copies what its administrator needs to the folder $secrets.
-# Sets TOKEN, and $everybody to the line about callers without a token.
+# prepare_secrets: creates the secrets unless they exist, and copies the CA certificate to the directory $secrets.
+# Sets TOKEN, and sets $everybody to the token file's line for anonymous callers, if any.
 prepare_secrets() {
     local found tokens
     found=$(run aws ssm get-parameters --names "${secret_names[@]/#/$path/}" --query 'Parameters[].Name' --output text)
     case $(wc -w <<<"$found" | tr -d ' ') in
         0) create_secrets ;;
         "${#secret_names[@]}") ;;
-        *) fail "the parameter store has only a part of the secrets in $path ($found). Delete them to get new ones." ;;
+        *) fail "only some of the secrets exist in $path ($found). Delete them, so that a new set is created." ;;
     esac
     (umask 077 && mkdir -p "$secrets")
     read_secret ca.pem >"$secrets/ca.pem"
     tokens=$(read_secret api-tokens)
     everybody=$(grep '^\*' <<<"$tokens" || true)
     [ -z "$everybody" ] || [[ $(parameter AllowedCidr) != */0 ]] ||
-        echo "Warning: everybody on the internet can send jobs and take results. To require a token, remove the line '*' from" \
+        echo "Warning: anyone on the internet can send jobs and pull results. To require a token, remove the line '*' from" \
             "the parameter $path/api-tokens." >&2
     TOKEN=${TOKEN:-$(awk '/^[^#*]/ && !found++ { print $1 }' <<<"$tokens")}
 }
@@ -27,7 +27,7 @@ read_secret() {
     run aws ssm get-parameter --name "$path/$1" --with-decryption --query Parameter.Value --output text
 }
 
-# Works with every openssl, also that of a Mac.
+# Uses only options that LibreSSL on macOS supports too.
 create_secrets() {
     local work name
     work=$(mktemp -d)
@@ -55,10 +55,10 @@ CONFIG
         "${new[@]}" -subj /CN=node -keyout node-key.pem -out node.csr
         openssl x509 -req -in node.csr -CA ca.pem -CAkey ca-key.pem -set_serial "0x$(openssl rand -hex 15)" -sha256 \
             -days 3649 -extfile openssl.cnf -extensions node -out node.pem
-    ) 2>"$work/log" || fail "openssl cannot make certificates: $(cat "$work/log")"
+    ) 2>"$work/log" || fail "openssl cannot create certificates: $(cat "$work/log")"
     openssl rand -hex 32 >"$work/join-token"
     echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
-    # Everybody on the internet is too many.
+    # Allow anonymous access only if the API is not open to the whole internet.
     [[ $(parameter AllowedCidr) = */0 ]] || echo "* enqueue,pull" >>"$work/api-tokens"
     for name in "${secret_names[@]}"; do
         run aws ssm put-parameter --type SecureString --name "$path/$name" --value "file://$work/$name" >/dev/null

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Removes what deploy/deploy.sh created, and prints every operation. This deletes the queue and all results, so save them
-# with 'jobnode backup' first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: that of deploy/account.sh
-# --secrets also deletes the certificates and tokens. They cost nothing, and the next cluster of this name uses them again.
+# with 'jobnode backup' first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
+# --secrets also deletes the certificates and tokens. They cost nothing, and the next cluster of this name reuses them.
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
@@ -30,7 +30,7 @@ path=$(run aws cloudformation describe-stacks --stack-name "$stack" --output tex
 run aws cloudformation delete-stack --stack-name "$stack"
 run aws cloudformation wait stack-delete-complete --stack-name "$stack"
 if [ -n "${BUCKET:-}" ]; then
-    # It may contain other files.
+    # A user-supplied bucket may contain other files.
     run aws s3 rm --recursive "s3://$bucket" --exclude '*' --include 'package-*' --include 'userdata-*'
 elif run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
     run aws s3 rb --force "s3://$bucket"

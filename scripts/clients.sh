@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packages the Python and JavaScript clients, and copies the single files. Usage: scripts/clients.sh FOLDER
+# Packages the Python and JavaScript clients, and copies their standalone files. Usage: scripts/clients.sh FOLDER
 set -euo pipefail
 
 folder=$(realpath "${1:?usage: scripts/clients.sh FOLDER}")
@@ -9,5 +9,5 @@ cp python/jobnode.py javascript/jobnode.* "$folder/"
 (cd python && /usr/bin/python3 -m hatchling build -t wheel -d "$folder" >/dev/null)
 npm pack --silent --pack-destination "$folder" ./javascript >/dev/null
 
-# Python makes its package readable only for its owner, but a web server may run as another user.
+# The wheel is created readable only by its owner, but a web server may run as another user.
 chmod a+r "$folder"/*

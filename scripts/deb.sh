@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Only the binary for this machine can run here, so it provides the version, man page and completions for both packages.
+# Only the native binary can run here, so it generates the version, man page and completions for both architectures.
 binary=artifacts/jobnode
 version=$("$binary" version | sed 's/jobnode \([^+]*\).*/\1/')
 own=$(dpkg --print-architecture)
@@ -12,11 +12,11 @@ debian=${1:-$own}
 linux=${debian/amd64/x64}
 tree=artifacts/build/deb-$debian
 package=artifacts/jobnode_${version}_$debian.deb
-# Makes builds of the same commit identical.
+# For reproducible builds.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 
-# A package of an earlier version must not get into a release.
+# Remove stale packages, so that they cannot end up in a release.
 rm -rf "$tree" artifacts/jobnode_*_"$debian".deb
 umask 022
 install -D -m 755 "$binary$([ "$debian" = "$own" ] || echo "-$debian")" "$tree/usr/bin/jobnode"
@@ -32,7 +32,7 @@ install -d "$tree/usr/share/man/man1"
 "$binary" completion zsh | install -D -m 644 /dev/stdin "$tree/usr/share/zsh/vendor-completions/_jobnode"
 "$binary" completion fish | install -D -m 644 /dev/stdin "$tree/usr/share/fish/vendor_completions.d/jobnode.fish"
 
-# Only files. The directories already exist, and on some systems they are links.
+# Archive files only: the directories already exist, and on some systems they are symlinks.
 (cd "$tree" && find usr -type f | sort) |
     tar -C "$tree" --owner=0 --group=0 --mtime="@$SOURCE_DATE_EPOCH" -T - -c |
     gzip -n >"artifacts/jobnode-linux-$linux.tar.gz"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a release in artifacts/dist: packages, archives and container images for x86-64 and 64-bit Arm, the installer, the
-# clients, a bill of materials and checksums. Usage: scripts/dist.sh
-# Environment: RELEASE, the address where it will be published. Without one, install.sh has to be told.
+# clients, an SBOM and checksums. Usage: scripts/dist.sh
+# Environment: RELEASE, the URL where it will be published. If unset, users must pass the URL to install.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,7 +29,7 @@ cyclonedx=artifacts/tools/dotnet-CycloneDX
 ls -l "$dist"
 cat <<'TEXT'
 
-dist: the release is in artifacts/dist. If a web server offers this folder at RELEASE, other machines can install it:
+dist: the release is in artifacts/dist. Serve this directory at RELEASE, and other machines can install it:
 
   curl -fsSL $RELEASE/install.sh | sh -s $RELEASE
 

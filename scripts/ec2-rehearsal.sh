@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Plays docs/ec2.md with a stand-in for AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each host is a network
-# namespace with a copy of this machine's files, booted by systemd. Needs root.
+# Runs the steps of docs/ec2.md against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each host is a
+# network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
 # Usage: scripts/ec2-rehearsal.sh [newcomer] [open] [-- COMMAND...]
-# Plays the parts that are named, or all, or runs a command where the stand-in is all that it can reach.
+# Runs the named scenarios (default: all), or runs COMMAND in a sandbox that can reach only the mock.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,7 +19,7 @@ if [ "${1:-}" != inside ]; then
         part=("$1")
         [ "$1" != -- ] || part=("$@")
         shift ${#part[@]}
-        # In their own namespaces, so that everything ends with the first process, and nothing can reach the real AWS.
+        # Separate namespaces ensure that all processes die with the first one, and that nothing can reach the real AWS.
         unshare --net --mount --pid --mount-proc --fork --kill-child bash "$0" inside "${part[@]}"
     done
     exit
@@ -43,12 +43,12 @@ voters_are() { [ "$(api status | grep -o '"role":"[a-z]*","alive"' | grep -c 'vo
 are_in_service() { [ "$(grep -c 'autoscaling CompleteLifecycleAction answered' "$work/cloud.log")" = "$1" ]; }
 has_group() { [[ $(aws autoscaling describe-auto-scaling-groups --output text) = *jobnode-core* ]]; }
 
-# document HEADING: prints the commands that docs/ec2.md has under a heading.
+# document HEADING: prints the shell blocks under a heading of docs/ec2.md.
 document() {
     awk -v heading="$1" '/^#/ { found = index($0, heading) } /^```/ { code = !code && /sh$/; next } found && code' docs/ec2.md
 }
 
-# deploy SETTINGS...: a new cluster of three instances.
+# deploy SETTINGS...: creates a cluster of three instances.
 deploy() {
     document "A cluster" | sed "s|^deploy/deploy.sh|& $*|" >"$work/lines"
     bash -eu "$work/lines" >"$work/deploy.log" 2>&1 &
@@ -57,10 +57,10 @@ deploy() {
     address=$(aws cloudformation describe-stacks --stack-name jobnode --output text --query 'Stacks[0].Outputs[0].OutputValue')
     launch_new
     until_true are_in_service 3
-    # The balancer: its name leads to the first node.
+    # Simulate the load balancer by resolving its name to the first node.
     name=${address#http://}
     first=$(aws ec2 describe-instances --output text --query 'Reservations[0].Instances[0].PrivateIpAddress')
-    give_name "${name%:*}" "$first"
+    add_host_name "${name%:*}" "$first"
     until_true voters_are 3
     wait $deploying || fail "deploy.sh failed"
 }
@@ -69,11 +69,11 @@ play_newcomer() {
     deploy WorkersMax=2 DrainTarget=10s
     step "deploy.sh created a cluster of three instances, which computed a job"
 
-    # Every line that it printed works as it is.
+    # Every command that deploy.sh printed must work verbatim.
     sed -n 's/^    //p' "$work/deploy.log" >"$work/lines"
     (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
-    [ "$(grep -c '^\[{"id"' "$work/lines.log")" = 4 ] || fail "not every address gave a result"
-    step "every line that it printed works, at the balancer and at each node"
+    [ "$(grep -c '^\[{"id"' "$work/lines.log")" = 4 ] || fail "not every address returned a result"
+    step "every command that it printed works, through the load balancer and on each node"
 
     document Managing | sed "s/i-0123456789abcdef0/$(aws ec2 describe-instances --output text \
         --query 'Reservations[0].Instances[0].InstanceId')/" >"$work/lines"
@@ -90,7 +90,7 @@ play_newcomer() {
     done
 
     terminate_last
-    step "one was terminated, and handed over its work and its vote"
+    step "one was terminated, drained, and left the voters"
     launch_new
     until_true are_in_service 4
     until_true voters_are 3
@@ -111,9 +111,9 @@ play_newcomer() {
     step "teardown.sh removed everything"
 }
 
-# The queue gets longer than three nodes can manage in time, and empty again.
+# Grows the queue beyond what three nodes can drain in time, then lets it empty: workers must scale out and back in.
 play_growth() {
-    # Enough for more than a minute, however busy this machine is.
+    # Scale the jobs to the measured throughput, so that they take more than a minute on any machine.
     size=$(jobnode status --json | sed 's/.*\],"iterationsPerSecond":\([0-9]*\).*/\1/')
     size=$((size * 80 / 200))
     iterations=$(count_iterations)
@@ -123,7 +123,7 @@ play_growth() {
     launch_new
     until_true are_in_service 6
     until_true workers_are_busy
-    step "a long queue got two workers, which have work"
+    step "a long queue added two workers, and both are busy"
 
     until_true all_done 220
     iterations=$(($(count_iterations) - iterations))
@@ -136,7 +136,7 @@ play_growth() {
     until_true workers_are_gone
     until_true events_are_complete
     jobnode events
-    step "it is empty, nothing was computed twice, and the workers have left"
+    step "the queue is empty, nothing was computed twice, and the workers have left"
 }
 
 terminate_last() {
@@ -161,7 +161,7 @@ workers_are_busy() { [ "$(jobnode status --json | grep -o '"role":"worker"[^}]*"
 events_are_complete() { [ "$(jobnode events | grep -c 'no longer a member')" -ge 3 ]; }
 workers_are_gone() { [[ $(jobnode status --json) != *'"role":"worker"'* ]]; }
 
-# A cluster without certificates gets them, and keeps its jobs.
+# Enables TLS and tokens on an open cluster, which must keep its results.
 play_open() {
     deploy WorkersMin=0 SsmPath=
     for _ in {1..20}; do api "enqueue?iterations=1000" -d data >/dev/null; done
@@ -178,17 +178,17 @@ play_open() {
 
     deploy/deploy.sh "SsmPath=/jobnode/jobnode" >"$work/deploy.log" 2>&1 &
     deploying=$!
-    until_true was_told
+    until_true command_was_sent
     command=$(aws ssm list-commands --output text --query 'Commands[0].Parameters.commands[0]')
     for id in "${!unshared[@]}"; do inside "$id" bash -c "$command" >>"$work/command.log" 2>&1 & done
     wait $deploying || fail "deploy.sh failed"
-    all_done 20 || fail "the certificates cost results"
+    all_done 20 || fail "enabling TLS lost results"
     [ "$(curl -s -o /dev/null -w '%{http_code}' -X DELETE "$address/jobs/1")" = 401 ] || fail "anybody can cancel jobs"
-    step "it got certificates and tokens, and still has them"
+    step "TLS and tokens are enabled, and the results are intact"
 }
 
 all_done() { api status | grep -q "\"completed\":$1,"; }
-was_told() { grep -q 'SendCommand answered' "$work/cloud.log"; }
+command_was_sent() { grep -q 'SendCommand answered' "$work/cloud.log"; }
 
 rm -rf "$work"
 start_cloud

@@ -28,7 +28,7 @@ tar=(tar -C "$work/tree" --sort=name --mtime="@$time" --numeric-owner -f "$work/
 "${tar[@]}" --owner=0 --group=0 --exclude=./data -c .
 "${tar[@]}" --owner=65532 --group=65532 -r ./data
 
-# The image layout of OCI, with the manifest.json of older versions of Docker. Moves a file into it, and prints its checksum.
+# An OCI image layout, plus manifest.json for older Docker versions. add moves a file into the blob store and prints its digest.
 blobs=$work/image/blobs/sha256
 mkdir -p "$blobs"
 add() {

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 destination=${1:?usage: scripts/publish.sh DESTINATION [linux-x64|linux-arm64]}
 if [[ $OSTYPE != linux* ]]; then
     cat >&2 <<'TEXT'
-publish: jobnode runs and is built on Linux. On other systems, take the packages of a release, or build them in a container:
+publish: jobnode runs and is built on Linux. On other systems, use the packages from a release, or build them in a container:
 
   docker run --rm -v "$PWD:/src" -w /src mcr.microsoft.com/dotnet/sdk:10.0 \
     sh -c 'apt-get update && apt-get install -y make && make deb'
@@ -38,9 +38,9 @@ if [ "$machine" = linux-arm64 ] && [ "$own" != "$machine" ]; then
     cross=("-p:CppCompilerAndLinker=$PWD/scripts/arm64-gcc.sh" -p:ObjCopyName=aarch64-linux-gnu-objcopy)
 fi
 
-# Uses its own directory, because builds with and without a runtime identifier undo each other's restore.
+# Use a separate artifacts directory: builds with and without a runtime identifier invalidate each other's restore.
 echo "publish: compiling jobnode for $machine. This takes about three minutes on two cores, and longer the first time." >&2
-# A terminal shows what the compiler is doing. Elsewhere, a dot every ten seconds says that it is still working.
+# On a terminal, the compiler shows its own progress. Otherwise, print a dot every ten seconds.
 if [ ! -t 1 ]; then
     while sleep 10 >/dev/null 2>&1; do printf . >&2; done &
     dots=$!
@@ -49,7 +49,7 @@ fi
 dotnet publish src/JobNode -c Release -r "$machine" --artifacts-path "artifacts/build/$machine" \
     -o "artifacts/build/$machine/out" -p:RunAnalyzers=false "${cross[@]}" -v minimal --nologo
 
-# Replaces the file by renaming a new one, so that running nodes keep the old one.
+# Replace the binary by rename, so that running nodes keep the old file.
 mkdir -p "$(dirname "$destination")"
 cp "artifacts/build/$machine/out/jobnode" "$destination.new"
 mv -f "$destination.new" "$destination"

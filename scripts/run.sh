@@ -4,7 +4,7 @@ set -euo pipefail
 
 api=127.0.0.1:${1:?usage: scripts/run.sh API_PORT CLUSTER_PORT DATA_FOLDER}
 cluster=127.0.0.1:${2:?the cluster port is missing}
-data=${3:?the data folder is missing}
+data=${3:?the data directory is missing}
 cd "$(dirname "$0")/.."
 
 for address in "$api" "$cluster"; do

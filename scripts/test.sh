@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests, and prints a dot for each that passes; the last line is "N passed, N failed, N skipped".
-# Nodes that run within the tests log to artifacts/test-nodes.log.
+# In-process nodes log to artifacts/test-nodes.log.
 # Usage: scripts/test.sh [FILTER [LOGGER]]   (in the syntax of 'dotnet test')
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -15,13 +15,13 @@ dotnet test src/JobNode.Tests -c Release --nologo -v minimal --logger "${2:-cons
         case $line in
             "  Passed "*) printf . && end=$'\n' ;;
             "  Skipped "*) printf s && end=$'\n' ;;
-            # The runner says everything twice. The file has it all.
+            # These lines duplicate the logger's output. The log file keeps them.
             "[xUnit.net "*) ;;
             *) printf '%s%s\n' "${end:-}" "$line" && end="" ;;
         esac
     done || code=$?
 
-# It ends with "     Passed: 30", "     Failed: 1" and "    Skipped: 2".
+# The log ends with "     Passed: 30", "     Failed: 1" and "    Skipped: 2".
 passed=$(sed -n 's/^ *Passed: \([0-9]*\)$/\1/p' "$log" | tail -1)
 failed=$(sed -n 's/^ *Failed: \([0-9]*\)$/\1/p' "$log" | tail -1)
 skipped=$(sed -n 's/^ *Skipped: \([0-9]*\)$/\1/p' "$log" | tail -1)
@@ -31,7 +31,7 @@ if [ "${failed:-0}" -eq 0 ] && { [ "${passed:-0}" -eq 0 ] || [ "$code" -ne 0 ]; 
     failed=1
 fi
 
-# Often only the end of a long output is kept, so name the skipped and the failed tests there.
+# CI logs are often truncated to their tail, so list the skipped and failed tests last.
 sed -n 's/^\[xUnit.net [^]]*\] *//p' "$log" | sed -n '/ \[SKIP\]$/ { N; s/\(.*\) \[SKIP\]\n/  Skipped \1: /p; }' | sort -u
 grep -E '^ +Failed [A-Z]' "$log" | sort -u || true
 echo "${passed:-0} passed, ${failed:-0} failed, ${skipped:-0} skipped"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tries the binary for 64-bit Arm under emulation, on a processor with the SHA-512 instructions and on one without: every
-# kernel must work, and a job must get the right result. Usage: scripts/try-arm.sh BINARY
+# Smoke-tests the Arm64 binary under QEMU, on CPUs with and without the SHA-512 instructions: every kernel must work, and a job
+# must return the correct result. Usage: scripts/try-arm.sh BINARY
 set -euo pipefail
 cd "$(dirname "$0")/.."
 binary=$(realpath "${1:?usage: scripts/try-arm.sh BINARY}")
@@ -23,7 +23,7 @@ for try in "max scalar neon armsha512" "cortex-a72 scalar neon"; do
     curl --silent --fail --retry 60 --retry-all-errors --retry-delay 1 --output /dev/null http://127.0.0.1:5980/readyz
     curl --silent --fail -X PUT -d abc 'http://127.0.0.1:5980/enqueue?iterations=2' >/dev/null
     result=$(curl --silent --fail --max-time 60 -X POST 'http://127.0.0.1:5980/pullCompleted?top=1&wait=50')
-    grep -q "$expected" <<<"$result" || { echo "try-arm: $processor has a wrong result: $result" >&2; exit 1; }
+    grep -q "$expected" <<<"$result" || { echo "try-arm: $processor returned a wrong result: $result" >&2; exit 1; }
     kill "$node"
     wait "$node"
     node=

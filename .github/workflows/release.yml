@@ -1,4 +1,4 @@
-# Publishes everything that 'make dist' builds as a release, for each tag such as v0.3.0.
+# Publishes the output of 'make dist' as a GitHub release for each version tag, such as v0.3.0.
 name: release
 on:
   push:

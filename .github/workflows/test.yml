@@ -1,4 +1,4 @@
-# Runs the linters and all tests for each push.
+# Runs the linters and all tests on every push.
 name: test
 on: [push, pull_request]
 permissions:
@@ -6,7 +6,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    # Some tests simulate machines with networks of their own, which takes privileges.
+    # Some tests simulate hosts with network namespaces, which requires a privileged container.
     container: {image: "debian:12", options: --privileged}
     steps:
       - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev

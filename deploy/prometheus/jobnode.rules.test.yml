@@ -1,4 +1,4 @@
-# All clusters are healthy for 20 minutes. Then each gets the fault in its name, and only that alert may fire.
+# Every cluster is healthy for 20 minutes, then develops the fault in its job name. Only the matching alert may fire.
 rule_files: [jobnode.rules.yml]
 evaluation_interval: 1m
 
@@ -16,7 +16,7 @@ tests:
       - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="a", role="voter", alive="true"}', values: "3x20 2x60"}
       - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="a", role="voter", alive="false"}', values: "0x20 1x60"}
       - {series: 'jobnode_nodes{job="OneLossFromStopping", instance="b", role="voter", alive="true"}', values: "3x80"}
-      # With five voters, the second loss is the one that matters.
+      # With five voters, only the second failure triggers the alert.
       - {series: 'jobnode_is_leader{job="OneOfFiveLost", instance="a"}', values: "1x80"}
       - {series: 'jobnode_nodes{job="OneOfFiveLost", instance="a", role="voter", alive="true"}', values: "5x20 4x60"}
       - {series: 'jobnode_nodes{job="OneOfFiveLost", instance="a", role="voter", alive="false"}', values: "_x20 1x60"}
@@ -42,7 +42,7 @@ tests:
       - {series: 'jobnode_iterations_total{job="NobodyComputes", instance="a"}', values: "0+100x20 2000x60"}
       - {series: 'jobnode_quarantined_nodes{job="Quarantine", instance="a"}', values: "0x20 1x60"}
       - {series: 'jobnode_differing_voters{job="VotersDiffer", instance="a"}', values: "0x20 1x60"}
-      # In 14 days and 21 minutes: time begins at 0 here.
+      # Expires after 14 days and 21 minutes; promtool's clock starts at 0.
       - series: 'jobnode_certificate_expiry_timestamp_seconds{job="CertificateExpires", instance="a", port="api"}'
         values: "1210860x90"
       - {series: 'jobnode_nodes_wanted{job="MoreNodesWanted", instance="a"}', values: "4x20 5x60"}

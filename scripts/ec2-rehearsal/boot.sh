@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Boots systemd as the first process of the current namespaces. Usage: boot.sh TREE
+# Boots systemd as PID 1 of the current namespaces. Usage: boot.sh TREE
 set -euo pipefail
 mount -t proc proc "$1/proc"
 mount -t sysfs -o ro sysfs "$1/sys"

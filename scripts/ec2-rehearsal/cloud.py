@@ -1,8 +1,8 @@
-"""A stand-in for AWS: moto, which checks calls against Amazon's own models, with the faults of the real cloud.
+"""A mock of AWS: moto, which validates requests against Amazon's API models, plus faults seen in the real cloud.
 
-The first calls of each instance to each service are throttled, and its first list of instances is empty. Prints every call.
-Also tells callers their address, as https://checkip.amazonaws.com does. Usage: cloud.py ADDRESS FOLDER
-FOLDER has the certificate cloud.pem and its key cloud-key.pem.
+Each instance's first requests to each service are throttled, and its first instance listing is empty. Logs every request.
+Also mocks https://checkip.amazonaws.com. Usage: cloud.py ADDRESS FOLDER
+FOLDER contains the certificate cloud.pem and its key cloud-key.pem.
 """
 
 import collections
@@ -28,7 +28,7 @@ from moto.ssm.responses import SimpleSystemManagerResponse
 from werkzeug.serving import WSGIRequestHandler, run_simple
 from werkzeug.wrappers import Request, Response
 
-# As many as the AWS CLI makes of one call by default.
+# The AWS CLI's default number of attempts per request.
 THROTTLED = 3
 
 BUSY = Response("<Response><Errors><Error><Code>RequestLimitExceeded</Code></Error></Errors></Response>", 503)
@@ -37,15 +37,15 @@ NO_INSTANCES = Response(
     content_type="text/xml",
 )
 
-# What moto lacks: these calls, the names and listeners of network load balancers, and the outputs of stacks made from change
-# sets.
+# Fill moto's gaps: these operations, the DNS names and listeners of network load balancers, and the outputs of stacks created
+# from change sets.
 AutoScalingResponse.complete_lifecycle_action = lambda self: EmptyResult()
 SimpleSystemManagerResponse.start_session = lambda self: json.dumps({"SessionId": "1", "TokenValue": "1", "StreamUrl": "wss://1"})
 ELBv2Backend._validate_port_and_protocol = lambda *_: None
 IamResponse.simulate_principal_policy = lambda self: ActionResult({"EvaluationResults": []})
-# An empty change set is no error of this call.
+# CreateChangeSet does not fail on an empty change set.
 CloudFormationResponse._validate_different_update = lambda *_: None
-# A new account may run this many vCPUs.
+# The vCPU quota of a new account.
 ServiceQuotasBackend.get_service_quota = lambda self, service_code, quota_code: {"QuotaCode": quota_code, "Value": 5.0}
 
 create_load_balancer = ELBv2Backend.create_load_balancer
@@ -60,7 +60,7 @@ def create_network_load_balancer(self: ELBv2Backend, *args: Any, **more: Any) ->
 def apply_change_set(changes: ChangeSet) -> None:
     stack = changes.stack
     resources = stack.resource_map
-    # Of parameters that keep their values, moto passes on the resolved ones.
+    # For unchanged parameters, moto passes the resolved values instead of the original inputs.
     kept = {name for name, value in changes.parameters.items() if value == resources.resolved_parameters.get(name)}
     given = {name: value for name, value in changes.parameters.items() if name not in kept}
     resources.update(
@@ -71,7 +71,7 @@ def apply_change_set(changes: ChangeSet) -> None:
 
 
 def update_group(_: type, original_resource: FakeAutoScalingGroup, **__: Any) -> FakeAutoScalingGroup:
-    """Keeps the instances. AWS replaces them one by one, and here, the rehearsal does."""
+    """Keeps the instances. AWS would replace them one at a time; here, the rehearsal script does."""
     original_resource.launch_template_version = "$Latest"
     return original_resource
 
@@ -80,7 +80,7 @@ replace_security_group = SecurityGroup.update_from_cloudformation_json
 
 
 def update_security_group(_: type, original_resource: SecurityGroup, **more: Any) -> SecurityGroup:
-    """Changes the rules, but not the id."""
+    """Updates the rules but keeps the group ID."""
     updated = replace_security_group(original_resource=original_resource, **more)
     groups = updated.ec2_backend.groups[updated.vpc_id]
     groups[original_resource.id] = groups.pop(updated.id)

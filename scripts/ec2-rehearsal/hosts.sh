@@ -1,10 +1,10 @@
-# Sourced by scripts/ec2-rehearsal.sh: AWS and its instances, as namespaces of this machine. $work is an empty folder.
+# Sourced by scripts/ec2-rehearsal.sh. Simulates AWS and its instances with namespaces. $work is an empty directory.
 # shellcheck shell=bash disable=SC2154
 
-# The machine of whoever calls the API and AWS.
+# The address of the machine that calls the API and AWS.
 readonly CALLER=172.31.255.254
 
-# The kernel does not remove them by itself, and only lets us remove empty ones.
+# Cgroups outlive their processes, and can be removed only once they are empty.
 remove_cgroups() {
     kill -KILL "${unshared[@]}" 2>/dev/null || true
     for _ in {1..50}; do
@@ -13,7 +13,7 @@ remove_cgroups() {
     done
 }
 
-# until_true COMMAND...: repeats it until it succeeds, for a quarter of an hour at most.
+# until_true COMMAND...: retries the command until it succeeds, for up to 15 minutes.
 until_true() {
     local deadline=$((SECONDS + 900))
     until "$@"; do
@@ -24,8 +24,8 @@ until_true() {
 
 answers() { curl -fs --max-time 5 -o /dev/null "$1"; }
 
-# give_name NAME ADDRESS: for this machine, not for the instances.
-give_name() { echo "$2 $1" >>/etc/hosts; }
+# add_host_name NAME ADDRESS: resolves on this machine only, not on the instances.
+add_host_name() { echo "$2 $1" >>/etc/hosts; }
 
 start_cloud() {
     mkdir -p "$work"/{hosts,cgroup,bin,home}
@@ -41,16 +41,16 @@ start_cloud() {
     ip link set hosts up
     cp /etc/hosts "$work/names"
     mount --bind "$work/names" /etc/hosts
-    give_name checkip.amazonaws.com $CALLER
+    add_host_name checkip.amazonaws.com $CALLER
 
-    # The AWS CLI as on Amazon Linux, but for the stand-in.
+    # A wrapper that points the AWS CLI at the mock.
     cat >"$work/bin/aws" <<AWS
 #!/usr/bin/env bash
 export AWS_ENDPOINT_URL=http://$CALLER:80 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test
 export AWS_EC2_METADATA_DISABLED=true AWS_RETRY_MODE=standard
 exec "$tools/bin/python" -m awscli "\$@"
 AWS
-    # What the AWS CLI starts for a shell on an instance. Its input comes from this machine's.
+    # The plugin that the AWS CLI starts for a shell on an instance. It inherits the caller's stdin.
     cat >"$work/bin/session-manager-plugin" <<PLUGIN
 #!/usr/bin/env bash
 [ "\$1" != --version ] || exec echo 1.2.707.0
@@ -58,7 +58,7 @@ target=\$(sed 's/.*"Target": "\([^"]*\)".*/\1/' <<<"\$5")
 exec nsenter --target "\$(pgrep --parent "\$(<"$work/\$target.pid")")" --all --root --wd \\
     env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin sh
 PLUGIN
-    # 'make ec2' has built the package.
+    # 'make ec2' has already built the package, so make is a no-op.
     cp /bin/true "$work/bin/make"
     chmod +x "$work/bin/"*
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=checkip.amazonaws.com \
@@ -79,8 +79,8 @@ inside() {
         env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin "$@"
 }
 
-# launch INSTANCE ADDRESS ZONE PUBLIC-ADDRESS PUBLIC-NAME GROUP: starts a host for an instance that the cloud has created, and
-# runs its user data there.
+# launch INSTANCE ADDRESS ZONE PUBLIC-ADDRESS PUBLIC-NAME GROUP: boots a host for an instance that the mock has created, and
+# runs its user data.
 launch() {
     local id=$1 number=${#unshared[@]} data=$work/hosts/$1/metadata tree=$work/hosts/$1/tree
     mkdir -p "$data" "$work/hosts/$id/"{upper,scratch,tree}
@@ -98,12 +98,12 @@ launch() {
     ip -n "$id" addr add "$2/16" dev eth0
     ip -n "$id" link set lo up
     ip -n "$id" link set eth0 up
-    # Its public address leads to it only if its security group lets the caller in.
+    # The public address is reachable only if the security group admits the caller.
     if [ -n "$(aws ec2 describe-security-groups --filters Name=description,Values='jobnode nodes' \
         "Name=ip-permission.cidr,Values=$CALLER/32,172.31.0.0/16" --query 'SecurityGroups[].GroupId' --output text)" ]; then
         ip -n "$id" addr add "$4/32" dev eth0
         ip route add "$4/32" dev hosts
-        give_name "$5" "$4"
+        add_host_name "$5" "$4"
     fi
     ip netns exec "$id" python3 scripts/ec2-rehearsal/metadata.py "$data" &
 
@@ -112,7 +112,7 @@ launch() {
     mkdir -p "$tree/opt/aws/"{amazon-cloudwatch-agent/etc,cli}
     mount --bind "$tools" "$tree/opt/aws/cli"
     sed "s:$tools:/opt/aws/cli:" "$work/bin/aws" | install /dev/stdin "$tree/usr/local/bin/aws"
-    # On Amazon Linux, the users of Session Manager may become root.
+    # On Amazon Linux, Session Manager users have passwordless sudo.
     printf '#!/bin/sh\nexec bash -l\n' | install /dev/stdin "$tree/usr/local/bin/sudo"
     aws ec2 describe-instance-attribute --instance-id "$id" --attribute userData --output text --query UserData.Value |
         base64 -d >"$tree/root/user-data"
@@ -131,7 +131,7 @@ launch() {
 
 is_up() { inside "$1" systemctl is-system-running 2>/dev/null | grep -q 'running\|degraded'; }
 
-# launch_new: starts a host for each instance that has none.
+# launch_new: boots a host for each instance that does not have one yet.
 launch_new() {
     local instance
     while read -r -a instance; do

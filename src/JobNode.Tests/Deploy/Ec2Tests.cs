@@ -4,18 +4,18 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Deploy;
 
-/// <summary>Tests of the files for EC2 without AWS. <c>make ec2</c> also tests the user data.</summary>
+/// <summary>Tests the EC2 scripts against a stubbed AWS CLI. <c>make ec2</c> also runs the user data.</summary>
 public sealed class Ec2Tests : IDisposable
 {
     private static readonly string s_userData = File.ReadAllText(Repository.PathOf("deploy/ec2-userdata.sh"));
     private static readonly string s_agent = File.ReadAllText(Repository.PathOf("deploy/ec2.sh"));
     private static readonly string s_template = File.ReadAllText(Repository.PathOf("deploy/cloudformation.yaml"));
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
 
     public Ec2Tests()
     {
-        MakeProgram("aws", """
+        CreateStub("aws", """
             echo "aws $*" >>"$CALLS"
             case $* in
                 *Arn*) echo arn:aws:iam::123456789012:user/me ;;
@@ -36,8 +36,8 @@ public sealed class Ec2Tests : IDisposable
             esac
             """);
 
-        // A cluster that computes the deploy script's job.
-        MakeProgram("curl", """
+        // Stubs a cluster that returns the correct result for the deploy script's smoke test.
+        CreateStub("curl", """
             echo "$*" >>"$CALLS.curl"
             hash() { openssl dgst -sha512 -binary; }
             case $* in
@@ -49,12 +49,12 @@ public sealed class Ec2Tests : IDisposable
         File.WriteAllText(Calls, "");
     }
 
-    private string Calls => Path.Combine(_folder, "calls");
+    private string Calls => Path.Combine(_directory, "calls");
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
-    public void The_script_is_shorter_than_the_16_KB_that_EC2_takes_as_user_data() =>
+    public void The_user_data_fits_the_16_KB_limit_of_EC2() =>
         Assert.InRange(s_userData.Length, 1, 16 << 10);
 
     [Fact]
@@ -62,15 +62,15 @@ public sealed class Ec2Tests : IDisposable
     {
         IEnumerable<string> called = Regex.Matches(s_userData + s_agent + s_template, @"\baws ([a-z0-9]+) ([a-z-]+) ")
             .Select(call => $"{call.Groups[1]} {call.Groups[2]}")
-            .Select(call => call == "s3 cp" ? "s3:GetObject" : NameOfRight(call));
+            .Select(call => call == "s3 cp" ? "s3:GetObject" : IamActionOf(call));
         IEnumerable<string> allowed = Regex.Matches(s_template, @"\b(ec2|autoscaling|s3|cloudwatch|ssm):[A-Z][a-z]\w+")
-            .Select(right => right.Value)
-            .Where(right => right != "ssm:UpdateInstanceInformation"); // Session Manager's agent
+            .Select(action => action.Value)
+            .Where(action => action != "ssm:UpdateInstanceInformation"); // Session Manager's agent
         Assert.Equal(called.Distinct().Order(), allowed.Distinct().Order());
     }
 
     [IsolatedFact]
-    public async Task Deploying_prints_every_operation_and_lines_to_try_for_each_address()
+    public async Task Deploying_prints_every_operation_and_example_commands_for_each_address()
     {
         Shell run = await RunAsync("deploy/deploy.sh CoreNodes=5");
 
@@ -93,7 +93,7 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [IsolatedFact]
-    public async Task A_cluster_without_a_line_for_everybody_needs_the_token_in_every_call()
+    public async Task A_cluster_without_anonymous_access_needs_the_token_in_every_request()
     {
         Shell run = await RunAsync("EVERYBODY= deploy/deploy.sh AllowedCidr=0.0.0.0/0");
 
@@ -103,7 +103,7 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [IsolatedFact]
-    public async Task A_new_account_that_may_run_few_processors_gets_small_instances()
+    public async Task A_new_account_with_a_low_vCPU_quota_gets_small_instances()
     {
         Shell run = await RunAsync("VCPUS=5.0 deploy/deploy.sh");
 
@@ -112,14 +112,14 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [IsolatedFact]
-    public async Task A_cluster_keeps_its_settings_and_stays_open_until_it_is_told_otherwise()
+    public async Task A_cluster_keeps_its_settings_and_stays_open_unless_reconfigured()
     {
         Shell run = await RunAsync(
             "STACK_HAS=$'SsmPath=\\tAllowedCidr=203.0.113.0/24\\tVpcId=vpc-9\\tSubnetIds=a,b,c' deploy/deploy.sh CoreNodes=4");
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Contains("--parameter-overrides CoreNodes=4 Bucket=", File.ReadAllText(Calls));
-        Assert.Contains("everybody in 203.0.113.0/24 can cancel jobs", run.Output);
+        Assert.Contains("anyone in 203.0.113.0/24 can cancel jobs", run.Output);
         Assert.DoesNotContain("aws ssm", File.ReadAllText(Calls));
     }
 
@@ -127,13 +127,13 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh AllowedCIDR=203.0.113.0/24", "'AllowedCIDR=203.0.113.0/24' is not a setting")]
     [InlineData("deploy/deploy.sh --help", "Write Name=Value with one of these names: VpcId, SubnetIds, AllowedCidr")]
     [InlineData("PACKAGE=/nowhere deploy/deploy.sh", "/nowhere does not exist. Run 'make deb'")]
-    [InlineData("STACK=my_stack deploy/deploy.sh", "STACK=my_stack cannot be a name")]
+    [InlineData("STACK=my_stack deploy/deploy.sh", "STACK=my_stack is not a valid stack name")]
     [InlineData("LACKS=iam:CreateRole deploy/deploy.sh", "user/me lacks these permissions: iam:CreateRole")]
-    [InlineData("VCPUS=3.0 deploy/deploy.sh", "your account may run 3 vCPUs at a time, and has 0. This cluster needs 4.")]
-    [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that have c8a.large")]
+    [InlineData("VCPUS=3.0 deploy/deploy.sh", "your quota is 3 vCPUs, of which 0 are in use. This cluster needs 4.")]
+    [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
     [InlineData("deploy/teardown.sh --all", "unexpected argument: --all")]
     [InlineData("PACKAGE_URL= deploy/ec2-userdata.sh", "Set PACKAGE_URL at the top of this script")]
-    public async Task Wrong_input_changes_nothing_and_is_explained(string command, string reason)
+    public async Task Invalid_input_changes_nothing_and_is_explained(string command, string reason)
     {
         Shell run = await RunAsync(command);
 
@@ -143,7 +143,7 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [IsolatedFact]
-    public async Task Deploying_fails_if_the_cluster_refuses_jobs()
+    public async Task Deploying_fails_if_the_cluster_rejects_jobs()
     {
         Shell run = await RunAsync("ENQUEUED='{\"type\":\"/problems/forbidden\"}' deploy/deploy.sh AllowedCidr=203.0.113.0/24");
 
@@ -165,7 +165,7 @@ public sealed class Ec2Tests : IDisposable
     }
 
     [IsolatedFact]
-    public async Task One_setting_chooses_machines_with_Arm_processors()
+    public async Task One_setting_selects_Arm_instances()
     {
         Shell run = await RunAsync("deploy/deploy.sh AllowedCidr=203.0.113.0/24 Processor=arm64");
 
@@ -186,24 +186,24 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("aws ssm delete-parameters --names /jobnode/jobnode/ca.pem", File.ReadAllText(Calls));
     }
 
-    /// <summary>For example, "ec2 describe-instances" needs the permission ec2:DescribeInstances.</summary>
-    private static string NameOfRight(string call) => CultureInfo.InvariantCulture.TextInfo
+    /// <summary>Maps a CLI command to its IAM action: "ec2 describe-instances" to ec2:DescribeInstances.</summary>
+    private static string IamActionOf(string call) => CultureInfo.InvariantCulture.TextInfo
         .ToTitleCase(call[call.IndexOf(' ')..].Replace('-', ' ')).Replace(" ", "")
         .Insert(0, call[..call.IndexOf(' ')] + ":");
 
-    private void MakeProgram(string name, string script)
+    private void CreateStub(string name, string script)
     {
-        string path = Path.Combine(_folder, name);
+        string path = Path.Combine(_directory, name);
         File.WriteAllText(path, $"#!/usr/bin/env bash\n{script}\n");
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserExecute);
     }
 
-    /// <summary>Runs a command without a network, so that no mistake can reach AWS.</summary>
+    /// <summary>Runs a command in an empty network namespace, so that a bug cannot reach AWS.</summary>
     private Task<Shell> RunAsync(string command) => Shell.TryAsync(
         "exec unshare --net bash -euc \"$COMMAND\"",
         ("COMMAND", command),
-        ("HOME", _folder),
-        ("PATH", $"{_folder}:{Environment.GetEnvironmentVariable("PATH")}"),
+        ("HOME", _directory),
+        ("PATH", $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}"),
         ("CALLS", Calls),
         ("PACKAGE", Repository.PathOf("README.md")),
         ("AWS_REGION", "eu-central-1"));

@@ -1,9 +1,9 @@
 namespace JobNode.Tests.Deploy;
 
-/// <summary>Tests of <c>install.sh</c> for one user, with a small script as the program of the release.</summary>
+/// <summary>Tests per-user installation with <c>install.sh</c>. A small script stands in for the binary.</summary>
 public sealed class InstallerTests
 {
-    /// <summary>Makes a release, and a PATH with nothing but BusyBox and the installed program.</summary>
+    /// <summary>Sets up a fake release, and a PATH with only BusyBox and the install directory.</summary>
     private const string Machine = """
         folder=$(mktemp -d)
         trap 'kill $(jobs -p) 2>/dev/null || true; rm -r "$folder"' EXIT
@@ -29,7 +29,7 @@ public sealed class InstallerTests
         """;
 
     [Fact]
-    public async Task It_needs_no_more_than_BusyBox_has()
+    public async Task The_installer_needs_only_BusyBox()
     {
         string output = await Shell.RunAsync($"""
             {Machine}
@@ -46,12 +46,12 @@ public sealed class InstallerTests
     [InlineData("release '#!/lib/ld-of-another-libc'", "jobnode does not run on this machine")]
     [InlineData("rm -r \"$folder/home\"; touch \"$folder/home\"", "cannot write to")]
     [InlineData("program tools/uname $'#!/bin/sh\\necho Darwin arm64'", "jobnode runs on Linux")]
-    public async Task What_cannot_work_is_not_installed(string obstacle, string reason)
+    public async Task A_failed_check_installs_nothing(string fault, string reason)
     {
         string output = await Shell.RunAsync($"""
             {Machine}
             program tools/uname $'#!/bin/sh\necho Linux x86_64'
-            {obstacle}
+            {fault}
             installer "$folder/release"
             find "$folder/home" -name '*jobnode*'
             """);
@@ -61,7 +61,7 @@ public sealed class InstallerTests
     }
 
     [Fact]
-    public async Task If_the_connection_is_lost_no_part_of_it_runs()
+    public async Task A_truncated_installer_does_nothing()
     {
         string output = await Shell.RunAsync($"""
             {Machine}
@@ -75,7 +75,7 @@ public sealed class InstallerTests
     }
 
     [Fact]
-    public async Task It_names_another_copy_that_the_shell_would_start_instead()
+    public async Task The_installer_reports_a_copy_that_shadows_it_on_the_PATH()
     {
         string output = await Shell.RunAsync($"""
             {Machine}

@@ -9,7 +9,7 @@ public sealed class PackageTests
     private static readonly Lazy<Task> s_packages = new(() => Shell.RunAsync("bash scripts/deb.sh"));
 
     [MachineFact]
-    public async Task The_commands_in_the_readme_install_jobnode_from_any_server_and_it_starts_and_leaves_nothing()
+    public async Task The_readme_commands_install_a_working_jobnode_that_uninstalls_cleanly()
     {
         await s_packages.Value;
         string output = await RunInCopyAsync("""
@@ -18,7 +18,7 @@ public sealed class PackageTests
             python3 -m http.server --bind 127.0.0.1 8000 >/dev/null 2>&1 &
             curl -fs --retry 60 --retry-delay 1 --retry-connrefused -o /dev/null $RELEASE
 
-            # As an ordinary user, up to the first result.
+            # Install as an unprivileged user, and compute one result.
             home=$(mktemp -d)
             chown nobody "$home"
             user() { setpriv --reuid=nobody --regid=nogroup --clear-groups env -C "$home" HOME="$home" "$@"; }
@@ -29,12 +29,12 @@ public sealed class PackageTests
             "$home/.local/bin/jobnode" enqueue README.md --iterations 1 --wait
             "$home/.local/bin/jobnode" drain
 
-            # For the machine, and again to upgrade. Like sudo, this passes no variables on.
+            # Install system-wide, then again to upgrade. Like sudo, the stub clears the environment.
             unset -f sh
             sudo() { env -i HOME=/root PATH="$PATH" "$@"; }
             eval "$(grep "install.sh | sudo sh" README.md)"
             echo JOBNODE_THREADS=2 >>/etc/jobnode/jobnode.env
-            # As if the file of that package had been another one, on a machine that asks what to do then.
+            # Simulate a conffile that changed between versions, on a machine where dpkg would prompt about it.
             rm -f $(grep -rl force-conf /etc/apt /etc/dpkg)
             sed -i "s|^\( /etc/jobnode/jobnode.env\) .*|\1 $(printf %032d 0)|" /var/lib/dpkg/status
             eval "$(grep "install.sh | sudo sh" README.md)"
@@ -60,7 +60,7 @@ public sealed class PackageTests
     }
 
     [MachineFact]
-    public async Task Whatever_systemctl_refuses_such_as_a_masked_service_both_packages_can_be_upgraded_and_removed()
+    public async Task Both_packages_can_be_upgraded_and_removed_even_if_systemctl_fails()
     {
         await s_packages.Value;
         string output = await RunInCopyAsync("""
@@ -70,14 +70,14 @@ public sealed class PackageTests
             dpkg -i /srv/release/jobnode_*_$(dpkg --print-architecture).deb
             dpkg -i /srv/release/jobnode_*_$(dpkg --print-architecture).deb
             dpkg --remove jobnode
-            # Many have the data on a disk of its own.
+            # The data directory is often a mount point.
             install -d /var/lib/jobnode
             mount -t tmpfs tmpfs /var/lib/jobnode
             touch /var/lib/jobnode/data
             dpkg --purge jobnode
             find /var/lib/jobnode/data -printf "left: %p\n" || true
 
-            # A system without Debian's packages.
+            # A system without apt.
             rm /usr/bin/apt-get
             sh /srv/release/install.sh /srv/release
             sh /srv/release/install.sh /srv/release
@@ -102,7 +102,7 @@ public sealed class PackageTests
             unshare --mount --net --pid --fork --kill-child bash -euc '
                 ip link set lo up
                 cd "$1"
-                # What a container engine adds.
+                # The mounts that a container runtime would add.
                 mkdir proc dev
                 mount -t proc proc proc
                 mount --rbind /dev dev
@@ -118,7 +118,7 @@ public sealed class PackageTests
         Assert.Contains(Convert.ToHexStringLower(SHA512.HashData(SHA512.HashData("abc\n"u8))), output);
     }
 
-    /// <summary>Runs a script as root in a temporary copy of this machine, with a release in <c>/srv/release</c>.</summary>
+    /// <summary>Runs a script as root in a throwaway overlay of this machine, with a release in <c>/srv/release</c>.</summary>
     private static Task<string> RunInCopyAsync(string script) => Shell.RunAsync($$"""
         unshare --mount --net --pid --fork --kill-child bash -euc '
             copy=$(mktemp -d)
@@ -131,9 +131,9 @@ public sealed class PackageTests
             mkdir "$copy/tree/srv/release"
             cp README.md deploy/install.sh artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz "$copy/tree/srv/release/"
             (cd "$copy/tree/srv/release" && sha256sum * >SHA256SUMS)
-            # Otherwise, each installation indexes all manuals of the machine.
+            # Keep man-db from reindexing all man pages on each install.
             rm -f "$copy/tree/var/lib/man-db/auto-update"
-            # Nothing can be downloaded here.
+            # The namespace has no network, so nothing can be downloaded.
             env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot "$copy/tree" bash -euo pipefail
         ' <<"IN_COPY"
         {{script}}

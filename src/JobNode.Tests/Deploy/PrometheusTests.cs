@@ -12,7 +12,7 @@ public sealed class PrometheusTests
     public Task Each_alert_fires_for_its_cause_and_no_other() => Shell.RunAsync("make --no-print-directory alerts");
 
     [Fact]
-    public async Task The_log_has_the_metrics_of_earlier_builds()
+    public async Task The_log_still_exports_its_legacy_metrics()
     {
         string[] names =
         [
@@ -27,7 +27,7 @@ public sealed class PrometheusTests
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
-                // Tests of the old log, in the same process, have these metrics under the name of DotNext.
+                // Tests of the legacy log, running in this process, emit the same metrics under DotNext's scope.
                 metrics = await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics"));
                 return names.All(
                     name => metrics.Contains($"\n{name}{{otel_scope_name=\"jobnode\"}}", StringComparison.Ordinal));
@@ -36,7 +36,7 @@ public sealed class PrometheusTests
     }
 
     [Fact]
-    public async Task A_voter_that_is_off_does_not_count_as_one_that_cannot_keep_up()
+    public async Task A_voter_that_is_down_is_not_reported_as_lagging()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -55,7 +55,7 @@ public sealed class PrometheusTests
     }
 
     [Fact]
-    public async Task Alerts_and_dashboard_ask_for_metrics_that_nodes_have()
+    public async Task Alerts_and_dashboard_query_only_metrics_that_nodes_export()
     {
         string asked = File.ReadAllText(Repository.PathOf("deploy/prometheus/jobnode.rules.yml"))
             + File.ReadAllText(Repository.PathOf("deploy/grafana/jobnode.json"));

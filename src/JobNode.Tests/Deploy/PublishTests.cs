@@ -1,9 +1,9 @@
 namespace JobNode.Tests.Deploy;
 
-/// <summary>Tests how jobnode is built on machines that differ from this one. They compile nothing.</summary>
+/// <summary>Tests the build scripts in simulated environments. Nothing is compiled.</summary>
 public sealed class PublishTests
 {
-    /// <summary>A folder for stand-ins, which are found before the tools of this machine.</summary>
+    /// <summary>Creates a directory for stubs at the front of the PATH.</summary>
     private const string Folder = """
         folder=$(mktemp -d)
         trap 'rm -r "$folder"' EXIT
@@ -40,7 +40,7 @@ public sealed class PublishTests
         """);
 
     [Fact]
-    public async Task Long_work_shows_that_it_goes_on()
+    public async Task Long_running_scripts_show_progress()
     {
         Shell run = await Shell.TryAsync($"""
             {Folder}

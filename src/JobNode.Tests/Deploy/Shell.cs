@@ -3,11 +3,11 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Deploy;
 
-/// <summary>Runs bash scripts in the root of the repository.</summary>
+/// <summary>Runs bash scripts from the repository root.</summary>
 internal sealed record Shell(int Code, string Output)
 {
     /// <summary>Runs a script that must succeed.</summary>
-    /// <returns>Its output.</returns>
+    /// <returns>Its stdout and stderr, interleaved.</returns>
     public static async Task<string> RunAsync(string script)
     {
         Shell run = await TryAsync(script);
@@ -34,22 +34,22 @@ internal sealed record Shell(int Code, string Output)
     }
 }
 
-/// <summary>A test of scripts that would call AWS. It runs them without a network.</summary>
+/// <summary>A test of scripts that call AWS. Skipped unless it can run in an empty network namespace.</summary>
 public sealed class IsolatedFactAttribute : FactAttribute
 {
-    internal static readonly string? Obstacle =
+    internal static readonly string? SkipReason =
         Shell.TryAsync("unshare --net true").Result.Code == 0 ? null : "This needs root and Linux namespaces.";
 
-    public IsolatedFactAttribute() => Skip = Obstacle;
+    public IsolatedFactAttribute() => Skip = SkipReason;
 }
 
 /// <inheritdoc cref="IsolatedFactAttribute"/>
 public sealed class IsolatedTheoryAttribute : TheoryAttribute
 {
-    public IsolatedTheoryAttribute() => Skip = IsolatedFactAttribute.Obstacle;
+    public IsolatedTheoryAttribute() => Skip = IsolatedFactAttribute.SkipReason;
 }
 
-/// <summary>A test that changes system files, in a temporary copy of the machine's files.</summary>
+/// <summary>A test that modifies system files, in a throwaway overlay of the root file system.</summary>
 public sealed class MachineFactAttribute : FactAttribute
 {
     public MachineFactAttribute()
