@@ -5,14 +5,14 @@ namespace JobNode.Tests.Cli;
 
 public sealed class CertsVerbTests : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("jobnode-certs-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-certs-");
 
     [Fact]
-    public async Task Certificates_are_signed_by_the_ca_and_nothing_is_replaced_unasked()
+    public async Task Certificates_are_signed_by_the_ca_and_never_overwritten_by_default()
     {
         Assert.Contains("jobnode certs init", (await RunAsync("node a", 1)).Errors, StringComparison.Ordinal);
         await RunAsync("init", 0);
-        Assert.Contains("shut out", (await RunAsync("init", 1)).Errors, StringComparison.Ordinal);
+        Assert.Contains("lock out", (await RunAsync("init", 1)).Errors, StringComparison.Ordinal);
         await RunAsync("node a --address http://10.0.0.1:5000/ --address a.example.org", 0);
         using X509Certificate2 first = Read("a");
         Assert.True(first.MatchesHostname("a.example.org") && first.MatchesHostname("10.0.0.1"));
@@ -28,7 +28,7 @@ public sealed class CertsVerbTests : IDisposable
         Assert.NotEqual(first.SerialNumber, second.SerialNumber);
         Assert.Equal(
             UnixFileMode.UserRead | UnixFileMode.UserWrite,
-            File.GetUnixFileMode(Path.Combine(_folder.FullName, "a-key.pem")));
+            File.GetUnixFileMode(Path.Combine(_directory.FullName, "a-key.pem")));
     }
 
     [Fact]
@@ -39,8 +39,8 @@ public sealed class CertsVerbTests : IDisposable
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, critical: true));
         DateTimeOffset now = DateTimeOffset.UtcNow;
         using X509Certificate2 old = request.CreateSelfSigned(now.AddDays(-2), now.AddDays(-1));
-        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "ca.pem"), old.ExportCertificatePem());
-        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "ca-key.pem"), key.ExportPkcs8PrivateKeyPem());
+        await File.WriteAllTextAsync(Path.Combine(_directory.FullName, "ca.pem"), old.ExportCertificatePem());
+        await File.WriteAllTextAsync(Path.Combine(_directory.FullName, "ca-key.pem"), key.ExportPkcs8PrivateKeyPem());
         Assert.Contains("expired on", (await RunAsync("node a", 1)).Errors, StringComparison.Ordinal);
     }
 
@@ -48,17 +48,17 @@ public sealed class CertsVerbTests : IDisposable
     [InlineData("../a")]
     [InlineData("ca")]
     [InlineData("a --address b/c")]
-    public async Task A_name_must_be_one_that_a_host_can_have(string name) => await RunAsync($"node {name}", 2);
+    public async Task A_name_must_be_a_valid_host_name(string name) => await RunAsync($"node {name}", 2);
 
-    public void Dispose() => _folder.Delete(recursive: true);
+    public void Dispose() => _directory.Delete(recursive: true);
 
     private X509Certificate2 Read(string name) =>
         X509Certificate2.CreateFromPemFile(
-            Path.Combine(_folder.FullName, $"{name}.pem"), Path.Combine(_folder.FullName, $"{name}-key.pem"));
+            Path.Combine(_directory.FullName, $"{name}.pem"), Path.Combine(_directory.FullName, $"{name}-key.pem"));
 
     private async Task<CliRun> RunAsync(string line, int code)
     {
-        CliRun run = await CliRun.OfAsync($"certs {line} --dir {_folder.FullName}");
+        CliRun run = await CliRun.OfAsync($"certs {line} --dir {_directory.FullName}");
         Assert.True(run.Code == code, $"{line}: {run.Code} {run.Errors}");
         return run;
     }

@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>Runs the command line once, with its own environment variables.</summary>
+/// <summary>One in-process run of the CLI, with an isolated environment.</summary>
 internal sealed record CliRun(int Code, string Output, string Errors, NodeOptions? Served)
 {
     public static Task<CliRun> OfAsync(string line, params (string Name, string Value)[] variables) =>
@@ -24,7 +24,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             return Task.FromResult(0);
         })
         {
-            // Verbs may write from several threads.
+            // Commands may write from several threads.
             Output = TextWriter.Synchronized(output),
             Error = TextWriter.Synchronized(errors),
             Variables = new Variables(variables),

@@ -13,7 +13,7 @@ public sealed class ClientVerbTests
     private const string Id = "0198c0de-0000-7000-8000-000000000000";
 
     [Fact]
-    public async Task Nobody_at_the_address_exits_with_3_and_no_leader_with_4()
+    public async Task An_unreachable_node_exits_with_3_and_no_leader_with_4()
     {
         CliRun run = await CliRun.OfAsync("status --node 127.0.0.1:1");
         Assert.Equal(3, run.Code);
@@ -30,12 +30,12 @@ public sealed class ClientVerbTests
     }
 
     [Fact]
-    public async Task A_node_that_waits_for_a_leader_is_explained_before_it_answers()
+    public async Task A_request_that_waits_for_a_leader_prints_a_warning()
     {
-        using var mayAnswer = new ManualResetEventSlim();
+        using var mayRespond = new ManualResetEventSlim();
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
-            mayAnswer.Wait(http.RequestAborted);
+            mayRespond.Wait(http.RequestAborted);
             return null;
         });
         node.Status = node.Status with { Leader = null };
@@ -44,18 +44,18 @@ public sealed class ClientVerbTests
         using TextWriter locked = TextWriter.Synchronized(errors);
         var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = TextWriter.Null, Error = locked, Time = time };
         Task<int> run = cli.RunAsync(["cancel", Id, "--node", node.Address]);
-        await ClusterUnderTest.UntilAsync(() => node.Calls.Count > 0, "the node has the call");
+        await ClusterUnderTest.UntilAsync(() => node.Calls.Count > 0, "the node has received the request");
         await time.FireAsync(TimeSpan.FromSeconds(1));
         await ClusterUnderTest.UntilAsync(() => errors.GetStringBuilder().Length > 0, "the wait is explained");
 
-        mayAnswer.Set();
+        mayRespond.Set();
         Assert.Equal(4, await run);
         Assert.StartsWith($"jobnode: waiting for {node.Address}, which has no leader. Choosing a leader.", errors.ToString());
         Assert.Equal(0, (await node.RunAsync("top")).Output.IndexOf("Choosing a leader.", StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task A_silent_node_ends_the_verb_after_15_seconds()
+    public async Task An_unresponsive_node_times_out_after_15_seconds()
     {
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
@@ -103,7 +103,7 @@ public sealed class ClientVerbTests
     [Theory]
     [InlineData("pause --batch b")]
     [InlineData("cancel --batch b")]
-    public async Task A_change_whose_answer_is_lost_is_retried_with_the_same_key(string line)
+    public async Task A_change_whose_response_is_lost_is_retried_with_the_same_key(string line)
     {
         int calls = 0;
         await using FakeNode node = await FakeNode.StartAsync(_ => ++calls == 1 ? FakeNode.BreaksOff : "{\"detail\":\"Done.\"}");
@@ -112,7 +112,7 @@ public sealed class ClientVerbTests
     }
 
     [Fact]
-    public async Task Json_is_the_nodes_own_answer_on_one_line()
+    public async Task Json_is_the_nodes_own_response_on_one_line()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"detail\":\"Job is cancelled.\"}\n");
         Assert.Equal("{\"detail\":\"Job is cancelled.\"}\n", (await node.RunAsync($"cancel {Id} --json")).Output);
@@ -128,11 +128,11 @@ public sealed class ClientVerbTests
         Assert.Equal("b is the leader now.\n", (await node.RunAsync("transfer --to b")).Output);
         await node.RunAsync("transfer");
         Assert.Equal(["POST /transfer?to=1f2e ", "POST /transfer "], node.Calls);
-        Assert.Contains("no node has the id or address 'c'", (await node.RunAsync("transfer --to c")).Errors);
+        Assert.Contains("no node has the ID or address 'c'", (await node.RunAsync("transfer --to c")).Errors);
     }
 
     [Fact]
-    public async Task A_proxy_can_serve_the_API_below_a_path()
+    public async Task A_proxy_can_serve_the_API_under_a_path_prefix()
     {
         string status = System.Text.Json.JsonSerializer.Serialize(
             TestStatus.StatusOf(TestStatus.Node("a:5000", "leader"), TestStatus.Node("b:5000")), ApiJson.Default.ClusterStatus);
@@ -144,7 +144,7 @@ public sealed class ClientVerbTests
     }
 
     [Fact]
-    public async Task A_token_may_have_what_files_have_around_it()
+    public async Task A_token_tolerates_quotes_comments_and_CRLF()
     {
         string? sent = null;
         await using FakeNode node = await FakeNode.StartAsync(http =>
@@ -183,7 +183,7 @@ public sealed class ClientVerbTests
     }
 
     [Fact]
-    public async Task Waiting_ends_with_the_result_or_when_the_time_is_over()
+    public async Task Waiting_ends_with_the_result_or_a_timeout()
     {
         int asked = 0;
         await using FakeNode node = await FakeNode.StartAsync(
@@ -215,7 +215,7 @@ public sealed class ClientVerbTests
     [InlineData("pull")]
     [InlineData("cancel")]
     [InlineData("jobs")]
-    public async Task An_empty_batch_does_not_stand_for_all(string verb)
+    public async Task An_empty_batch_name_does_not_match_all_batches(string verb)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
         CliRun run = await CliRun.OfAsync([verb, "--batch", ""], ("JOBNODE_NODE", node.Address));
@@ -227,60 +227,61 @@ public sealed class ClientVerbTests
     [Fact]
     public async Task Only_its_owner_can_read_a_backup()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
-        Assert.Equal(0, (await node.RunAsync($"backup {folder}/jobs.backup")).Code);
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode($"{folder}/jobs.backup"));
-        Directory.Delete(folder, recursive: true);
+        Assert.Equal(0, (await node.RunAsync($"backup {directory}/jobs.backup")).Code);
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode($"{directory}/jobs.backup"));
+        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task Several_backups_to_one_file_do_not_mix()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         int count = 0;
         await using FakeNode node = await FakeNode.StartAsync(
             _ => new string((char)('a' + Interlocked.Increment(ref count)), 5_000_000));
-        CliRun[] runs = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => node.RunAsync($"backup {folder}/jobs.backup")));
+        CliRun[] runs = await Task.WhenAll(
+            Enumerable.Range(0, 8).Select(_ => node.RunAsync($"backup {directory}/jobs.backup")));
         Assert.All(runs, run => Assert.Equal((0, ""), (run.Code, run.Errors)));
-        string saved = await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(folder)));
+        string saved = await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(directory)));
         Assert.Equal(new string(saved[0], 5_000_000), saved);
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task A_failed_backup_leaves_only_the_old_one()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        await File.WriteAllTextAsync($"{folder}/jobs.backup", "old");
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        await File.WriteAllTextAsync($"{directory}/jobs.backup", "old");
         await using FakeNode node = await FakeNode.StartAsync(_ => FakeNode.BreaksOff);
-        CliRun run = await node.RunAsync($"backup {folder}/jobs.backup");
+        CliRun run = await node.RunAsync($"backup {directory}/jobs.backup");
         Assert.Equal((3, ""), (run.Code, run.Output));
-        Assert.Equal("old", await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(folder))));
-        Directory.Delete(folder, recursive: true);
+        Assert.Equal("old", await File.ReadAllTextAsync(Assert.Single(Directory.GetFiles(directory))));
+        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
     public async Task A_backup_can_go_into_a_pipe_or_through_a_link()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
-        using (var make = System.Diagnostics.Process.Start("mkfifo", $"{folder}/pipe"))
+        using (var make = System.Diagnostics.Process.Start("mkfifo", $"{directory}/pipe"))
         {
             await make.WaitForExitAsync();
         }
 
-        Task<string> read = Task.Run(() => File.ReadAllText($"{folder}/pipe"));
-        CliRun run = await node.RunAsync($"backup {folder}/pipe");
+        Task<string> read = Task.Run(() => File.ReadAllText($"{directory}/pipe"));
+        CliRun run = await node.RunAsync($"backup {directory}/pipe");
         Assert.Equal((0, "", ""), (run.Code, run.Output, run.Errors));
         Assert.Equal("results", await read);
 
-        await File.WriteAllTextAsync($"{folder}/tuesday.backup", "old");
-        File.CreateSymbolicLink($"{folder}/latest", "tuesday.backup");
-        Assert.Equal(0, (await node.RunAsync($"backup {folder}/latest")).Code);
-        Assert.Equal("results", await File.ReadAllTextAsync($"{folder}/tuesday.backup"));
-        Assert.Equal("tuesday.backup", new FileInfo($"{folder}/latest").LinkTarget);
-        Directory.Delete(folder, recursive: true);
+        await File.WriteAllTextAsync($"{directory}/tuesday.backup", "old");
+        File.CreateSymbolicLink($"{directory}/latest", "tuesday.backup");
+        Assert.Equal(0, (await node.RunAsync($"backup {directory}/latest")).Code);
+        Assert.Equal("results", await File.ReadAllTextAsync($"{directory}/tuesday.backup"));
+        Assert.Equal("tuesday.backup", new FileInfo($"{directory}/latest").LinkTarget);
+        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
@@ -332,7 +333,7 @@ public sealed class ClientVerbTests
     [InlineData("a:5000", "12ab")]
     [InlineData("b:5001", "12cd")]
     [InlineData("c", null)]
-    public void A_node_can_be_named_by_its_address_or_the_beginning_of_its_id(string text, string? id)
+    public void A_node_can_be_named_by_its_address_or_an_ID_prefix(string text, string? id)
     {
         MemberStatus[] nodes =
         [

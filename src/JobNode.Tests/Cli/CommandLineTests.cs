@@ -5,7 +5,7 @@ namespace JobNode.Tests.Cli;
 
 public sealed class CommandLineTests
 {
-    private static readonly Command[] Commands = [.. Below(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
+    private static readonly Command[] Commands = [.. Descendants(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
 
     [Theory]
     [InlineData("", "Required command")]
@@ -27,7 +27,7 @@ public sealed class CommandLineTests
     [InlineData("events --last 99999d", "up to 36500d")]
     [InlineData("backup --jsn", "Unknown flag --jsn")]
     [InlineData("wait -x", "Unknown flag -x")]
-    [InlineData("pull --idempotency-key ä", "letters from a to z")]
+    [InlineData("pull --idempotency-key ä", "only ASCII letters")]
     [InlineData("wait x --timeout soon", "'soon' for --timeout: expected a time such as")]
     [InlineData("members demote x", "demote")]
     [InlineData("restore a.backup", "--data-dir")]
@@ -64,7 +64,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task Variables_may_have_what_files_have_around_values()
+    public async Task Variables_tolerate_quotes_comments_and_CRLF()
     {
         CliRun run = await CliRun.OfAsync(
             "serve --compute-only=no",
@@ -85,7 +85,7 @@ public sealed class CommandLineTests
     [Theory]
     [InlineData("serve --insecure=maybe", "'maybe' for --insecure (JOBNODE_INSECURE): expected yes or no")]
     [InlineData("serve --data-dir ~/data", "it contains ~")]
-    public async Task An_unclear_value_is_refused_with_a_hint(string line, string hint)
+    public async Task An_ambiguous_value_is_rejected_with_a_hint(string line, string hint)
     {
         CliRun run = await CliRun.OfAsync(line);
         Assert.Equal(2, run.Code);
@@ -133,9 +133,9 @@ public sealed class CommandLineTests
     [InlineData("serve --no-rebuild", 0, "--no-rebuild no longer")]
     [InlineData("serve --scrub-every 0", 0, "jobnode check")]
     [InlineData("restore nowhere.backup --data-dir /nowhere/data --advertise a", 1, "jobnode serve")]
-    [InlineData("members promote 1f2e --json", 0, "by itself")]
+    [InlineData("members promote 1f2e --json", 0, "automatically")]
     [InlineData("bench load --in-flight 256 --duration 30s", 2, "make bench")]
-    public async Task What_no_longer_exists_is_accepted_with_a_warning_that_names_what_to_use(string line, int code, string hint)
+    public async Task Removed_flags_and_commands_warn_and_name_their_replacement(string line, int code, string hint)
     {
         CliRun run = await CliRun.OfAsync(line, ("JOBNODE_ADVERTISE", "a"));
         Assert.Equal(code, run.Code);
@@ -143,7 +143,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task An_unexpected_error_becomes_a_sentence()
+    public async Task An_unexpected_error_becomes_a_one_line_message()
     {
         using var errors = new StringWriter();
         var cli = new CommandLine((_, _) => throw new InvalidOperationException("The sky\nfell."))
@@ -175,11 +175,11 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task A_script_may_have_Windows_line_ends() =>
+    public async Task A_script_may_have_CRLF_line_endings() =>
         Assert.True((await CliRun.OfAsync(["serve", "--insecure", "\r"])).Served!.Insecure);
 
     [Fact]
-    public async Task Help_is_a_verb_too()
+    public async Task Help_is_a_command_too()
     {
         Assert.Equal((await CliRun.OfAsync("--help")).Output, (await CliRun.OfAsync("help")).Output);
         Assert.Equal((await CliRun.OfAsync("--help")).Output, (await CliRun.OfAsync("/h")).Output);
@@ -187,7 +187,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public void Every_verb_can_print_JSON_except_those_whose_output_is_for_other_programs_anyway()
+    public void Every_command_can_print_JSON_except_those_whose_output_is_for_other_programs_anyway()
     {
         string[] without = [.. Commands
             .Where(command => command is { Hidden: false, Action: not null })
@@ -197,7 +197,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task The_man_page_lists_every_verb_and_flag()
+    public async Task The_man_page_lists_every_command_and_flag()
     {
         string page = (await CliRun.OfAsync("man")).Output.Replace("\\-", "-", StringComparison.Ordinal);
         foreach (Command command in Commands.Where(command => !command.Hidden))
@@ -210,7 +210,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task Names_are_taken_as_they_are_even_if_they_are_flags_or_lists_of_arguments_elsewhere()
+    public async Task Arguments_are_never_response_files_or_Windows_switches()
     {
         string list = Path.GetTempFileName();
         try
@@ -235,10 +235,10 @@ public sealed class CommandLineTests
     [InlineData("JOBNODE_NODE", "127.0.0.1:1")]
     [InlineData("JOBNODE_CA", "/nowhere/ca.pem")]
     [InlineData("JOBNODE_TOKEN_FILE", "/nowhere/token")]
-    public async Task An_error_names_the_variable_that_it_comes_from_because_it_may_be_forgotten(string name, string value)
+    public async Task An_error_names_the_variable_that_caused_it(string name, string value)
     {
         string errors = (await CliRun.OfAsync("status", (name, value))).Errors;
-        Assert.Contains($"The variable {name} says {value}", errors, StringComparison.Ordinal);
+        Assert.Contains($"The variable {name} is set to {value}", errors, StringComparison.Ordinal);
         Assert.DoesNotContain("JOBNODE", (await CliRun.OfAsync("status --node 127.0.0.1:1")).Errors, StringComparison.Ordinal);
     }
 
@@ -247,12 +247,12 @@ public sealed class CommandLineTests
     [InlineData("jobnode members r", "release remove")]
     [InlineData("jobnode pull --order n", "newest")]
     [InlineData("jobnode pull --fo", "--follow")]
-    public async Task Shells_can_complete_verbs_flags_and_values(string typed, string words)
+    public async Task Shells_can_complete_commands_flags_and_values(string typed, string words)
     {
         CliRun run = await CliRun.OfAsync([$"[suggest:{typed.Length}]", typed]);
         Assert.Equal(words.Split(' '), run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries));
     }
 
-    private static IEnumerable<Command> Below(Command command) =>
-        command.Subcommands.SelectMany(Below).Prepend(command);
+    private static IEnumerable<Command> Descendants(Command command) =>
+        command.Subcommands.SelectMany(Descendants).Prepend(command);
 }

@@ -6,16 +6,16 @@ namespace JobNode.Tests.Cli;
 
 public sealed class EnqueueTests : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("jobnode-enqueue-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-enqueue-");
 
     [Fact]
-    public async Task A_directory_stands_for_all_files_in_it_in_order()
+    public async Task A_directory_expands_to_its_files_in_order()
     {
         Make("b", 10);
         Make("a/z", 10);
         Make("a/deep/y", 0);
         await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        CliRun run = await node.RunAsync($"enqueue {_folder} --iterations 3 --priority 2 --json");
+        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --priority 2 --json");
         string[] files =
         [
             .. run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
@@ -73,7 +73,7 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
-    public async Task A_refusal_says_how_many_files_are_in_the_cluster()
+    public async Task A_rejection_says_how_many_files_are_in_the_cluster()
     {
         Make("a", 10);
         Make("b", 20);
@@ -99,7 +99,7 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
-    public async Task In_a_folder_of_new_files_the_lookups_end()
+    public async Task Lookups_stop_in_a_directory_of_new_files()
     {
         for (int i = 0; i < 300; i++)
         {
@@ -111,7 +111,7 @@ public sealed class EnqueueTests : IDisposable
             http.Response.StatusCode = http.Request.Method == "GET" ? 404 : 200;
             return Accept(http);
         });
-        Assert.Equal(0, (await node.RunAsync($"enqueue {_folder} --iterations 3")).Code);
+        Assert.Equal(0, (await node.RunAsync($"enqueue {_directory} --iterations 3")).Code);
         Assert.Equal(300, node.Calls.Count(call => call.StartsWith("PUT", StringComparison.Ordinal)));
         Assert.InRange(node.Calls.Count - 300, 16, 200);
     }
@@ -130,7 +130,7 @@ public sealed class EnqueueTests : IDisposable
             string result = id != "30" || http.Request.Query.ContainsKey("wait") ? $"\"r{id}\"" : "null";
             return $"{{\"id\":\"{id}\",\"state\":\"pending\",\"iterations\":3,\"result\":{result}}}";
         });
-        CliRun run = await node.RunAsync($"enqueue {_folder} --iterations 3 --wait");
+        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --wait");
         Assert.Equal(string.Concat(Enumerable.Range(10, 40).Select(i => $"r{i}  {PathOf($"{i}")}\n")), run.Output);
     }
 
@@ -161,7 +161,7 @@ public sealed class EnqueueTests : IDisposable
             http.Response.StatusCode = isLarge ? 413 : 200;
             return isLarge ? FakeNode.ProblemOf("body-too-large", 413) : Accept(http);
         });
-        CliRun run = await node.RunAsync($"enqueue {_folder} --iterations 3");
+        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3");
         Assert.Equal(1, run.Code);
         Assert.Equal(2, run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
         Assert.Contains($"{PathOf("b")}: Title: Detail.", run.Errors, StringComparison.Ordinal);
@@ -170,7 +170,7 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
-    public async Task After_ten_refusals_the_rest_is_not_sent()
+    public async Task After_ten_rejections_the_rest_is_not_sent()
     {
         for (int i = 0; i < 100; i++)
         {
@@ -182,7 +182,7 @@ public sealed class EnqueueTests : IDisposable
             http.Response.StatusCode = 507;
             return FakeNode.ProblemOf("queue-full", 507);
         });
-        Assert.Equal(1, (await node.RunAsync($"enqueue {_folder} --iterations 3")).Code);
+        Assert.Equal(1, (await node.RunAsync($"enqueue {_directory} --iterations 3")).Code);
         Assert.InRange(node.Calls.Count, 10, 14);
     }
 
@@ -192,8 +192,8 @@ public sealed class EnqueueTests : IDisposable
         Make("a", 10);
         Make("b", 10);
         await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        await node.RunAsync($"enqueue {_folder} --iterations 3");
-        await node.RunAsync($"enqueue {_folder} --iterations 3");
+        await node.RunAsync($"enqueue {_directory} --iterations 3");
+        await node.RunAsync($"enqueue {_directory} --iterations 3");
         Assert.Equal([2, 2], node.Calls.CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
     }
 
@@ -225,7 +225,7 @@ public sealed class EnqueueTests : IDisposable
     [Theory]
     [InlineData("")]
     [InlineData(" --again")]
-    public async Task A_file_whose_length_the_system_does_not_know_is_sent_as_it_is(string flags)
+    public async Task A_file_that_reports_no_size_is_sent_in_full(string flags)
     {
         const string File = "/proc/version";
         long? sent = null;
@@ -240,7 +240,7 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
-    public async Task A_file_that_grows_while_it_is_sent_is_the_job_that_it_was_before()
+    public async Task A_file_that_grows_while_it_is_sent_is_cut_at_its_original_length()
     {
         Make("log", 5 << 20);
         long? sent = null;
@@ -248,9 +248,9 @@ public sealed class EnqueueTests : IDisposable
         {
             File.AppendAllText(PathOf("log"), "more");
             sent = http.Request.ContentLength;
-            bool isQuestion = http.Request.Method == "GET";
-            http.Response.StatusCode = isQuestion ? 404 : 200;
-            return isQuestion ? FakeNode.ProblemOf("job-not-found", 404) : Accept(http);
+            bool isLookup = http.Request.Method == "GET";
+            http.Response.StatusCode = isLookup ? 404 : 200;
+            return isLookup ? FakeNode.ProblemOf("job-not-found", 404) : Accept(http);
         });
         CliRun run = await node.RunAsync($"enqueue {PathOf("log")} --iterations 3");
         Assert.Equal((0, ""), (run.Code, run.Errors));
@@ -272,11 +272,11 @@ public sealed class EnqueueTests : IDisposable
         Assert.Contains($"{PathOf("log")} became shorter", run.Errors, StringComparison.Ordinal);
     }
 
-    public void Dispose() => _folder.Delete(recursive: true);
+    public void Dispose() => _directory.Delete(recursive: true);
 
     private static string Accept(HttpContext http) => $"{{\"id\":\"{http.TraceIdentifier}\"}}";
 
-    private string PathOf(string name) => Path.Combine(_folder.FullName, name);
+    private string PathOf(string name) => Path.Combine(_directory.FullName, name);
 
     private void Make(string name, int bytes)
     {

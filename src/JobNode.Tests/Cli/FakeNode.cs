@@ -8,10 +8,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>An API on loopback with answers from the test, and a healthy status by default.</summary>
+/// <summary>A loopback API with scripted responses. Its status is healthy by default.</summary>
 internal sealed class FakeNode : IAsyncDisposable
 {
-    /// <summary>The answer of a node that dies while sending it.</summary>
+    /// <summary>Scripted response: abort the connection mid-body.</summary>
     public const string BreaksOff = "breaks off";
 
     private WebApplication _app = null!;
@@ -20,11 +20,11 @@ internal sealed class FakeNode : IAsyncDisposable
 
     public ClusterStatus Status { get; set; } = TestStatus.StatusOf(TestStatus.Node("a", "leader"));
 
-    /// <summary>All calls except for the status, as <c>METHOD PATH key</c>.</summary>
+    /// <summary>Every request except <c>/status</c>, as <c>METHOD PATH key</c>.</summary>
     public List<string> Calls { get; } = [];
 
-    /// <param name="answer">JSON for a call, or null for "no leader".</param>
-    public static async Task<FakeNode> StartAsync(Func<HttpContext, string?> answer)
+    /// <param name="respond">Returns the JSON response to a request, or null for "no leader".</param>
+    public static async Task<FakeNode> StartAsync(Func<HttpContext, string?> respond)
     {
         var node = new FakeNode();
         node._app = await LocalServer.StartAsync(app => app.Run(async http =>
@@ -45,7 +45,7 @@ internal sealed class FakeNode : IAsyncDisposable
                     + http.Request.Headers["Idempotency-Key"]);
             }
 
-            string? json = answer(http);
+            string? json = respond(http);
             if (json == BreaksOff)
             {
                 http.Response.ContentLength = 100;

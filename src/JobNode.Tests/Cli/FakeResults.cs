@@ -6,19 +6,19 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>Answers of a <see cref="FakeNode"/> that has the results 1, 2, 3 and so on, and leases them.</summary>
+/// <summary>Scripts a <see cref="FakeNode"/> that holds the results 1 to count and supports leases.</summary>
 internal sealed class FakeResults(int count)
 {
     private readonly Result[] _all = [.. Enumerable.Range(1, count).Select(number => new Result($"{number}"))];
     private readonly List<string> _acknowledged = [];
 
-    /// <summary>False for a node of a much earlier version, which ignores the parameters that it does not know.</summary>
+    /// <summary>False simulates an old node, which ignores unknown parameters.</summary>
     public bool HasLeases { get; init; } = true;
 
-    /// <summary>The clock of the leases. None ends unless the test advances it.</summary>
+    /// <summary>The lease clock. No lease expires unless the test advances it.</summary>
     public FakeTimeProvider Time { get; init; } = new();
 
-    /// <summary>How often a pull has found results that its key already held.</summary>
+    /// <summary>The number of pulls that returned results already held under their key.</summary>
     public int Renewals
     {
         get
@@ -32,7 +32,7 @@ internal sealed class FakeResults(int count)
         private set;
     }
 
-    /// <summary>In the order of the calls.</summary>
+    /// <summary>In request order.</summary>
     public IReadOnlyList<string> Acknowledged
     {
         get
@@ -68,7 +68,7 @@ internal sealed class FakeResults(int count)
             + $"{(lease is null ? "" : $",\"deliveries\":{result.Deliveries}")}}}"))}]";
     }
 
-    /// <summary>Without a lease, takes the results for good.</summary>
+    /// <summary>Without a lease, consumes the results permanently.</summary>
     public IReadOnlyList<Result> Pull(int top, string key, TimeSpan? lease)
     {
         lock (_all)
@@ -103,7 +103,9 @@ internal sealed class FakeResults(int count)
     }
 
     private static TimeSpan? TimeOf(HttpContext http, string parameter) =>
-        InputParser.TryParseDuration(http.Request.Query[parameter].ToString(), needsUnit: false, out TimeSpan time, out _) ? time : null;
+        InputParser.TryParseDuration(http.Request.Query[parameter].ToString(), needsUnit: false, out TimeSpan time, out _)
+            ? time
+            : null;
 
     internal sealed class Result(string id)
     {

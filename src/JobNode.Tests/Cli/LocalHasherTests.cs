@@ -8,21 +8,21 @@ namespace JobNode.Tests.Cli;
 
 public sealed class LocalHasherTests
 {
-    private readonly LocalHasher _lanes = new(ChainKernel.Create(null), TimeProvider.System);
+    private readonly LocalHasher _hasher = new(ChainKernel.Create(null), TimeProvider.System);
 
     [Theory]
     [InlineData(0, 1)]
     [InlineData(1, 200_000)]
     [InlineData(3, 100_000)]
     [InlineData(150, 2_000)]
-    public async Task Parts_of_any_number_and_length_are_each_computed_once(int count, int stepsMax)
+    public async Task Parts_of_any_number_and_length_are_each_computed_once(int count, int maxSteps)
     {
         var random = new Random(count);
-        ulong[] steps = [.. Enumerable.Range(0, count).Select(part => part % 10 == 9 ? 0 : (ulong)random.Next(stepsMax))];
+        ulong[] steps = [.. Enumerable.Range(0, count).Select(part => part % 10 == 9 ? 0 : (ulong)random.Next(maxSteps))];
         ChainPart[] parts = [.. steps.Select((left, part) => new ChainPart(StartOf(part), 7, 7 + left))];
-        Digest512[] ends = await _lanes.ComputeAsync(parts, () => { }, default);
+        Digest512[] ends = await _hasher.ComputeAsync(parts, () => { }, default);
         Assert.Equal(steps.Select((left, part) => Advance(StartOf(part), left)), ends);
-        Assert.Equal(steps.Sum(left => (long)left), (long)_lanes.Iterations);
+        Assert.Equal(steps.Sum(left => (long)left), (long)_hasher.Iterations);
     }
 
     [Fact]
@@ -30,7 +30,7 @@ public sealed class LocalHasherTests
     {
         using var stop = new CancellationTokenSource();
         ChainPart[] parts =
-            [.. Enumerable.Range(0, _lanes.TotalLanes + 1).Select(part => new ChainPart(StartOf(part), 0, ulong.MaxValue))];
+            [.. Enumerable.Range(0, _hasher.TotalLanes + 1).Select(part => new ChainPart(StartOf(part), 0, ulong.MaxValue))];
         void StopOnceAllHaveRun()
         {
             if (parts.All(part => part.Done > 0))
@@ -39,8 +39,9 @@ public sealed class LocalHasherTests
             }
         }
 
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _lanes.ComputeAsync(parts, StopOnceAllHaveRun, stop.Token));
-        Assert.Equal(parts.Sum(part => (long)part.Done), (long)_lanes.Iterations);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(
+            () => _hasher.ComputeAsync(parts, StopOnceAllHaveRun, stop.Token));
+        Assert.Equal(parts.Sum(part => (long)part.Done), (long)_hasher.Iterations);
         Assert.Equal(Advance(StartOf(0), parts[0].Done), parts[0].Digest);
     }
 

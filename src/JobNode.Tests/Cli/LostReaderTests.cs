@@ -4,7 +4,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>What commands do when their terminal or the program that reads their output goes away, or they are killed.</summary>
+/// <summary>How commands behave when their terminal closes, their reader exits, or they are killed.</summary>
 public sealed class LostReaderTests
 {
     private static readonly string _program = Repository.PathOf("artifacts/jobnode");
@@ -12,7 +12,7 @@ public sealed class LostReaderTests
     [BinaryTheory]
     [InlineData("")]
     [InlineData("--json")]
-    public async Task A_command_that_repeats_its_output_ends_with_the_program_that_reads_it(string flag)
+    public async Task A_watching_command_exits_with_its_reader(string flag)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => null);
         Assert.Equal((0, ""), await RunAsync(
@@ -20,7 +20,7 @@ public sealed class LostReaderTests
     }
 
     [BinaryFact]
-    public async Task Errors_that_nobody_can_see_do_not_change_the_exit_code() => Assert.Equal(
+    public async Task An_unwritable_stderr_does_not_change_the_exit_code() => Assert.Equal(
         (3, ""), await RunAsync($"'{_program}' status --node 127.0.0.1:1 2>/dev/full"));
 
     [BinaryTheory]
@@ -77,7 +77,7 @@ public sealed class LostReaderTests
         return (shell.ExitCode, errors);
     }
 
-    /// <summary>Discards its standard output, and keeps it from the terminal that the tests run in.</summary>
+    /// <summary>Starts a process detached from the test runner's terminal, discarding its standard output.</summary>
     private static Process Start(string program, string[] arguments)
     {
         Process process = Process.Start(new ProcessStartInfo(program, arguments)

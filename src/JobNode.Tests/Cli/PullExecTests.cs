@@ -8,21 +8,21 @@ namespace JobNode.Tests.Cli;
 
 public sealed class PullExecTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
 
     /// <summary>Shell code that runs until the test calls <see cref="Finish"/>, or ends.</summary>
-    private string Work => $"touch {_folder}/begun; while [ -e {_folder}/begun ]; do sleep 0.05; done";
+    private string Work => $"touch {_directory}/begun; while [ -e {_directory}/begun ]; do sleep 0.05; done";
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
-    public async Task A_result_is_acknowledged_if_its_command_succeeds_and_otherwise_comes_back()
+    public async Task A_result_is_acknowledged_if_its_command_succeeds_and_otherwise_redelivered()
     {
         var results = new FakeResults(3);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
         string command = $$"""
             read -r json
-            echo "${json%%,*} $JOB_ID $JOB_RESULT $JOB_ITERATIONS $JOB_NAME $JOB_DELIVERIES" >>{{_folder}}/lines
+            echo "${json%%,*} $JOB_ID $JOB_RESULT $JOB_ITERATIONS $JOB_NAME $JOB_DELIVERIES" >>{{_directory}}/lines
             test "$JOB_ID $JOB_DELIVERIES" != "2 1"
             """;
         Task<CliRun> running = RunAsync(node, "--count=3", "--lease=60", $"--exec={command}");
@@ -30,7 +30,7 @@ public sealed class PullExecTests : IDisposable
         results.Time.Advance(TimeSpan.FromSeconds(60));
         CliRun run = await running;
         Assert.Equal(0, run.Code);
-        Assert.Equal("jobnode: the command exited with 1 for it's 2, so this result will come back.\n", run.Errors);
+        Assert.Equal("jobnode: the command exited with 1 for it's 2, so it will be redelivered.\n", run.Errors);
         Assert.Equal(["1", "3", "2"], results.Acknowledged);
         Assert.Equal(
             [
@@ -39,13 +39,13 @@ public sealed class PullExecTests : IDisposable
                 "{\"id\":\"2\" 2 ab 3 it's 2 2",
                 "{\"id\":\"3\" 3 ab 3 it's 3 1",
             ],
-            File.ReadLines($"{_folder}/lines").Order(StringComparer.Ordinal));
+            File.ReadLines($"{_directory}/lines").Order(StringComparer.Ordinal));
     }
 
     [Fact]
-    public async Task A_loop_in_the_command_ends_when_nothing_reads_it_any_more()
+    public async Task A_loop_in_the_command_ends_on_a_broken_pipe()
     {
-        // It does not if it ignores SIGPIPE, which is bit 12 of the mask.
+        // The loop would run forever if SIGPIPE (bit 12 of the mask) were ignored.
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
         CliRun run = await RunAsync(node, "--count=1", "--exec=grep -q 'SigIgn.*[02468ace]...$' /proc/self/status");
@@ -53,7 +53,7 @@ public sealed class PullExecTests : IDisposable
     }
 
     [Fact]
-    public async Task No_other_program_gets_a_result_while_its_command_runs()
+    public async Task No_other_consumer_gets_a_result_while_its_command_runs()
     {
         var time = new ManualClock();
         var results = new FakeResults(1) { Time = time };
@@ -89,9 +89,9 @@ public sealed class PullExecTests : IDisposable
 
     [Theory]
     [InlineData("node-outdated", 501, "Title: Detail.")]
-    [InlineData("parameter-invalid", 400, "runs an earlier version of jobnode, which cannot do this: update it.")]
-    [InlineData(null, 200, "update it. To get the results of this pull again, run: jobnode pull --idempotency-key once:cli-")]
-    public async Task Without_leases_no_command_runs_and_the_error_says_which_node_to_update(
+    [InlineData("parameter-invalid", 400, "runs an earlier version of jobnode, which does not support this: upgrade it.")]
+    [InlineData(null, 200, "upgrade it. To get the results of this pull again, run: jobnode pull --idempotency-key once:cli-")]
+    public async Task Without_leases_no_command_runs_and_the_error_says_which_node_to_upgrade(
         string? problem, int status, string error)
     {
         var results = new FakeResults(1) { HasLeases = false };
@@ -100,14 +100,14 @@ public sealed class PullExecTests : IDisposable
             http.Response.StatusCode = status;
             return problem is null ? results.Answer(http) : FakeNode.ProblemOf(problem, status);
         });
-        CliRun run = await RunAsync(node, $"--exec=touch {_folder}/begun");
+        CliRun run = await RunAsync(node, $"--exec=touch {_directory}/begun");
         Assert.Equal(1, run.Code);
         Assert.Contains(error, run.Errors, StringComparison.Ordinal);
-        Assert.False(File.Exists($"{_folder}/begun"));
+        Assert.False(File.Exists($"{_directory}/begun"));
     }
 
     [Fact]
-    public async Task An_empty_command_is_refused_because_it_would_succeed_with_every_result()
+    public async Task An_empty_command_is_rejected_because_it_would_succeed_with_every_result()
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -123,12 +123,12 @@ public sealed class PullExecTests : IDisposable
         var results = new FakeResults(2);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
 
-        using Process program = await StartAsync(node, $"{Work}; touch {_folder}/finished");
+        using Process program = await StartAsync(node, $"{Work}; touch {_directory}/finished");
         await PressCtrlCAsync(program);
         Finish();
         await program.WaitForExitAsync();
         Assert.Equal(0, program.ExitCode);
-        Assert.True(File.Exists($"{_folder}/finished"));
+        Assert.True(File.Exists($"{_directory}/finished"));
         Assert.Equal(["1"], results.Acknowledged);
     }
 
@@ -137,7 +137,7 @@ public sealed class PullExecTests : IDisposable
     {
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
-        using Process program = await StartAsync(node, $"echo $$ >{_folder}/shell; {Work}");
+        using Process program = await StartAsync(node, $"echo $$ >{_directory}/shell; {Work}");
 
         // Signals within half a second count as one.
         await ClusterUnderTest.UntilAsync(
@@ -148,7 +148,7 @@ public sealed class PullExecTests : IDisposable
             },
             () => "the program has ended");
         Assert.Equal(130, program.ExitCode);
-        string shell = File.ReadAllText($"{_folder}/shell").Trim();
+        string shell = File.ReadAllText($"{_directory}/shell").Trim();
         await ClusterUnderTest.UntilAsync(() => !Directory.Exists($"/proc/{shell}"), "the command has ended");
         Assert.Empty(results.Acknowledged);
     }
@@ -156,7 +156,7 @@ public sealed class PullExecTests : IDisposable
     private static Task<CliRun> RunAsync(FakeNode node, params string[] flags) =>
         CliRun.OfAsync(["pull", "--follow", .. flags], ("JOBNODE_NODE", node.Address));
 
-    /// <summary>Starts the binary in a process group of its own, and waits until its command has begun.</summary>
+    /// <summary>Starts the binary in its own process group and waits until its child command is running.</summary>
     private async Task<Process> StartAsync(FakeNode node, string command)
     {
         string[] flags = ["pull", "--follow", "--node", node.Address, "--exec", command];
@@ -169,9 +169,9 @@ public sealed class PullExecTests : IDisposable
     /// <summary>Sends the signal to the whole group, as a terminal does.</summary>
     private static Task<Shell> PressCtrlCAsync(Process program) => Shell.TryAsync($"kill -INT -- -{program.Id}");
 
-    private void Finish() => File.Delete($"{_folder}/begun");
+    private void Finish() => File.Delete($"{_directory}/begun");
 
     /// <summary>Waits until the command has created a file.</summary>
     private Task BegunAsync() =>
-        ClusterUnderTest.UntilAsync(() => File.Exists($"{_folder}/begun"), "the command has begun");
+        ClusterUnderTest.UntilAsync(() => File.Exists($"{_directory}/begun"), "the command has begun");
 }

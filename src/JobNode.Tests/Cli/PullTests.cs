@@ -8,12 +8,12 @@ namespace JobNode.Tests.Cli;
 
 public sealed partial class PullTests
 {
-    private const string Answer = "[{\"id\":\"a\",\"result\":\"ab\",\"iterations\":1,\"completedAt\":\"\"}]";
+    private const string Response = "[{\"id\":\"a\",\"result\":\"ab\",\"iterations\":1,\"completedAt\":\"\"}]";
 
     [Fact]
     public async Task Results_that_could_not_be_written_can_be_pulled_again()
     {
-        await using FakeNode node = await FakeNode.StartAsync(_ => Answer);
+        await using FakeNode node = await FakeNode.StartAsync(_ => Response);
         using var errors = new StringWriter();
         using var full = new FullDisk();
         var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = full, Error = errors, Time = new PatientClock() };
@@ -25,7 +25,7 @@ public sealed partial class PullTests
     }
 
     [Fact]
-    public async Task A_pull_without_an_answer_says_how_to_get_it()
+    public async Task A_pull_without_a_response_says_how_to_retry()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => null);
         CliRun run = await node.RunAsync("pull");
@@ -34,7 +34,7 @@ public sealed partial class PullTests
     }
 
     [Fact]
-    public void Standard_output_notices_that_nothing_reads_it()
+    public void Standard_output_detects_a_broken_pipe()
     {
         using var reader = new AnonymousPipeServerStream(PipeDirection.In);
         using var output = new StandardOutput((int)reader.ClientSafePipeHandle.DangerousGetHandle());
@@ -48,7 +48,7 @@ public sealed partial class PullTests
     }
 
     [Fact]
-    public void Standard_output_waits_for_the_end_of_a_reader_but_not_of_a_file()
+    public void Standard_output_does_not_wait_for_the_reader_of_a_file()
     {
         using var file = File.OpenHandle("/dev/null", FileMode.Open, FileAccess.Write);
         using var output = new StandardOutput((int)file.DangerousGetHandle());

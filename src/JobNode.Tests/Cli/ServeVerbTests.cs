@@ -71,7 +71,7 @@ public sealed class ServeVerbTests
     [InlineData("--replace-after 1s", "30s or 2m")]
     [InlineData("--verify 3", "0.1%")]
     [InlineData("--isa sse", "avx2")]
-    public async Task Dangerous_or_useless_settings_are_refused(string flags, string hint)
+    public async Task Dangerous_or_useless_settings_are_rejected(string flags, string hint)
     {
         CliRun run = await CliRun.OfAsync($"serve {flags}");
         Assert.Equal(2, run.Code);
@@ -83,7 +83,7 @@ public sealed class ServeVerbTests
     [InlineData("--cluster-listen 10.0.0.1:5001 --cluster-ca c --cluster-cert a --cluster-key k")]
     [InlineData("--listen 10.0.0.1:5000 --api-token-file t")]
     [InlineData("--listen 10.0.0.1:5000 --cluster-listen 10.0.0.1:5001 --insecure")]
-    public async Task Certificates_tokens_or_the_word_insecure_open_the_ports(string flags) =>
+    public async Task Certificates_tokens_or_insecure_allow_public_ports(string flags) =>
         Assert.NotNull(await ServedAsync($"serve {flags}"));
 
     private static async Task<NodeOptions> ServedAsync(string line)

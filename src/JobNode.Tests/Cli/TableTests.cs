@@ -47,7 +47,7 @@ public sealed class TableTests
     [Theory]
     [InlineData(2, "queue   7 unfinished, 3 completed, 1 pulled, 0 cancelled, as last known to this node")]
     [InlineData(-1, "queue   not known to this node yet")]
-    public void Without_a_leader_the_status_says_how_far_the_queue_is_known(int running, string line)
+    public void Without_a_leader_the_status_shows_the_last_known_queue(int running, string line)
     {
         QueueStatus queue = running < 0 ? QueueStatus.Unknown : new(5, running, 3, 1, 0, LastKnown: true);
         string text = Draw(StatusText.Render(Status with { Leader = null, Queue = queue }, []), 200);

@@ -11,11 +11,11 @@ public sealed class TransferWatchdogTests
     private readonly FakeTimeProvider _time = new();
 
     [Fact]
-    public async Task A_call_ends_when_its_node_answers_nothing_else_either()
+    public async Task A_transfer_is_aborted_when_its_node_fails_the_probes()
     {
         using var http = new HttpClient(new Node(isAlive: false));
         CancellationToken given = default;
-        Task<int> call = TransferWatchdog.RunAsync(
+        Task<int> transfer = TransferWatchdog.RunAsync(
             async end =>
             {
                 given = end;
@@ -26,31 +26,31 @@ public sealed class TransferWatchdogTests
             Livez,
             _time,
             default);
-        while (!call.IsCompleted)
+        while (!transfer.IsCompleted)
         {
             _time.Advance(TimeSpan.FromSeconds(1));
             await Task.Delay(1);
         }
 
-        await Assert.ThrowsAsync<TimeoutException>(() => call);
+        await Assert.ThrowsAsync<TimeoutException>(() => transfer);
         Assert.True(given.IsCancellationRequested);
     }
 
     [Fact]
-    public async Task A_call_to_a_node_that_is_alive_takes_as_long_as_it_needs()
+    public async Task A_transfer_to_a_live_node_has_no_timeout()
     {
         var node = new Node(isAlive: true);
         using var http = new HttpClient(node);
-        var answer = new TaskCompletionSource<int>();
-        Task<int> call = TransferWatchdog.RunAsync(end => answer.Task.WaitAsync(end), http, Livez, _time, default);
+        var response = new TaskCompletionSource<int>();
+        Task<int> transfer = TransferWatchdog.RunAsync(end => response.Task.WaitAsync(end), http, Livez, _time, default);
         while (node.Calls < 20)
         {
             _time.Advance(TimeSpan.FromSeconds(1));
             await Task.Delay(1);
         }
 
-        answer.SetResult(7);
-        Assert.Equal(7, await call);
+        response.SetResult(7);
+        Assert.Equal(7, await transfer);
     }
 
     private sealed class Node(bool isAlive) : HttpMessageHandler

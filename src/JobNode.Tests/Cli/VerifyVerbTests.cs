@@ -32,7 +32,7 @@ public sealed class VerifyVerbTests : IDisposable
         Assert.Equal(1, run.Code);
         Assert.StartsWith("WRONG: line 5 of the proof: wrong digest, or the one before it.\n", run.Output);
 
-        // What it advises.
+        // Run the command that the output suggests.
         string advised = run.Output.TrimEnd().Split('\n')[^1]["jobnode ".Length..];
         Assert.StartsWith("Right", (await CliRun.OfAsync(advised)).Output, StringComparison.Ordinal);
     }
@@ -41,7 +41,7 @@ public sealed class VerifyVerbTests : IDisposable
     [InlineData("/problems/proof-unknown")]
     [InlineData("/problems/path-unknown")]
     [InlineData(null)]
-    public async Task Without_a_proof_that_it_knows_it_computes_the_whole_chain(string? problem)
+    public async Task Without_a_supported_proof_the_whole_chain_is_recomputed(string? problem)
     {
         await using FakeNode node = await StartAsync(response =>
         {
@@ -89,7 +89,7 @@ public sealed class VerifyVerbTests : IDisposable
     [InlineData("", "ID")]
     [InlineData("--iterations 3", "--result")]
     [InlineData("--result ab --iterations 3", "128 hex digits")]
-    public async Task What_to_check_must_be_said(string flags, string hint)
+    public async Task A_job_ID_or_an_expected_result_is_required(string flags, string hint)
     {
         CliRun run = await CliRun.OfAsync($"verify {_file} {flags}");
         Assert.Equal(2, run.Code);

@@ -13,18 +13,18 @@ using JobNode.Settings;
 namespace JobNode.Cli;
 
 /// <summary>
-/// Calls the API of the node at <c>--node</c>. When that node fails, the next call goes to another one that
-/// <c>GET /status</c> has listed. Failures end the verb with an error message and an exit code.
+/// HTTP client for the node at <c>--node</c>. If that node fails, the next request goes to another one listed by <c>GET
+/// /status</c>. Failures are thrown as <see cref="CliException"/>.
 /// </summary>
 internal sealed class ApiClient : IDisposable
 {
     private const string StatusPath = "/status";
     private const string TokenVariable = "JOBNODE_TOKEN";
 
-    /// <summary>Time-out for answers, except to uploads. Longer than any wait that a verb requests.</summary>
+    /// <summary>Applies to everything but uploads and downloads. Longer than any long poll that a command makes.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>After this time without an answer, people want to know why.</summary>
+    /// <summary>A request that takes longer than this triggers a check for a missing leader.</summary>
     private static readonly TimeSpan SlowRequestThreshold = TimeSpan.FromSeconds(1);
 
     private readonly Uri _seedNode;
@@ -32,7 +32,7 @@ internal sealed class ApiClient : IDisposable
     private readonly TextWriter _errors;
     private int _hasWarned;
 
-    /// <summary>The first one gets the next call. Never changed in place, since uploads run in parallel.</summary>
+    /// <summary>The first entry receives the next request. Copy-on-write, because uploads run concurrently.</summary>
     private IReadOnlyList<Uri> _nodes;
 
     private ApiClient(Uri node, string? token, X509Certificate2Collection? caCertificates, TextWriter errors, TimeProvider time)
@@ -60,7 +60,7 @@ internal sealed class ApiClient : IDisposable
 
     public TimeProvider Time { get; }
 
-    /// <summary>The node that the next call goes to, as <c>--node</c> reads it.</summary>
+    /// <summary>The target of the next request, in <c>--node</c> syntax.</summary>
     public string Node => NameOf(_nodes[0]);
 
     public static void AddFlags(Command verb)
@@ -68,17 +68,17 @@ internal sealed class ApiClient : IDisposable
         verb.Add(Flags.Value(
             "--node",
             "HOST:PORT",
-            "API of any node (default 127.0.0.1:5000).",
+            "API address of any node (default 127.0.0.1:5000).",
             (string text, out string? hint) =>
             {
                 hint = null;
                 return ParseNode(text, "http") is null ? null : text;
             },
             "HOST:PORT or https://HOST:PORT").Alias("-n"));
-        verb.Add(Flags.Path("--ca", "FILE", "CA certificate to check an HTTPS node's certificate with."));
+        verb.Add(Flags.Path("--ca", "FILE", "CA certificate for verifying an HTTPS node."));
         verb.Add(Flags.Path("--token-file", "FILE", $"File with the API token; or set {TokenVariable} to the token."));
 
-        // Hidden, because every user of the machine can read command lines. It exists for its variable.
+        // Exists only for JOBNODE_TOKEN. Hidden because command lines are visible to all local users.
         verb.Add(new Option<string?>("--token") { Hidden = true });
     }
 
@@ -97,20 +97,20 @@ internal sealed class ApiClient : IDisposable
             : parsed.GetValue<string>("--token") is { Length: > 0 } text
             ? TokenFile.ParseToken(text) ?? throw new CliException(
                 ExitCode.Usage,
-                $"{TokenVariable} is not a token: it may only have letters, digits and -._~+/=. Copy it again, or use "
+                $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
                 + "--token-file.")
             : null;
         return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Error, parsed.Time);
     }
 
-    /// <summary>Also learns where the other nodes are.</summary>
+    /// <summary>Fetches the status and refreshes the list of failover nodes.</summary>
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
     {
         Uri target = _nodes[0];
         string json = await SendAsync(HttpMethod.Get, StatusPath, cancellation);
         ClusterStatus status = Deserialize(json, ApiJson.Default.ClusterStatus);
 
-        // A new leader may not know all addresses yet, so the old ones are kept until it does.
+        // A new leader may not know every address yet, so keep the old ones until it does.
         bool isComplete = status.Nodes.All(node => node.ApiAddress is not null);
         _nodes =
         [
@@ -124,13 +124,13 @@ internal sealed class ApiClient : IDisposable
         return (status, json);
     }
 
-    /// <summary>Sends the next call to another node, if any is known.</summary>
+    /// <summary>Directs the next request to another node, if one is known.</summary>
     public void FailOver() => FailOver(_nodes[0]);
 
     public async Task<T> GetAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation) =>
         Deserialize(await SendAsync(HttpMethod.Get, path, cancellation), type);
 
-    /// <summary>Returns the answer's JSON unchanged.</summary>
+    /// <summary>Returns the raw JSON of the response.</summary>
     public async Task<string> SendAsync(
         HttpMethod method, string path, CancellationToken cancellation, string? key = null, HttpContent? body = null)
     {
@@ -145,12 +145,13 @@ internal sealed class ApiClient : IDisposable
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             FailOver(target);
-            throw new CliException(ExitCode.Unreachable, $"no answer from {NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
+            throw new CliException(
+                ExitCode.Unreachable, $"no answer from {NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
         }
     }
 
-    /// <summary>Makes a change, and prints the sentence that the node answers.</summary>
-    /// <remarks>With a key, a call that gets no answer is retried once, which also stops a late copy of it.</remarks>
+    /// <summary>Sends a mutating request and prints the response's message.</summary>
+    /// <remarks>With a key, an unanswered request is retried once, which also fences off a delayed duplicate.</remarks>
     public async Task ChangeAsync(
         ParseResult parsed, HttpMethod method, string path, CancellationToken cancellation, string? key = null)
     {
@@ -167,7 +168,7 @@ internal sealed class ApiClient : IDisposable
         await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Deserialize(json, ApiJson.Default.Done).Detail);
     }
 
-    /// <summary>Sends a job. Returns its id, and whether an earlier call with the same key had created it.</summary>
+    /// <summary>Uploads a job. Returns its ID and whether an earlier request with the same key created it.</summary>
     public Task<(string Id, bool IsDuplicate)> EnqueueAsync(
         Stream body, string query, string key, CancellationToken cancellation)
     {
@@ -180,7 +181,8 @@ internal sealed class ApiClient : IDisposable
                 async response =>
                 {
                     string json = await response.Content.ReadAsStringAsync(token);
-                    return (Deserialize(json, ApiJson.Default.EnqueuedJob).Id, response.Headers.Contains(JobEndpoints.ReplayedHeader));
+                    bool isDuplicate = response.Headers.Contains(JobEndpoints.ReplayedHeader);
+                    return (Deserialize(json, ApiJson.Default.EnqueuedJob).Id, isDuplicate);
                 },
                 token,
                 content,
@@ -216,7 +218,7 @@ internal sealed class ApiClient : IDisposable
         }
         catch (JsonException error)
         {
-            throw new CliException($"the answer is not what this version of jobnode expects: {error.Message}");
+            throw new CliException($"the response is not what this version of jobnode expects: {error.Message}");
         }
     }
 
@@ -228,9 +230,9 @@ internal sealed class ApiClient : IDisposable
         response.Content.Headers.ContentType?.MediaType != LegacyEndpoints.EventStream
             ? response.Content.ReadAsStringAsync(cancellation)
             : throw new CliException(
-                $"{NameOf(node)} runs an earlier version of jobnode, which keeps no events. Ask another node.");
+                $"{NameOf(node)} runs an earlier version of jobnode, which has no event history. Try another node.");
 
-    /// <summary>Reports a lost connection like one that could not be made.</summary>
+    /// <summary>Reports a dropped connection as a network failure, distinct from the destination's I/O errors.</summary>
     private static async Task<int> ReadAsync(Stream source, byte[] buffer, CancellationToken cancellation)
     {
         try
@@ -243,7 +245,7 @@ internal sealed class ApiClient : IDisposable
         }
     }
 
-    /// <summary>Reads HOST[:5000] or a URL, or returns null. A proxy may serve the API below a path.</summary>
+    /// <summary>Parses HOST[:5000] or a URL; null if invalid. A proxy may serve the API under a path prefix.</summary>
     private static Uri? ParseNode(string text, string scheme)
     {
         string url = text.Contains("://", StringComparison.Ordinal) ? text.Trim()
@@ -254,8 +256,8 @@ internal sealed class ApiClient : IDisposable
             return null;
         }
 
-        // Calls are relative to it, so its path must end with a slash. Only IdnHost has the zone of an address such as
-        // fe80::1%eth0, which URLs write as %25eth0.
+        // Request paths are relative, so the base needs a trailing slash. Only IdnHost preserves the zone of an address such as
+        // fe80::1%eth0, which URLs encode as %25eth0.
         string root = node.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped);
         string host = node.HostNameType == UriHostNameType.IPv6 ? $"[{node.IdnHost.Replace("%25", "%")}]" : node.Host;
         return new Uri($"{root.Replace(node.Host, host).TrimEnd('/')}/");
@@ -276,7 +278,7 @@ internal sealed class ApiClient : IDisposable
         Uri target = _nodes[0];
         using var request = new HttpRequestMessage(method, new Uri(target, path.TrimStart('/'))) { Content = body };
 
-        // A large body is sent only after the node has agreed to take it.
+        // Let the node reject a large body before it is sent.
         request.Headers.ExpectContinue = body is { Headers.ContentLength: null or >= 1 << 20 };
         if (key is not null)
         {
@@ -321,13 +323,13 @@ internal sealed class ApiClient : IDisposable
                 : error.HttpRequestError == HttpRequestError.SecureConnectionError
                 ? "The node's certificate must be valid for this host name. If you use your own CA, add --ca FILE."
                 : target.Scheme == Uri.UriSchemeHttps
-                    ? "Name another node with --node."
-                    : "Start a node with 'jobnode serve', or name another with --node (https://HOST:PORT for HTTPS).";
+                    ? "Choose another node with --node."
+                    : "Start a node with 'jobnode serve', or choose another with --node (https://HOST:PORT for HTTPS).";
             throw new CliException(ExitCode.Unreachable, $"no answer from {NameOf(target)}: {reason}. {advice}");
         }
     }
 
-    /// <summary>Makes a call that may take as long as its node is alive.</summary>
+    /// <summary>Runs a transfer without a timeout, for as long as its node responds to probes.</summary>
     private async Task<T> TransferAsync<T>(Func<CancellationToken, Task<T>> transfer, CancellationToken cancellation)
     {
         Uri target = _nodes[0];
@@ -338,12 +340,14 @@ internal sealed class ApiClient : IDisposable
         catch (TimeoutException)
         {
             FailOver(target);
-            throw new CliException(ExitCode.Unreachable, $"{NameOf(target)} does not answer any more.");
+            throw new CliException(ExitCode.Unreachable, $"{NameOf(target)} stopped responding.");
         }
     }
 
-    /// <summary>Says once that there is no leader, if that is why a call takes so long. A node waits for one, and verbs try
-    /// again.</summary>
+    /// <summary>
+    /// Warns, at most once, if a request is slow because there is no leader. The wait can be long: the node holds the request,
+    /// and commands retry.
+    /// </summary>
     private async Task WarnIfNoLeaderAsync(Uri target, Task sending, CancellationToken cancellation)
     {
         if (Interlocked.Exchange(ref _hasWarned, 1) != 0)
@@ -363,11 +367,11 @@ internal sealed class ApiClient : IDisposable
         catch (Exception error) when (error is HttpRequestException or CliException
             || (error is OperationCanceledException && !cancellation.IsCancellationRequested))
         {
-            // The call itself will say what is wrong.
+            // Best effort: the pending request reports its own failure.
         }
     }
 
-    /// <summary>Moves a node that failed to the end of the list, unless another call already did.</summary>
+    /// <summary>Moves a failed node to the end of the list, unless a concurrent request already has.</summary>
     private void FailOver(Uri failed)
     {
         IReadOnlyList<Uri> nodes = _nodes;
@@ -386,7 +390,7 @@ internal sealed class ApiClient : IDisposable
         }
         catch (JsonException)
         {
-            // Not a jobnode, so there is only the status to report.
+            // Not a jobnode response; only the status code can be reported.
         }
 
         return new CliException(
@@ -395,9 +399,10 @@ internal sealed class ApiClient : IDisposable
                 ? $"{NameOf(node)} is the port for the other nodes of the cluster. --node needs the API port "
                     + $"({HostPort.DefaultApiPort} by default)."
                 : problem?.Type == "/problems/parameter-invalid"
-                ? $"{NameOf(node)} runs an earlier version of jobnode, which cannot do this: update it. ({problem.Detail})"
+                ? $"{NameOf(node)} runs an earlier version of jobnode, which does not support this: upgrade it. "
+                    + $"({problem.Detail})"
                 : problem?.Detail is null
-                ? $"{NameOf(node)} answered {(int)status} and gave no reason. Is it running jobnode?"
+                ? $"{NameOf(node)} returned {(int)status} without details. Is it running jobnode?"
                 : $"{problem.Title}: {problem.Detail}");
     }
 }

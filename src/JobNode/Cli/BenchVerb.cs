@@ -10,11 +10,11 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode bench</c>.</summary>
 internal static class BenchVerb
 {
-    public static Verb Create() => new("bench", "Measure this machine.", "jobnode bench hash")
+    public static Verb Create() => new("bench", "Benchmark this machine.", "jobnode bench hash")
     {
         new Verb(
             "hash",
-            "Measure how fast this machine hashes.",
+            "Measure this machine's hash rate.",
             "jobnode bench hash --seconds 2",
             "jobnode bench hash --json --threads 4")
         {

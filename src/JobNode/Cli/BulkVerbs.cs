@@ -5,26 +5,28 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode cancel</c>, <c>jobnode pause</c>, <c>jobnode resume</c> and <c>jobnode prioritize</c>: each takes the ids
-/// of jobs, or selects them as <c>jobnode jobs</c> does.</summary>
+/// <summary>
+/// <c>jobnode cancel</c>, <c>pause</c>, <c>resume</c> and <c>prioritize</c>. Each takes job IDs or the filters of <c>jobnode
+/// jobs</c>.
+/// </summary>
 internal static class BulkVerbs
 {
     public static Verb CreateCancel() => Create(
         "cancel",
-        "Cancel unfinished jobs, by their ids or by a selection.",
+        "Cancel unfinished jobs, by ID or by filter.",
         "jobnode cancel 0198c0de-0000-7000-8000-000000000000",
         "jobnode cancel --batch photos",
         "jobnode cancel --client ana --search draft");
 
     public static Verb CreatePause() => Create(
         "pause",
-        "Let unfinished jobs wait until they are resumed.",
+        "Pause unfinished jobs until they are resumed.",
         "jobnode pause --batch photos",
         "jobnode pause --client ana");
 
     public static Verb CreateResume() => Create(
         "resume",
-        "Let paused jobs go on.",
+        "Resume paused jobs.",
         "jobnode resume --batch photos",
         "jobnode resume --state paused            # all of them");
 
@@ -34,19 +36,19 @@ internal static class BulkVerbs
             "prioritize",
             "Change the priority of unfinished jobs.",
             "jobnode prioritize --batch photos --priority 9");
-        verb.Add(Flags.Number("--priority", "From 0 to 9; higher goes first.", 0, Limits.MaxPriority).Required());
+        verb.Add(Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required());
         return verb;
     }
 
     private static Verb Create(string name, string summary, params string[] examples) => new Verb(name, summary, examples)
     {
         JobVerbs.IdsArgument(ArgumentArity.ZeroOrMore),
-        JobVerbs.BatchFlag("Select the jobs of this batch."),
-        Flags.Text("--client", "NAME", "Select the jobs of this client: the name of its token, or its address."),
+        JobVerbs.BatchFlag("Select jobs in this batch."),
+        Flags.Text("--client", "NAME", "Select jobs from this client (its token name or address)."),
         Flags.Text("--search", "TEXT", "Select jobs whose name contains this text."),
         Flags.Choice("--state", "Select jobs in this state; pending means all unfinished ones.", "pending", "running", "paused"),
-        Flags.Switch("--yes", "Do not ask, even if the selection is made on a terminal."),
-        Flags.Switch("--json", "Print the node's answers, a line of JSON each."),
+        Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."),
+        Flags.Switch("--json", "Print the node's responses, a line of JSON each."),
     }
     .WithApiAction((parsed, client, cancellation) => RunAsync(name, parsed, client, cancellation));
 
@@ -59,7 +61,7 @@ internal static class BulkVerbs
         if (ids.Length == 0 == (selection.Length == 0))
         {
             throw new CliException(
-                ExitCode.Usage, "give either the ids of jobs, or select them with --batch, --client, --search or --state.");
+                ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
         string priority = verb == "prioritize" ? $"&priority={parsed.GetRequiredValue<int?>("--priority")}" : "";
@@ -72,7 +74,7 @@ internal static class BulkVerbs
                 return;
             }
 
-            // Nodes of earlier versions know these two calls.
+            // Prefer the two DELETE routes where they fit: older nodes support them too.
             (HttpMethod method, string url) = verb != "cancel"
                     ? (HttpMethod.Post, $"{path}{(id.Length > 0 ? $"&search={Uri.EscapeDataString(id)}" : "")}")
                 : id.Length > 0 ? (HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}")
@@ -80,13 +82,13 @@ internal static class BulkVerbs
                     ? (HttpMethod.Delete, $"/batches/{only["batch=".Length..]}")
                 : (HttpMethod.Post, path);
 
-            // A late copy of the cancellation of one job can do no harm.
+            // Cancelling a single job is idempotent, so it needs no key.
             string? key = verb == "cancel" && id.Length > 0 ? null : ApiClient.NewKey();
             await client.ChangeAsync(parsed, method, url, cancellation, key);
         });
     }
 
-    /// <summary>Says how many jobs it would be, and asks, if a person is there.</summary>
+    /// <summary>In an interactive session, shows the result of a dry run and asks for confirmation.</summary>
     private static async Task<bool> ConfirmAsync(
         ParseResult parsed, ApiClient client, string path, CancellationToken cancellation)
     {
@@ -96,7 +98,7 @@ internal static class BulkVerbs
         }
 
         string dryRun = await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation);
-        await parsed.Error.WriteAsync($"{ApiClient.Deserialize(dryRun, ApiJson.Default.ChangedJobs).Detail} Go on? (y/n) ");
+        await parsed.Error.WriteAsync($"{ApiClient.Deserialize(dryRun, ApiJson.Default.ChangedJobs).Detail} Continue? (y/n) ");
         return Console.ReadLine()?.Trim().StartsWith('y') == true;
     }
 }

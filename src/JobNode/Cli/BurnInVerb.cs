@@ -12,10 +12,10 @@ internal static class BurnInVerb
 
     public static Verb Create() => new Verb(
         "burnin",
-        "Find out whether a core of this machine miscalculates.",
+        "Test this machine for cores that miscalculate.",
         "jobnode burnin --for 1h")
     {
-        Flags.Duration("--for", "How long to compute (default 10m). The first wrong result ends it.", needsUnit: true),
+        Flags.Duration("--for", "How long to run (default 10m). Stops at the first wrong result.", needsUnit: true),
         Flags.Switch("--json", "Print a line of JSON: {\"seconds\", \"cores\": [{\"core\", \"chains\", \"wrong\"}]}."),
     }
     .WithAction(RunAsync);
@@ -51,7 +51,7 @@ internal static class BurnInVerb
             ? $"Right: {summary}, without a wrong result."
             : $"""
                 WRONG: core {string.Join(" and core ", faulty)} miscalculated, after {summary}.
-                This machine should not compute jobs until its processor is replaced, or no longer too hot or overclocked.
+                Do not run jobs on this machine until you have fixed any overheating or overclocking, or replaced the CPU.
                 """;
     }
 }

@@ -6,14 +6,14 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode certs</c>: the CA of a cluster and the certificates of its nodes, ECDSA P-256.</summary>
+/// <summary><c>jobnode certs</c>: creates a cluster CA and node certificates (ECDSA P-256).</summary>
 internal static class CertsVerb
 {
     private const int DefaultCaDays = 3650;
     private const int DefaultNodeDays = 825;
     private const int MaxNameLength = 63;
 
-    /// <summary>Certificates are backdated by this much, so that machines whose clocks are slow accept them at once.</summary>
+    /// <summary>Certificates are backdated by this much so that hosts with slow clocks accept them immediately.</summary>
     private static readonly TimeSpan ClockSkew = TimeSpan.FromMinutes(5);
 
     public static Verb Create() => new(
@@ -69,7 +69,7 @@ internal static class CertsVerb
         System.IO.Directory.CreateDirectory(dir);
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
-        // A unique name, so that the log shows which cluster a refused certificate belongs to.
+        // A unique subject lets the log show which cluster a rejected certificate belongs to.
         var request = new CertificateRequest(
             $"CN=jobnode cluster CA {Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(4))}",
             key,
@@ -85,7 +85,7 @@ internal static class CertsVerb
         await parsed.WriteAsync(
             $"""
             Created {dir}/ca.pem and {dir}/ca-key.pem.
-            Copy ca.pem to every node. Keep ca-key.pem secret: anybody who has it can add nodes to this cluster.
+            Copy ca.pem to every node. Keep ca-key.pem secret: anyone who has it can add nodes to this cluster.
             Next, for each node: jobnode certs node NAME --dir {InputParser.ShellQuote(dir)} --address HOST-OR-IP
             """,
             new CreatedCertificate($"{dir}/ca.pem", $"{dir}/ca-key.pem"),
@@ -111,7 +111,7 @@ internal static class CertsVerb
             X509AuthorityKeyIdentifierExtension.CreateFromCertificate(ca, true, false));
         request.CertificateExtensions.Add(SubjectAltNames(names));
 
-        // Its validity must lie within that of the CA.
+        // The validity period must lie within the CA's.
         DateTimeOffset now = DateTimeOffset.UtcNow;
         DateTimeOffset[] notBefore = [now - ClockSkew, new(ca.NotBefore)];
         DateTimeOffset[] notAfter = [now.AddDays(parsed.GetValue<int?>("--days") ?? DefaultNodeDays), new(ca.NotAfter)];
@@ -139,7 +139,7 @@ internal static class CertsVerb
 
         if (names.FirstOrDefault(name => Uri.CheckHostName(name) == UriHostNameType.Unknown) is { } invalid)
         {
-            throw new CliException(ExitCode.Usage, $"'{invalid}' is not a host name or IP address. Leave out the port.");
+            throw new CliException(ExitCode.Usage, $"'{invalid}' is not a host name or IP address. Omit the port.");
         }
     }
 
@@ -176,15 +176,17 @@ internal static class CertsVerb
         return builder.Build();
     }
 
-    /// <summary>Writes both files; only the owner can read the key. Each replaces the old one atomically, because a running node
-    /// may read it at any time.</summary>
+    /// <summary>
+    /// Writes the certificate and its key, the latter readable only by its owner. Each file is replaced atomically because a
+    /// running node may reload it at any time.
+    /// </summary>
     private static void Write(string dir, string name, X509Certificate2 certificate, ECDsa key, bool overwrite)
     {
         string path = Path.Combine(dir, name);
         if (!overwrite && (File.Exists($"{path}.pem") || File.Exists($"{path}-key.pem")))
         {
             throw new CliException(ExitCode.Failed, name == "ca"
-                ? $"{dir} already has a CA. A new one would shut out the nodes that have its certificates."
+                ? $"{dir} already has a CA. A new one would lock out every node with a certificate from it."
                 : $"{path}.pem already exists: add --replace to replace it.");
         }
 

@@ -4,46 +4,45 @@ using JobNode.Storage;
 
 namespace JobNode.Cli;
 
-/// <summary>Says how far the work of days is, so that it can go on after a stop. Only the file's owner can read it.</summary>
+/// <summary>Persists the progress of a long computation so that it can resume. Readable only by its owner.</summary>
 internal sealed class CheckpointFile(string path, ParseResult parsed)
 {
     private readonly long _startedAt = parsed.Time.GetTimestamp();
     private long _savedAt;
     private bool _hasWarned;
 
-    /// <summary>Returns null if there is none yet.</summary>
+    /// <summary>Returns null if no checkpoint exists yet.</summary>
     public string? Read() => File.Exists(path) ? TextFile.Read(path) : null;
 
-    /// <summary>Saves the place for the first time, and fails before any work if that does not work.</summary>
+    /// <summary>Writes the first checkpoint, so that an unwritable path fails before any work is done.</summary>
     public void SaveInitial(string state, string advice)
     {
         if (TrySave(state) is { } reason)
         {
-            throw new CliException($"cannot save in {path} how far this is: {reason}. {advice}");
+            throw new CliException($"cannot save progress to {path}: {reason}. {advice}");
         }
     }
 
-    /// <summary>Call this often. It saves once a minute, and at first every second, so that short work is not lost
-    /// either.</summary>
+    /// <summary>Call frequently. The save interval is 5% of the elapsed time, clamped to between 1 and 60 seconds.</summary>
     public void SaveIfDue(Func<string> getState)
     {
         double interval = Math.Clamp(parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20, 1, 60);
         if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= interval && TrySave(getState()) is { } reason && !_hasWarned)
         {
-            parsed.Error.WriteLine($"jobnode: cannot save in {path} how far this is, but keeps trying: {reason}.");
+            parsed.Error.WriteLine($"jobnode: cannot save progress to {path}: {reason}. Will keep trying.");
             _hasWarned = true;
         }
     }
 
-    /// <summary>Saves the place for the last time, and returns what to tell a user who has stopped the work.</summary>
+    /// <summary>Writes a final checkpoint and returns the error to report for the interruption.</summary>
     public CliException SaveOnInterrupt(string state, double progress) => new(
         ExitCode.Interrupted,
         $"stopped at {HumanFormat.Percent(progress)}. "
-        + (TrySave(state) is { } reason ? $"That could not be saved: {reason}." : "Run it again to go on."));
+        + (TrySave(state) is { } reason ? $"Progress could not be saved: {reason}." : "Run it again to resume."));
 
     public void Delete() => File.Delete(path);
 
-    /// <summary>Returns null, or why it failed.</summary>
+    /// <summary>Returns null on success, otherwise the reason for the failure.</summary>
     private string? TrySave(string state)
     {
         _savedAt = parsed.Time.GetTimestamp();

@@ -4,15 +4,17 @@ using JobNode.Hashing;
 
 namespace JobNode.Cli;
 
-/// <summary>A line of <c>enqueue --json</c>. It is not "sent" if the cluster already had the job.</summary>
+/// <summary>One line of <c>enqueue --json</c>. <c>Sent</c> is false if the cluster already had the job.</summary>
 internal sealed record SentFile(
     string File,
     string Id,
     bool Sent,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Result = null);
 
-/// <summary>The line of <c>verify --json</c>. The result is the expected one, or that of the proof. If the proof is wrong, there
-/// is an error instead of a computed result.</summary>
+/// <summary>
+/// Output of <c>verify --json</c>. <c>Result</c> is the expected result, or the proof's. For an invalid proof, <c>Error</c> is
+/// set instead of <c>Computed</c>.
+/// </summary>
 internal sealed record VerifiedFile(
     string File,
     string? Id,
@@ -22,20 +24,21 @@ internal sealed record VerifiedFile(
     bool Equal,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Error = null);
 
-/// <summary>The line of <c>backup --json</c>. The index is that of the last log entry in it; equal states have the same
-/// digest.</summary>
+/// <summary>
+/// Output of <c>backup --json</c>. <c>Index</c> is the last log entry included; equal states have equal digests.
+/// </summary>
 internal sealed record SavedBackup(string File, long Bytes, long? Index, string? Digest, int? Jobs);
 
-/// <summary>The line of <c>burnin --json</c>.</summary>
+/// <summary>Output of <c>burnin --json</c>.</summary>
 internal sealed record BurnInReport(double Seconds, IReadOnlyList<TestedCore> Cores);
 
-/// <summary>The line of <c>certs --json</c>: the files that were created.</summary>
+/// <summary>Output of <c>certs --json</c>: the paths of the new files.</summary>
 internal sealed record CreatedCertificate(string Certificate, string Key);
 
-/// <summary>The line of <c>version --json</c>.</summary>
+/// <summary>Output of <c>version --json</c>.</summary>
 internal sealed record ProgramVersion(string Version);
 
-/// <summary>JSON that only the command line uses.</summary>
+/// <summary>JSON types used only by the CLI.</summary>
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(SentFile))]
 [JsonSerializable(typeof(VerifiedFile))]

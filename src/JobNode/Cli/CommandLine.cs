@@ -11,7 +11,7 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary>Exit codes, the same for every verb.</summary>
+/// <summary>Exit codes, shared by all commands.</summary>
 internal static class ExitCode
 {
     public const int Failed = 1;
@@ -19,11 +19,11 @@ internal static class ExitCode
     public const int Unreachable = 3;
     public const int NoLeader = 4;
 
-    /// <summary>The shells' convention for an interrupted program.</summary>
+    /// <summary>The shell convention for SIGINT: 128 + 2.</summary>
     public const int Interrupted = 130;
 }
 
-/// <summary>Ends a verb with an error message and an exit code.</summary>
+/// <summary>Terminates a command with an error message and an exit code.</summary>
 internal sealed class CliException(int code, string message) : Exception(message)
 {
     public CliException(string message)
@@ -39,7 +39,7 @@ internal sealed class Verb(string name, string description, params string[] exam
 {
     public IReadOnlyList<string> Examples { get; } = examples;
 
-    /// <summary>Adds the flags for connecting to a node, and gives the action a client.</summary>
+    /// <summary>Adds the connection flags and passes a client to the action.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
     {
         ApiClient.AddFlags(this);
@@ -50,7 +50,7 @@ internal sealed class Verb(string name, string description, params string[] exam
         });
     }
 
-    /// <summary>For an action that either succeeds or throws.</summary>
+    /// <summary>Overload for actions that report failure only by throwing.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
         WithApiAction(async (parsed, client, cancellation) =>
         {
@@ -71,20 +71,20 @@ internal sealed class Verb(string name, string description, params string[] exam
     }
 }
 
-/// <summary>What a verb gets besides its arguments: the two outputs, and the clock.</summary>
+/// <summary>Adds a clock to the output and error writers that a command receives.</summary>
 internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguration
 {
     public TimeProvider Time => time;
 }
 
-/// <summary>Reads the command line and the environment, runs the verb, and turns failures into exit codes.</summary>
+/// <summary>Parses arguments and environment variables, runs the command, and maps failures to exit codes.</summary>
 /// <param name="serve">Runs a node until the token is cancelled.</param>
 internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>> serve)
 {
-    /// <summary>All words after it are arguments, even those that begin with a dash.</summary>
+    /// <summary>Everything after this token is positional, even if it starts with a dash.</summary>
     private const string EndOfFlags = "--";
 
-    /// <summary>An argument such as @list is the name of a file, and not of one with more arguments.</summary>
+    /// <summary>Treats an argument such as @list as a file name rather than a response file.</summary>
     private static readonly ParserConfiguration NoResponseFiles = new() { ResponseFileTokenReplacer = null };
 
     public TextWriter Output { get; init; } = Console.Out;
@@ -102,7 +102,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         long stoppedAt = 0;
         void OnSignal(PosixSignalContext signal)
         {
-            // The first Ctrl-C stops the verb gracefully, the second ends the process. 'timeout' sends each signal twice at once.
+            // The first Ctrl-C cancels the command; the second exits immediately. Debounced because timeout(1) sends each signal
+            // twice.
             signal.Cancel = true;
             if (!stop.IsCancellationRequested)
             {
@@ -118,19 +119,19 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
         using PosixSignalRegistration terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
 
-        // The terminal has gone. A node has its own way with this signal.
+        // SIGHUP means that the terminal was closed. 'serve' installs its own handler.
         using PosixSignalRegistration? hangUp =
             arguments is ["serve", ..] ? null : PosixSignalRegistration.Create(PosixSignal.SIGHUP, OnSignal);
         try
         {
-            // A script with Windows line ends leaves one after the last word.
+            // Scripts with CRLF line endings leave a CR on the last argument.
             string[] words = [.. arguments.Where(word => word != "\r").Select(word => word.TrimEnd('\r'))];
             return await RunVerbAsync(
                 words switch
                 {
                     ["help" or "/h" or "/?", ..] => [.. words[1..], "--help"],
 
-                    // A shell completes a word. System.CommandLine fails if that is a flag with a part of its value.
+                    // Shell completion. System.CommandLine fails on a partial --flag=value.
                     [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
                     _ => words,
                 },
@@ -142,14 +143,14 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
         catch (IOException error) when (StandardOutput.IsBrokenPipe(error))
         {
-            // As in 'jobnode jobs | head': it has all that it wanted.
+            // The reader exited early, as in 'jobnode jobs | head'. Not an error.
             return 0;
         }
         catch (Exception error)
         {
             await Error.WriteLineAsync("jobnode: " + error switch
             {
-                FileNotFoundException { FileName: null } => "the current directory no longer exists. Run this in another one.",
+                FileNotFoundException { FileName: null } => "the current directory no longer exists. Change to another one.",
                 CliException or IOException or InvalidDataException or UnauthorizedAccessException
                     or PlatformNotSupportedException or Win32Exception => error.Message,
                 _ => $"this should not have happened: {error.Message.ReplaceLineEndings(" ").TrimEnd('.')}. "
@@ -159,11 +160,11 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
     }
 
-    /// <summary>All verbs. The help, the completions and the man page are generated from this tree.</summary>
+    /// <summary>Builds the command tree, from which the help, completions, man page and reference are generated.</summary>
     public RootCommand BuildTree()
     {
         var root = new RootCommand(
-            "Iterated SHA-512 on a cluster: send jobs to any node, collect results from any node.")
+            "Iterated SHA-512 on a cluster: submit jobs to any node, pull results from any node.")
         {
             ServeVerb.Create(serve),
             StatusVerbs.CreateStatus(),
@@ -198,7 +199,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         LegacyNames.AddTo(root);
         HelpOption help = root.Options.OfType<HelpOption>().Single();
 
-        // These are flags on Windows, and paths here.
+        // These are switches on Windows but valid paths on Linux.
         help.Aliases.Remove("/h");
         help.Aliases.Remove("/?");
         help.Action = new HelpWithExamples((HelpAction)help.Action!);
@@ -208,7 +209,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private async Task<int> RunVerbAsync(string[] arguments, CancellationToken cancellation)
     {
         RootCommand root = BuildTree();
-        (string[] all, List<(string Name, string Value)> variables) = AddVariables(arguments, root.Parse(arguments, NoResponseFiles));
+        (string[] all, List<(string Name, string Value)> variables) =
+            AddVariables(arguments, root.Parse(arguments, NoResponseFiles));
         ParseResult parsed = root.Parse(all, NoResponseFiles);
         foreach (string? warning in LegacyNames.FindWarnings(parsed, Variables).Append(Variables.FindUnknown(parsed)))
         {
@@ -234,7 +236,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             {
                 throw new CliException(
                     (error as CliException)?.Code ?? ExitCode.Failed,
-                    $"{error.Message.TrimEnd('.')}. The variable {cause.Name} says {cause.Value}: change it, or run 'unset "
+                    $"{error.Message.TrimEnd('.')}. The variable {cause.Name} is set to {cause.Value}: change it, or run 'unset "
                     + $"{cause.Name}'.");
             }
         }
@@ -254,9 +256,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         return ExitCode.Usage;
     }
 
-    /// <summary>
-    /// Adds variables to the command line unless their flag is there already, so that they are checked by the same rules.
-    /// </summary>
+    /// <summary>Injects environment variables as flags so that both get the same validation. Explicit flags win.</summary>
     private (string[] Arguments, List<(string Name, string Value)> Used) AddVariables(string[] arguments, ParseResult parsed)
     {
         Command command = parsed.CommandResult.Command;
@@ -265,11 +265,11 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         foreach (Option option in command.Options.Where(
             option => option is not (HelpOption or LegacyFlag) && parsed.GetResult(option) is null or { Implicit: true }))
         {
-            string name = Variables.NameOf(option);
-            if ((LegacyNames.FindLegacyValue(option, parsed, Variables) ?? Variables.Find(name)) is { } value)
+            (string? value, string? variable) = LegacyNames.FindValue(option, parsed, Variables);
+            if (value is not null)
             {
                 flags.Add($"{option.Name}={value}");
-                used.Add((name, value));
+                used.AddRange(variable is null ? [] : [(variable, value)]);
             }
         }
 
@@ -279,12 +279,13 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         return ([.. all.Take(count).Select(argument => NormalizeSwitch(argument, command)), .. all.Skip(count)], used);
     }
 
-    /// <summary>Finds a variable with the address or path that an error is about. It may have been set long ago.</summary>
-    private static (string? Name, string Value) FindRelatedVariable(Exception error, List<(string Name, string Value)> variables) =>
+    /// <summary>Finds the variable that supplied the address or path in an error; the user may have forgotten it.</summary>
+    private static (string? Name, string Value) FindRelatedVariable(
+        Exception error, List<(string Name, string Value)> variables) =>
         variables.Find(
             used => used.Value.AsSpan().ContainsAny(':', '/') && error.Message.Contains(used.Value, StringComparison.Ordinal));
 
-    /// <summary>System.CommandLine takes a misspelled flag for a file or an id.</summary>
+    /// <summary>System.CommandLine would accept a misspelled flag as a file name or ID.</summary>
     private static void RejectUnknownFlags(ParseResult parsed, string[] arguments)
     {
         string[] maybeFlags = [.. arguments.TakeWhile(argument => argument != EndOfFlags)];
@@ -301,7 +302,9 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         }
     }
 
-    /// <summary>System.CommandLine understands only --insecure=true, and takes "yes" for another argument.</summary>
+    /// <summary>
+    /// System.CommandLine accepts only true and false, and would parse the "yes" of --insecure=yes as positional.
+    /// </summary>
     private static string NormalizeSwitch(string argument, Command command)
     {
         string[] parts = argument.Split('=', 2);
@@ -320,18 +323,18 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
         : "jobnode";
 }
 
-/// <summary>The usual help, followed by examples.</summary>
+/// <summary>The standard help, followed by examples.</summary>
 internal sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLineAction
 {
     private static readonly string[] RootExamples =
     [
-        "jobnode serve                                   # start a cluster of one",
-        "jobnode enqueue file.bin --iterations 3 --wait  # send a job, print its result",
-        "jobnode status                                  # is all well?",
+        "jobnode serve                                   # start a single-node cluster",
+        "jobnode enqueue file.bin --iterations 3 --wait  # run a job, print its result",
+        "jobnode status                                  # show the cluster's health",
         "jobnode top                                     # the same, live",
     ];
 
-    /// <summary>In columns; by default as wide as the terminal.</summary>
+    /// <summary>Width in columns. Defaults to the terminal's.</summary>
     public int Width { set => help.MaxWidth = value; }
 
     public override bool ClearsParseErrors => true;
@@ -345,8 +348,8 @@ internal sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLine
             Examples:
               {string.Join("\n  ", examples)}
 
-            Flags can also be environment variables: --data-dir is JOBNODE_DATA_DIR.
-            Exit codes: 0 success, 1 failure, 2 usage error, 3 no answer, 4 no leader.
+            Every flag has an environment variable: --data-dir is JOBNODE_DATA_DIR.
+            Exit codes: 0 success, 1 failure, 2 usage error, 3 unreachable, 4 no leader.
             """);
         return 0;
     }

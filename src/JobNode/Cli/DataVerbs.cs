@@ -5,7 +5,7 @@ using JobNode.Storage;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode backup</c>, and the verbs that work on the data of a stopped node.</summary>
+/// <summary><c>jobnode backup</c> and the offline commands that operate on a stopped node's data.</summary>
 internal static class DataVerbs
 {
     public static Verb CreateBackup() => new Verb(
@@ -27,7 +27,7 @@ internal static class DataVerbs
         {
             if (!Console.IsOutputRedirected)
             {
-                throw new CliException(ExitCode.Usage, "a backup is not text: name a file, or send the output to one.");
+                throw new CliException(ExitCode.Usage, "a backup is binary data: specify a file, or redirect the output.");
             }
 
             await StreamAsync(new StandardOutput(), client, cancellation);
@@ -55,11 +55,11 @@ internal static class DataVerbs
 
     public static Verb CreateRestore() => new Verb(
         "restore",
-        "Start a new cluster of one node from a backup.",
+        "Create a single-node cluster from a backup.",
         "jobnode restore jobs.backup --data-dir /var/lib/jobnode",
         "jobnode serve --data-dir /var/lib/jobnode")
     {
-        new Argument<string>("FILE") { Description = "Made by 'jobnode backup' of any version; - is standard input." },
+        new Argument<string>("FILE") { Description = "A backup from any version of jobnode; - is standard input." },
         Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required(),
         Flags.JsonDetail(),
     }
@@ -74,7 +74,7 @@ internal static class DataVerbs
         "jobnode recover --data-dir /var/lib/jobnode")
     {
         Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required(),
-        Flags.Switch("--yes", "Do it. Without this flag, only explain what would happen."),
+        Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen."),
         Flags.JsonDetail(),
     }
     .WithAction((parsed, cancellation) => RunOfflineAsync(
@@ -84,11 +84,11 @@ internal static class DataVerbs
 
     public static Verb CreateCheck() => new Verb(
         "check",
-        "Check the data of a stopped node for damage.",
+        "Check a stopped node's data for corruption.",
         "jobnode check /var/lib/jobnode")
     {
         new Argument<string>("DIR") { Description = "The node's data directory." },
-        Flags.Switch("--yes", "If it has jobs of version 0.1, give it back to that version."),
+        Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."),
         Flags.JsonDetail(),
     }
     .WithAction((parsed, cancellation) => RunOfflineAsync(
@@ -96,7 +96,7 @@ internal static class DataVerbs
         parsed.GetRequiredValue<string>("DIR"),
         dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue<bool>("--yes"))));
 
-    /// <summary>Writes to a pipe. Prints nothing, because the output may go to the same pipe.</summary>
+    /// <summary>Streams the backup to a pipe. Prints nothing, because standard output may be that pipe.</summary>
     private static async Task StreamAsync(Stream pipe, ApiClient client, CancellationToken cancellation)
     {
         try
@@ -112,7 +112,7 @@ internal static class DataVerbs
         }
     }
 
-    /// <summary>Writes to a file of its own, so that several backups to the same path do not mix.</summary>
+    /// <summary>Downloads to a unique temporary file and renames it, so concurrent backups cannot interleave.</summary>
     private static async Task<SavedBackup> SaveAsync(string path, ApiClient client, CancellationToken cancellation)
     {
         string tempPath = $"{path}.{Path.GetRandomFileName()}";
@@ -150,8 +150,10 @@ internal static class DataVerbs
         }
     }
 
-    /// <summary>Does something to a data directory and prints the result. Root often does this for a service that runs as another
-    /// user, so the files get the owner of the directory, or of its parent if the directory is new.</summary>
+    /// <summary>
+    /// Runs an offline operation on a data directory and prints the result. Root often does this for a service account, so the
+    /// files are chowned to the owner of the directory, or of its nearest existing parent.
+    /// </summary>
     private static async Task RunOfflineAsync(ParseResult parsed, string dir, Func<string, Task<string>> action)
     {
         string root = Path.GetFullPath(dir);

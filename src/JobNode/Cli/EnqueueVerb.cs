@@ -14,10 +14,10 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode enqueue</c>: sends files, and all files of directories, as jobs.</summary>
+/// <summary><c>jobnode enqueue</c>: uploads files as jobs, recursing into directories.</summary>
 /// <remarks>
-/// Every upload has an idempotency key, so after any failure the file can safely be sent again, to any node. The key is
-/// derived from the file's bytes, the iterations and the priority, so repeating the whole command creates no new jobs either.
+/// Every upload carries an idempotency key, so it can be retried on any node after any failure. The key is derived from the
+/// file's content, iterations, priority and --proof, which makes rerunning the whole command idempotent too.
 /// </remarks>
 internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 {
@@ -27,26 +27,28 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>Files of at least this size are looked up by their key before they are sent.</summary>
     private const long MinLookupBytes = 64 << 10;
 
-    /// <summary>After so many new files, small ones are sent without a lookup, until the cluster already has one. The lookup only
-    /// saves bandwidth: an upload finds the existing job, too.</summary>
+    /// <summary>
+    /// After this many consecutive new files, small files skip the lookup until a duplicate turns up. The lookup only saves
+    /// bandwidth: the upload itself is deduplicated too.
+    /// </summary>
     private const int MaxLookupMisses = 16;
 
-    /// <summary>For less, lanes would save less time than it takes to test and measure their kernels.</summary>
+    /// <summary>Below this total, SIMD lanes save less time than self-testing and calibrating their kernels costs.</summary>
     private const long MinBytesForLanes = 32 << 20;
 
-    /// <summary>Concurrent reads of results: enough to hide the round trips.</summary>
+    /// <summary>Enough concurrent result reads to hide round-trip latency.</summary>
     private const int MaxConcurrentReads = 16;
 
     /// <summary>
-    /// How much of a pipe is read before it is sent, because nodes disconnect clients that are silent for long. What fits can
-    /// also be sent again.
+    /// How much of a pipe is buffered before the upload starts, because nodes disconnect idle clients. Input that fits in the
+    /// buffer can also be retried.
     /// </summary>
     private const int ReadAheadBytes = 32 << 20;
 
-    /// <summary>With the pause between them, enough for an election.</summary>
+    /// <summary>Together with <see cref="RetryDelay"/>, enough to outlast an election.</summary>
     private const int MaxAttempts = 6;
 
-    /// <summary>After this many refusals, the rest is not sent.</summary>
+    /// <summary>The remaining files are skipped after this many rejections.</summary>
     private const int MaxRejections = 10;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(1);
@@ -58,7 +60,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     private readonly string? _key = parsed.GetValue<string>("--idempotency-key");
     private readonly InputFiles _inputs = new(parsed.GetRequiredValue<string[]>("FILE"));
 
-    /// <summary>How many files with the same content have been found.</summary>
+    /// <summary>The number of files seen so far per content digest.</summary>
     private readonly ConcurrentDictionary<Digest512, int> _copies = new();
 
     private readonly UploadWindow _window = new(client.Time);
@@ -66,12 +68,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     private MessageLanes _lanes = MessageLanes.Scalar;
     private int _rejections;
 
-    /// <summary>A heuristic, so a lost update does no harm.</summary>
+    /// <summary>Only a heuristic, so lost updates are harmless.</summary>
     private volatile int _lookupMisses;
 
     public static Verb Create() => new Verb(
         "enqueue",
-        "Send files as jobs and print their ids.",
+        "Submit files as jobs and print their IDs.",
         "jobnode enqueue file.bin --iterations 1000000 --wait",
         "jobnode enqueue photos/ --iterations 1000 --batch photos    # every file in it",
         "jobnode enqueue file.bin --iterations 3 --again  # a second job",
@@ -79,17 +81,17 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     {
         new Argument<string[]>("FILE")
         {
-            Description = "Each file is a job. For a directory, all files in it are sent, except links; - is standard input.",
+            Description = "Each file becomes a job. Directories are sent recursively, skipping symlinks; - is standard input.",
             Arity = ArgumentArity.OneOrMore,
         },
         Flags.Iterations("--iterations", "How many times to apply SHA-512: 1000, 5M or 1e9.").Alias("-i").Required(),
-        Flags.Number("--priority", "From 0 to 9; higher goes first (default 0).", 0, Limits.MaxPriority),
+        Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority),
         Flags.Text("--batch", "NAME", "Batch name for these jobs; jobs, pull and cancel can select by it.").Alias("-b"),
-        Flags.Switch("--proof", "Keep checkpoints, with which 'jobnode verify' checks the result many times faster."),
+        Flags.Switch("--proof", "Record checkpoints so that 'jobnode verify' can check the result in parallel."),
         Flags.IdempotencyKey("Idempotency key, for a single file."),
         Flags.Switch("--again", "Create new jobs even if the cluster already has them. Without this flag, a file with the "
-            + "same bytes, iterations, priority and --proof is the same job until the cluster forgets it (--retention)."),
-        Flags.Switch("--wait", "Wait for the results, and print them in the format of sha512sum.").Alias("-w"),
+            + "same bytes, iterations, priority and --proof maps to the same job until that job expires (--retention)."),
+        Flags.Switch("--wait", "Wait for the results and print them in sha512sum format.").Alias("-w"),
         Flags.Switch("--json", "Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
             + "\"sent\" is false if the cluster already had the job."),
     }
@@ -101,10 +103,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         int total = files.Count + _inputs.Errors.Count;
         if (_key is not null && files.Count > 1)
         {
-            throw new CliException(ExitCode.Usage, "--idempotency-key names one job: send one file at a time with it.");
+            throw new CliException(ExitCode.Usage, "--idempotency-key identifies one job: send one file at a time with it.");
         }
 
-        // Fails early if there is no cluster, and learns about other nodes in case this one fails.
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
         SentFile?[] sent = new SentFile?[files.Count];
         Exception? fatal = null;
@@ -141,7 +143,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
             }
             catch (OperationCanceledException interrupted)
             {
-                // The ids are the only way to the results, so they are still printed.
+                // Still print the IDs: the user needs them to fetch the results later.
                 fatal = interrupted;
             }
 
@@ -185,7 +187,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 
     private Task<bool> SendAsync(List<string> files, SentFile?[] sent, CancellationToken cancellation)
     {
-        // Each byte counts twice: when it is hashed for the key, and when it is sent.
+        // Progress counts each byte twice: once hashed for the key, once uploaded.
         long[] lengths = [.. files.Select(file => new FileInfo(file) is { Exists: true } found ? found.Length : 0)];
         long bytes = 2 * lengths.Sum();
         if (lengths.Length > 1 && lengths.Sum() >= MinBytesForLanes)
@@ -223,8 +225,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         });
     }
 
-    /// <summary>Adds the results that are ready, up to about the first job that is not. Whatever goes wrong is left to the wait
-    /// for each job, which retries and reports.</summary>
+    /// <summary>
+    /// Prefetches finished results, stopping at about the first unfinished job. Errors are left to the per-job wait, which
+    /// retries and reports them.
+    /// </summary>
     private async Task ReadResultsAsync(SentFile[] files, CancellationToken cancellation)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -256,7 +260,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         var info = new FileInfo(file);
         DateTime modifiedAt = info.LastWriteTimeUtc;
 
-        // A read from a network file system may hang, and cannot be cancelled.
+        // Reads from a network file system can hang and are not cancellable.
         ArraySegment<byte>? small = await Task.Run(() => ReadSmall(info), cancellation).WaitAsync(cancellation);
         Stream Open(long maxLength) => small is { } content
             ? new MemoryStream(content.Array!, 0, content.Count)
@@ -267,7 +271,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         bool isByContent = _key is null && !parsed.GetValue<bool>("--again");
         if (isByContent)
         {
-            // Each file is a job, even if another one has the same content.
+            // Files with identical content still become separate jobs.
             int copy = _copies.AddOrUpdate(digest, 1, (_, count) => count + 1);
             key = $"cli-{_iterations}-{_priority}{(_hasProof ? "-proof" : "")}-{digest}{(copy == 1 ? "" : $"-{copy}")}";
         }
@@ -290,7 +294,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
                 + "again when nothing is writing to it, with --again.");
     }
 
-    /// <returns>Null if the file is large, or longer than the system says.</returns>
+    /// <returns>Null if the file is large, or longer than its reported size.</returns>
     private static ArraySegment<byte>? ReadSmall(FileInfo file)
     {
         if (file.Length > MaxSmallFileBytes)
@@ -313,10 +317,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    /// <summary>Sends what comes out of a pipe.</summary>
+    /// <summary>Uploads from a pipe or another source that can be read only once.</summary>
     private async Task<SentFile> SendStreamAsync(string file, UploadWindow.Slot slot, CancellationToken cancellation)
     {
-        // Opening a pipe may wait for ever, and cannot be cancelled.
+        // Opening a FIFO can block indefinitely and is not cancellable.
         await using Stream source = file == InputFiles.StandardInput
             ? Console.OpenStandardInput()
             : await Task.Run(() => File.OpenRead(file), cancellation).WaitAsync(cancellation);
@@ -341,7 +345,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    /// <summary>Sends a job, unless a lookup finds it. If it was cancelled before, sends it again under another key.</summary>
+    /// <summary>Uploads a job unless a lookup finds it. A job that was cancelled is resubmitted under a new key.</summary>
     private async Task<SentFile> UploadAsync(
         string file,
         string key,
@@ -372,7 +376,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
                 slot.OnDelivered();
                 if (!isDuplicate || await FindAsync(id, cancellation) is not { State: "cancelled" })
                 {
-                    // After a failed attempt, the known job may have been created by that attempt.
+                    // A duplicate may have been created by our own failed attempt.
                     return new SentFile(file, id, Sent: !isDuplicate || hasFailed);
                 }
 
@@ -394,10 +398,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    /// <summary>The key for a job that was cancelled and is sent again: always the same, so that this creates one job.</summary>
+    /// <summary>The key for resubmitting a cancelled job. Deterministic, so that repeats create only one job.</summary>
     private static string SuccessorKey(string key, string cancelledId) => $"{key[..Math.Min(key.Length, 200)]}-{cancelledId}";
 
-    /// <summary>Finds a job by its id, or by "key:" and its key.</summary>
+    /// <summary>Looks up a job by ID or by <c>key:KEY</c>.</summary>
     private async Task<JobView?> FindAsync(string id, CancellationToken cancellation)
     {
         try
@@ -412,7 +416,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 
     private string BuildQuery(string file)
     {
-        // A path may be too long for the name of a job, but the name of a file is not.
+        // A path can exceed the limit on job names; a bare file name cannot.
         string name = InputFiles.IsStream(file) ? ""
             : Query.SanitizeFileName(Encoding.UTF8.GetByteCount(file) <= Limits.MaxNameBytes ? file : Path.GetFileName(file));
         return $"iterations={_iterations}&priority={_priority}&name={Uri.EscapeDataString(name)}"
@@ -421,20 +425,22 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 
     private void Print(SentFile file)
     {
-        // Programs get the bare id; people also see the file that it belongs to.
+        // Piped output has only the ID; a terminal also shows the file name.
         string name = new AnsiConsoleOutput(parsed.Out).IsTerminal ? $"\t{file.File}" : "";
         parsed.Out.WriteLine(parsed.AsJson ? JsonSerializer.Serialize(file, CliJson.Default.SentFile)
             : file.Result is null ? $"{file.Id}{name}"
             : ChecksumLine(file.Result, file.File));
     }
 
-    /// <summary>As sha512sum prints it, which marks a line whose name has a line end.</summary>
+    /// <summary>Formats like sha512sum, which escapes a name with a newline and starts that line with a backslash.</summary>
     private static string ChecksumLine(string result, string name) => name.Contains('\n', StringComparison.Ordinal)
         ? $@"\{result}  {name.Replace(@"\", @"\\", StringComparison.Ordinal).Replace("\n", @"\n", StringComparison.Ordinal)}"
         : $"{result}  {name}";
 
-    /// <summary>The first bytes of a file. It may grow, and the system does not know the length of those in /proc and /sys.
-    /// Advances the progress bar as it is read.</summary>
+    /// <summary>
+    /// Reads a fixed-length prefix of a file and advances the progress bar. The length is explicit because the file may grow, and
+    /// files in /proc and /sys report a wrong size.
+    /// </summary>
     private sealed class FilePrefixStream(string path, long length, ProgressTask progress)
         : FileStream(path, FileMode.Open, FileAccess.Read, FileShare.Read, 1 << 16, FileOptions.Asynchronous)
     {

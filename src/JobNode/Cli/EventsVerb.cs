@@ -5,18 +5,18 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode events</c>: what happened at three in the morning?</summary>
+/// <summary><c>jobnode events</c>: prints the cluster's event history.</summary>
 internal static class EventsVerb
 {
     public static Verb Create() => new Verb(
         "events",
-        "Show what happened to the cluster, the latest last.",
+        "Show the cluster's event history, oldest first.",
         "jobnode events",
         "jobnode events --last 12h",
-        "jobnode events --json                    # also how busy it was, by minute")
+        "jobnode events --json                    # includes the load per minute")
     {
-        Flags.Duration("--last", "Only what happened in this time, such as 12h (default: the last 500 events).", needsUnit: true),
-        Flags.Switch("--json", "Print the answer to GET /events, a line of JSON."),
+        Flags.Duration("--last", "How far back to look, such as 12h (default: the last 500 events).", needsUnit: true),
+        Flags.Switch("--json", "Print the response of GET /events, a line of JSON."),
     }
     .WithApiAction(async (parsed, client, cancellation) =>
     {

@@ -6,7 +6,7 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary>Flags, by the type of their value. Errors say what was expected, with an example.</summary>
+/// <summary>Factories for typed flags. Parse errors state the expected format and give an example.</summary>
 internal static class Flags
 {
     public static Option<bool> Switch(string name, string description) => new(name) { Description = description };
@@ -16,16 +16,15 @@ internal static class Flags
     public static Option<string?> Text(string name, string valueName, string description) =>
         new(name) { HelpName = valueName, Description = description };
 
-    /// <summary>An idempotency key.</summary>
     public static Option<string?> IdempotencyKey(string description)
     {
         Option<string?> key = Text("--idempotency-key", "KEY", description);
         key.Validators.Add(result =>
         {
-            // It becomes a header.
+            // The key is sent as an HTTP header, which allows only printable ASCII.
             if (result.Tokens.Any(token => token.Value.Any(c => c is < ' ' or > '~')))
             {
-                result.AddError("--idempotency-key can only have letters from a to z, digits and punctuation.");
+                result.AddError("--idempotency-key may contain only ASCII letters, digits and punctuation.");
             }
         });
         return key;
@@ -72,7 +71,8 @@ internal static class Flags
         name,
         "TIME",
         description,
-        (string text, out string? hint) => InputParser.TryParseDuration(text, needsUnit, out TimeSpan time, out hint) ? time : null,
+        (string text, out string? hint) =>
+            InputParser.TryParseDuration(text, needsUnit, out TimeSpan time, out hint) ? time : null,
         $"a time such as 500ms, 90s, 30m, 12h or 7d, up to {InputParser.MaxDuration.TotalDays}d");
 
     public static Option<long?> Size(string name, string description) => Value<long?>(
@@ -103,10 +103,11 @@ internal static class Flags
         name,
         defaultPort is null ? "HOST:PORT" : $"HOST[:{defaultPort}]",
         description,
-        (string text, out string? hint) => HostPort.TryParse(text, defaultPort, out HostPort endpoint, out hint) ? endpoint : null,
+        (string text, out string? hint) =>
+            HostPort.TryParse(text, defaultPort, out HostPort endpoint, out hint) ? endpoint : null,
         "an address, such as 10.0.0.1:5000 or [2001:db8::1]:5000");
 
-    /// <summary>Several addresses that one can connect to, separated by commas, semicolons or spaces.</summary>
+    /// <summary>A list of dialable addresses, separated by commas, semicolons or whitespace.</summary>
     public static Option<HostPort[]> Addresses(string name, string valueName, int defaultPort, string description) => new(name)
     {
         HelpName = valueName,
@@ -146,9 +147,10 @@ internal static class Flags
         return option;
     }
 
-    /// <summary>A flag that must have a value, unless <paramref name="implicitValue"/> says what it means without one.</summary>
+    /// <summary>A flag whose value is mandatory unless <paramref name="implicitValue"/> is given.</summary>
     public static Option<T?> Value<T>(
-        string name, string valueName, string description, ValueParser<T> parse, string expected, T? implicitValue = default) => new(name)
+        string name, string valueName, string description, ValueParser<T> parse, string expected, T? implicitValue = default) =>
+        new(name)
         {
             HelpName = valueName,
             Description = description,
@@ -173,7 +175,7 @@ internal static class Flags
 
     private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected)
     {
-        // A line end in the text would break the sentence.
+        // Control characters would garble the one-line message.
         string printable = string.Concat(text.Select(c => char.IsControl(c) ? '?' : c));
         result.AddError($"Invalid value '{printable}' for {name}: {(hint is null ? "" : hint + "; ")}expected {expected}.");
     }

@@ -2,12 +2,12 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode healthcheck</c>: the health check of the container image, which has no other program.</summary>
+/// <summary><c>jobnode healthcheck</c>: the probe for the container image, which ships no other executable.</summary>
 internal static class HealthVerb
 {
     public static Verb Create() => new Verb(
         "healthcheck",
-        "Check that this machine's node runs. For containers.",
+        "Check that the local node is alive (for containers).",
         "jobnode healthcheck",
         "jobnode healthcheck --listen 0.0.0.0:5000 --api-cert a.pem")
     {
@@ -22,7 +22,7 @@ internal static class HealthVerb
         string scheme = parsed.GetValue<string>("--api-cert") is null ? "http" : "https";
         using var handler = new SocketsHttpHandler { UseProxy = false };
 
-        // The certificate is for the node's name, not for this address. The call contains no secret.
+        // The certificate is issued for the node's name, not this address. Skipping validation is safe: no secret is sent.
         handler.SslOptions.RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is not null;
         using var client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(10) };
         try

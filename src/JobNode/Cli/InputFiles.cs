@@ -2,19 +2,19 @@ using JobNode.Storage;
 
 namespace JobNode.Cli;
 
-/// <summary>The files that a command line names, with all those below its directories.</summary>
+/// <summary>The files given on the command line, with directories expanded recursively.</summary>
 internal sealed class InputFiles
 {
     public const string StandardInput = "-";
 
-    // Links are skipped because they may form loops.
+    // Symlinks are skipped because they can form cycles.
     private static readonly EnumerationOptions SkipLinks = new()
     {
         AttributesToSkip = FileAttributes.ReparsePoint,
         IgnoreInaccessible = false,
     };
 
-    /// <exception cref="CliException">A name does not exist, or there are no files at all.</exception>
+    /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
     public InputFiles(IEnumerable<string> names)
     {
         foreach (string name in names)
@@ -38,10 +38,10 @@ internal sealed class InputFiles
         }
     }
 
-    /// <summary>In the order in which they were named, and sorted within a directory.</summary>
+    /// <summary>In argument order; sorted within each directory.</summary>
     public List<string> Files { get; } = [];
 
-    /// <summary>What cannot be sent from a directory, and why.</summary>
+    /// <summary>One message for each entry that could not be sent.</summary>
     public List<string> Errors { get; } = [];
 
     /// <summary>Whether the content can be read only once, as from a pipe.</summary>
@@ -62,11 +62,11 @@ internal sealed class InputFiles
                 }
                 else if (!File.Exists(path))
                 {
-                    Errors.Add($"{path} has gone{EncodingHint(path)}.");
+                    Errors.Add($"{path} no longer exists{EncodingHint(path)}.");
                 }
                 else if (IsStream(path))
                 {
-                    Errors.Add($"{path} is a pipe, socket or device. To send what comes out of it, name it itself.");
+                    Errors.Add($"{path} is a pipe, socket or device. To read from it, pass it as an argument.");
                 }
                 else
                 {

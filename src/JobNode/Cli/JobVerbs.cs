@@ -34,12 +34,12 @@ internal static class JobVerbs
             "completed",
             "pulled",
             "cancelled"),
-        BatchFlag("Only jobs of this batch."),
-        Flags.Text("--client", "NAME", "Only jobs of this client: the name of its token, or its address."),
+        BatchFlag("Only jobs in this batch."),
+        Flags.Text("--client", "NAME", "Only jobs from this client (its token name or address)."),
         Flags.Text("--search", "TEXT", "Only jobs whose name contains this text."),
         Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize),
         Flags.Switch("--all", "List all jobs."),
-        Flags.Switch("--json", "Print the answer to GET /jobs, a line of JSON per page."),
+        Flags.Switch("--json", "Print the response of GET /jobs, a line of JSON per page."),
     }
     .WithApiAction(ListAsync);
 
@@ -50,11 +50,11 @@ internal static class JobVerbs
     {
         IdsArgument(ArgumentArity.OneOrMore),
         Flags.Duration("--timeout", "Give up after this long (default: never)."),
-        Flags.Switch("--json", "Print the answer to GET /jobs/ID, a line of JSON."),
+        Flags.Switch("--json", "Print the response of GET /jobs/ID, a line of JSON."),
     }
     .WithApiAction(async (parsed, client, cancellation) =>
     {
-        // Fails at once if there is no cluster, and learns about other nodes in case this one fails.
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
         string[] ids = parsed.GetRequiredValue<string[]>("ID");
         long started = client.Time.GetTimestamp();
@@ -68,7 +68,7 @@ internal static class JobVerbs
         });
     });
 
-    /// <summary>Selects a batch. An empty name mostly comes from an unset variable, and would select all of them.</summary>
+    /// <summary>Rejects an empty name, which usually comes from an unset shell variable and would match every batch.</summary>
     public static Option<string?> BatchFlag(string description)
     {
         Option<string?> batch = Flags.Text("--batch", "NAME", description).Alias("-b");
@@ -76,13 +76,13 @@ internal static class JobVerbs
         {
             if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
             {
-                result.AddError("--batch is empty. Name a batch, or leave the flag out to select the jobs of all.");
+                result.AddError("--batch is empty. Specify a batch, or omit the flag to include all batches.");
             }
         });
         return batch;
     }
 
-    /// <summary>Returns the finished job. Waits longer if nodes are restarted, because no job is lost.</summary>
+    /// <summary>Waits for a job to finish. Keeps waiting across node restarts, because accepted jobs are durable.</summary>
     public static async Task<JobView> WaitAsync(
         ParseResult parsed, ApiClient client, string id, TimeSpan? timeout, CancellationToken cancellation)
     {
@@ -93,15 +93,15 @@ internal static class JobVerbs
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             await parsed.Error.WriteLineAsync(
-                $"jobnode: stopped waiting, but the job goes on. For its result, run: jobnode wait {id}");
+                $"jobnode: stopped waiting, but the job continues. To get its result, run: jobnode wait {id}");
             throw;
         }
     }
 
     public static Argument<string[]> IdsArgument(ArgumentArity arity) =>
-        new("ID") { Description = "The ids of the jobs, as enqueue printed them.", Arity = arity };
+        new("ID") { Description = "Job IDs, as printed by enqueue.", Arity = arity };
 
-    /// <summary>If this fails for one job, the others still get their turn.</summary>
+    /// <summary>Runs the action for each job; one failure does not stop the rest.</summary>
     public static async Task<int> ForEachAsync(ParseResult parsed, string[] names, Func<string, Task> action)
     {
         int code = 0;
@@ -153,7 +153,7 @@ internal static class JobVerbs
 
                 progress.Value = job.Progress;
                 progress.Description = Markup.Escape(job.EtaSeconds is { } remaining
-                    ? $"{id}, {(job.State == "running" ? "" : "waits, about ")}{HumanFormat.Duration(remaining)} left"
+                    ? $"{id}, {(job.State == "running" ? "" : "queued, about ")}{HumanFormat.Duration(remaining)} left"
                     : id);
                 if (job.Result is not null)
                 {
@@ -213,7 +213,7 @@ internal static class JobVerbs
             cursor = page.NextCursor;
             found += page.Jobs.Count;
         }
-        while (cursor is not null && (isAll || found == 0)); // the pages of a search may be empty
+        while (cursor is not null && (isAll || found == 0)); // a search can return empty pages
         if (cursor is not null && !parsed.AsJson)
         {
             await parsed.Error.WriteLineAsync("jobnode: there are more jobs; use --all or --limit to see them.");
@@ -224,8 +224,8 @@ internal static class JobVerbs
         ParseResult parsed, ApiClient client, string name, CancellationToken cancellation)
     {
         List<BatchView> batches = await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation);
-        BatchView batch = batches.Find(batch => batch.Name == name || batch.Name == Query.NormalizeName(name)) ?? throw new CliException(
-            $"there is no batch {name}. Batches: {string.Join(", ", batches.Select(b => b.Name))}.");
+        BatchView batch = batches.Find(batch => batch.Name == name || batch.Name == Query.NormalizeName(name))
+            ?? throw new CliException($"there is no batch {name}. Batches: {string.Join(", ", batches.Select(b => b.Name))}.");
         int done = batch.Completed + batch.Pulled;
         int total = done + batch.Pending + batch.Cancelled;
         await parsed.Out.WriteLineAsync(
@@ -234,8 +234,7 @@ internal static class JobVerbs
             + (batch.EtaSeconds is { } remaining ? $", about {HumanFormat.Duration(remaining)} left\n" : "\n"));
     }
 
-    /// <summary>On a terminal, each page is a table that fits. Elsewhere, the columns have fixed widths, so that all pages line
-    /// up.</summary>
+    /// <summary>On a terminal, each page is a table sized to fit. Piped output uses fixed widths so that pages line up.</summary>
     private static void Write(TextWriter output, JobPage page, bool hasHeader)
     {
         IAnsiConsole console = Terminal.Open(output);

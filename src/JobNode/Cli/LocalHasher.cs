@@ -5,44 +5,49 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary>Computes chains on all lanes of this machine for a foreground command. Unlike a node's hash threads, these run at
-/// normal priority, because somebody is waiting for them.</summary>
+/// <summary>
+/// Computes chains on all local lanes for a foreground command. Unlike a node's hash threads, these run at normal priority,
+/// because a user is waiting.
+/// </summary>
 internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Processor time of a kernel call, and so the latency of a cancellation.</summary>
+    /// <summary>CPU time per kernel call, which bounds the cancellation latency.</summary>
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
 
     private readonly ChainLanes _threadLanes = kernel.CreateLanes();
     private readonly long _startedAt = time.GetTimestamp();
     private ulong _iterations;
 
-    /// <summary>The number of chains that are computed at the same time.</summary>
+    /// <summary>The number of chains computed concurrently.</summary>
     public int TotalLanes => _threadLanes.Lanes * Environment.ProcessorCount;
 
-    /// <summary>Speed with all lanes busy, as measured at start.</summary>
+    /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
     public double FullIterationsPerSecond => _threadLanes.FullIterationsPerSecond * Environment.ProcessorCount;
 
-    /// <summary>Speed of a single chain, as measured at start.</summary>
+    /// <summary>Rate of a single chain, as calibrated at startup.</summary>
     public double ChainIterationsPerSecond => _threadLanes.ChainIterationsPerSecond;
 
-    /// <summary>Iterations of all chains so far.</summary>
+    /// <summary>Total iterations computed so far.</summary>
     public ulong Iterations => Volatile.Read(ref _iterations);
 
-    /// <param name="isa">The only kernels to use; null for the fastest.</param>
+    /// <param name="isa">Forces an instruction set; null picks the fastest.</param>
     public static ChainKernel CreateKernel(string? isa = null) =>
         ChainKernel.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
 
-    /// <summary>Computes the end of each part.</summary>
-    /// <param name="parts">Updated to how far they are before each report.</param>
-    /// <param name="report">Called about ten times a second, and at the end, also after a cancellation.</param>
+    /// <summary>Computes the final digest of each part.</summary>
+    /// <param name="parts">Updated in place with the current progress before each report.</param>
+    /// <param name="report">Called about ten times per second and once at the end, even after cancellation.</param>
     /// <param name="cancellation">Stops the threads within a time slice.</param>
     public async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Action report, CancellationToken cancellation)
     {
         var scheduler = new PartScheduler([.. parts]);
         Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
-            () => Compute(scheduler, cancellation), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+            () => Compute(scheduler, cancellation),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default)));
         for (bool isDone = false; !isDone;)
         {
             isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
@@ -55,8 +60,10 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
         return [.. parts.Select(part => part.Digest)];
     }
 
-    /// <summary>Updates a progress bar whose values are iterations. Its own estimate would end at 99 hours, and take what was
-    /// done before a stop for the work of a moment.</summary>
+    /// <summary>
+    /// Updates a progress bar measured in iterations. Spectre's own ETA is capped at 99 hours and would count resumed progress as
+    /// if it had been made instantly.
+    /// </summary>
     public void UpdateProgress(ProgressTask progress, string label, double done)
     {
         progress.Value = done;
@@ -96,8 +103,10 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
         }
     }
 
-    /// <summary>Schedules parts round-robin, so that parts of equal length end together and no lane idles before that, even if
-    /// some cores are slower.</summary>
+    /// <summary>
+    /// Schedules parts round-robin, so that parts of equal length finish together and no lane idles early, even if some cores are
+    /// slower.
+    /// </summary>
     private sealed class PartScheduler
     {
         /// <summary>Guards all fields. Nothing is called under it.</summary>
@@ -116,7 +125,7 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
 
         public int Threads { get; }
 
-        /// <summary>Stores the progress of a thread's parts, and replaces them with its next ones, which may be none.</summary>
+        /// <summary>Records the progress of a thread's parts and replaces them with its next ones, possibly none.</summary>
         /// <returns>False once all parts are finished.</returns>
         public bool Exchange(List<(int Index, ChainPart Part)> running, int lanes)
         {
@@ -135,7 +144,7 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
                     }
                 }
 
-                // Use all threads before sharing one, because a chain alone in its thread is fastest.
+                // Spread across threads before filling lanes: a chain runs fastest alone on its thread.
                 int share = Math.Min(lanes, (_unfinished + Threads - 1) / Threads);
                 running.Clear();
                 while (running.Count < share && _runnable.TryDequeue(out int next))

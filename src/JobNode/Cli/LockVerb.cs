@@ -7,32 +7,34 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode lock</c>: hides a secret behind chains, which this machine computes all at the same time.</summary>
+/// <summary><c>jobnode lock</c>: time-locks a secret behind hash chains, which this machine computes in parallel.</summary>
 internal static class LockVerb
 {
-    /// <summary>The speed of a fast core, so that hardly anybody can open a lock too early.</summary>
+    /// <summary>The hash rate of a fast core, so that few machines can open a lock early.</summary>
     private const double IterationsPerSecond = 20e6;
 
-    /// <summary>If a core miscalculates while a lock is opened, only one chain is computed again: a hundredth at most.</summary>
+    /// <summary>A miscalculation while unlocking costs one chain, so at most 1% of the work is repeated.</summary>
     private const int MinChains = 100;
 
-    /// <summary>Longer work should be able to go on after a stop.</summary>
+    /// <summary>Suggest --checkpoint for work that takes longer than this.</summary>
     private const double CheckpointHintSeconds = 600;
 
     public static Verb Create() => new Verb(
         "lock",
-        "Hide a secret that takes a given time to open.",
+        "Time-lock a secret: opening it takes a given time.",
         "jobnode lock --for 30d <key.txt >lock.json",
         "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt")
     {
         new Argument<string>("FILE")
         {
-            Description = "The secret, 4 KiB at most, such as a password or a key of 'age'; - is standard input.",
+            Description = "The secret (at most 4 KiB), such as a password or an 'age' key; - is standard input.",
             DefaultValueFactory = _ => "-",
         },
-        Flags.Duration("--for", "Least time to open it, on a core of 20 million iterations a second.", needsUnit: true).Required(),
-        Flags.Path("--place", "FILE", "Save how far this is, to go on after a stop. Whoever reads this file can open the lock."),
-        Flags.Switch("--twice", "Compute everything twice: a lock with a miscalculated chain can never be opened."),
+        Flags.Duration("--for", "Minimum time to open the lock, at 20 million iterations per second.", needsUnit: true)
+            .Required(),
+        Flags.Path(
+            "--checkpoint", "FILE", "Save progress here, and resume from it. Anyone who can read this file can open the lock."),
+        Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."),
     }
     .WithAction(RunAsync);
 
@@ -46,21 +48,22 @@ internal static class LockVerb
 
         byte[] secret = await ReadSecretAsync(parsed.GetRequiredValue<string>("FILE"), cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
-        string? path = parsed.GetValue<string>("--place");
+        string? path = parsed.GetValue<string>("--checkpoint");
         CheckpointFile? checkpoint = path is null ? null : new CheckpointFile(path, parsed);
         int copies = parsed.GetValue<bool>("--twice") ? 2 : 1;
         LockBuilder state = checkpoint?.Read() is { } saved
             ? TryResume(saved, duration, copies) ?? throw new CliException(
-                $"{path} is damaged, or from a lock with another --for or --twice. Move it away to make a new lock.")
+                $"{path} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start over.")
             : CreateState(duration, copies, hasher.TotalLanes);
-        checkpoint?.SaveInitial($"{state}", "Choose another --place.");
+        checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
         double totalIterations = (double)state.Iterations * state.Parts.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
         await parsed.Error.WriteLineAsync(
-            $"jobnode: making this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
-            + $"{HumanFormat.Duration(duration.TotalSeconds)} on a core of 20 million iterations a second, about "
-            + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and less on a faster core."
-            + (checkpoint is null && seconds > CheckpointHintSeconds ? " To be able to go on after a stop, use --place." : ""));
+            $"jobnode: creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
+            + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
+            + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
+            + "less on a faster core."
+            + (checkpoint is null && seconds > CheckpointHintSeconds ? " Use --checkpoint to make this resumable." : ""));
         Digest512[] ends = await ComputeAsync(state, copies, hasher, checkpoint, parsed, cancellation);
         string json = TimeLock.Create(secret, state.Starts, ends, state.Iterations).ToJson();
         try
@@ -70,17 +73,22 @@ internal static class LockVerb
         }
         catch (IOException error)
         {
-            // It may have taken days to make.
+            // The lock may have taken days to compute, so fall back to stderr.
             await parsed.Error.WriteLineAsync(json);
             throw new IOException($"the lock could not be written, so it is printed here: {error.Message}", error);
         }
     }
 
-    /// <summary>Returns the end of each chain.</summary>
+    /// <summary>Returns each chain's final digest.</summary>
     private static async Task<Digest512[]> ComputeAsync(
-        LockBuilder state, int copies, LocalHasher hasher, CheckpointFile? checkpoint, ParseResult parsed, CancellationToken cancellation)
+        LockBuilder state,
+        int copies,
+        LocalHasher hasher,
+        CheckpointFile? checkpoint,
+        ParseResult parsed,
+        CancellationToken cancellation)
     {
-        const string Label = "making the lock";
+        const string Label = "creating the lock";
         double totalIterations = (double)state.Iterations * state.Parts.Length;
         try
         {
@@ -109,7 +117,7 @@ internal static class LockVerb
         }
     }
 
-    /// <summary>Returns the end of each chain. Where its two results differ, it is computed until two agree.</summary>
+    /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>
     internal static async Task<Digest512[]> ReconcileAsync(
         Digest512[] starts, Digest512[] results, Func<IEnumerable<Digest512>, Task<Digest512[]>> compute)
     {
@@ -130,10 +138,10 @@ internal static class LockVerb
 
     private static LockBuilder CreateState(TimeSpan duration, int copies, int lanes)
     {
-        // All lanes have the same number of chains, so they end together.
+        // Round up to a multiple of the lane count so that all lanes finish together.
         int count = (MinChains + lanes - 1) / lanes * lanes;
 
-        // .NET's random numbers need OpenSSL.
+        // RandomNumberGenerator requires OpenSSL, which may not be installed.
         using FileStream random = File.OpenRead("/dev/urandom");
         byte[] bytes = new byte[count * Digest512.SizeBytes];
         random.ReadExactly(bytes);
@@ -141,13 +149,12 @@ internal static class LockVerb
         return new LockBuilder(starts, IterationsPerChain(duration, count), copies);
     }
 
-    /// <summary>Returns null if this is not the place in such a lock.</summary>
+    /// <summary>Returns null if the checkpoint is corrupt or was made with different parameters.</summary>
     private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies) =>
         LockBuilder.Parse(saved) is { } state
         && state.Parts.Length == copies * state.Starts.Length
         && state.Iterations == IterationsPerChain(duration, state.Starts.Length) ? state : null;
 
-    /// <summary>The length of each chain.</summary>
     private static ulong IterationsPerChain(TimeSpan duration, int chains) =>
         (ulong)Math.Ceiling(duration.TotalSeconds * IterationsPerSecond / chains);
 
@@ -155,13 +162,13 @@ internal static class LockVerb
     {
         if (file == "-" && !Console.IsInputRedirected)
         {
-            throw new CliException(ExitCode.Usage, "name the file with the secret, or send it to standard input: <key.txt");
+            throw new CliException(ExitCode.Usage, "specify the secret's file, or redirect standard input: <key.txt");
         }
 
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
         byte[] secret = new byte[TimeLock.MaxSecretBytes + 1];
 
-        // A read from a pipe ignores the token.
+        // Pipe reads ignore cancellation.
         int length = await content.ReadAtLeastAsync(secret, secret.Length, throwOnEndOfStream: false, cancellation)
             .AsTask().WaitAsync(cancellation);
         return length switch
@@ -169,7 +176,7 @@ internal static class LockVerb
             0 => throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty."),
             > TimeLock.MaxSecretBytes => throw new CliException(
                 ExitCode.Usage,
-                "a lock hides 4 KiB at most. Encrypt the file, and lock the key: age-keygen -o key.txt; "
+                "a lock holds at most 4 KiB. Encrypt the file, and lock the key: age-keygen -o key.txt; "
                 + "age -e -i key.txt -o FILE.age FILE; jobnode lock --for 30d <key.txt >lock.json"),
             _ => secret[..length],
         };

@@ -10,19 +10,19 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode members</c>, <c>jobnode transfer</c> and <c>jobnode drain</c>.</summary>
 internal static class MemberVerbs
 {
-    /// <summary>A drain takes 10 seconds at most, so after this time something is wrong.</summary>
+    /// <summary>A drain takes at most 10 seconds, so reaching this timeout means that the node is stuck.</summary>
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(1);
 
     public static Verb CreateMembers() => new Verb(
         "members",
-        "List the nodes of the cluster, or change them.",
+        "List or manage the cluster's nodes.",
         "jobnode members",
         "jobnode members remove 10.0.0.4:5000")
     {
         Flags.Switch("--json", "Print the nodes of GET /status, a line of JSON."),
-        CreateChange("remove", "Remove a node that will not come back.", HttpMethod.Delete, "/members/{0}"),
+        CreateChange("remove", "Remove a node that is permanently gone.", HttpMethod.Delete, "/members/{0}"),
         CreateChange(
-            "release", "End a node's quarantine, so that it gets work again.", HttpMethod.Post, "/members/{0}/release"),
+            "release", "Release a node from quarantine so it gets work again.", HttpMethod.Post, "/members/{0}/release"),
     }
     .WithApiAction(ListAsync);
 
@@ -32,7 +32,7 @@ internal static class MemberVerbs
         "jobnode transfer",
         "jobnode transfer --to 10.0.0.2:5000")
     {
-        Flags.Text("--to", "ID", "The next leader: its id, the beginning of it, or its address (default: any voter)."),
+        Flags.Text("--to", "ID", "ID, ID prefix or address of the next leader (default: any voter)."),
         Flags.JsonDetail(),
     }
     .WithApiAction(async (parsed, client, cancellation) =>
@@ -45,9 +45,9 @@ internal static class MemberVerbs
 
     public static Verb CreateDrain() => new Verb(
         "drain",
-        "Stop a node gracefully: it hands over its work first.",
+        "Stop a node gracefully, handing over its work first.",
         "jobnode drain --node 10.0.0.3:5000              # for maintenance",
-        "jobnode drain --leave --node 10.0.0.3:5000      # for good")
+        "jobnode drain --leave --node 10.0.0.3:5000      # permanently")
     {
         Flags.Switch("--leave", "Also remove the node from the cluster."),
         Flags.JsonDetail(),
@@ -69,18 +69,19 @@ internal static class MemberVerbs
         await parsed.Error.WriteLineAsync($"{node.ApiAddress} has stopped.");
     });
 
-    /// <summary>Finds the one node with this id, beginning of an id, or address.</summary>
+    /// <summary>Finds the one node that matches an ID, ID prefix or address.</summary>
     public static MemberStatus FindMember(IReadOnlyList<MemberStatus> nodes, string text)
     {
         string name = text.Trim();
-        string? address = HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
+        string? address =
+            HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
         MemberStatus[] found =
         [
             .. nodes.Where(node => new[] { node.Address, node.ApiAddress }.Any(known => known == name || known == address)
                 || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
         ];
         return found.Length == 1 ? found[0] : throw new CliException(
-            (found.Length == 0 ? $"no node has the id or address '{text}'" : $"'{text}' matches {found.Length} nodes")
+            (found.Length == 0 ? $"no node has the ID or address '{text}'" : $"'{text}' matches {found.Length} nodes")
             + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
     }
 
@@ -88,9 +89,9 @@ internal static class MemberVerbs
         name,
         description,
         $"jobnode members {name} 10.0.0.4:5000",
-        $"jobnode members {name} 1f2e                     # the beginning of its id")
+        $"jobnode members {name} 1f2e                     # an ID prefix")
     {
-        new Argument<string>("ID") { Description = "The node's id, the beginning of it, or its address." },
+        new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." },
         Flags.JsonDetail(),
     }
     .WithApiAction(async (parsed, client, cancellation) =>

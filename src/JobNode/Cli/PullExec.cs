@@ -7,9 +7,10 @@ using JobNode.Api;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode pull --follow --exec</c>: runs a command for each result, and acknowledges it if that succeeds.</summary>
+/// <summary><c>jobnode pull --follow --exec</c>: runs a command per result and acknowledges the result on success.</summary>
 /// <remarks>
-/// It holds one result at a time, so that others get the rest, and the lease of one that failed is not renewed any more.
+/// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
+/// result is redelivered.
 /// </remarks>
 internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiClient client)
 {
@@ -39,7 +40,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
                 if (job.Deliveries is null)
                 {
                     throw new CliException(
-                        $"{client.Node} runs an earlier version of jobnode, which has no leases: update it. "
+                        $"{client.Node} runs an earlier version of jobnode, which does not support leases: upgrade it. "
                             + pull.RetryHint(key));
                 }
 
@@ -52,14 +53,16 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
                 else
                 {
                     await parsed.Error.WriteLineAsync(
-                        $"jobnode: the command exited with {code} for {job.Name ?? job.Id}, so this result will come back.");
+                        $"jobnode: the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered.");
                 }
             }
         }
     }
 
-    /// <summary>.NET ignores this signal, and a command would inherit that: a loop that writes to 'head -1' would never end.
-    /// A signal that has a handler is as usual in other programs, so it gets a function that does nothing.</summary>
+    /// <summary>
+    /// .NET ignores SIGPIPE and children inherit that, so a loop piped into 'head -1' would never end. A handled signal is reset
+    /// to its default on exec, so install a harmless function as the handler.
+    /// </summary>
     private static void RestoreSigPipe()
     {
         const int SigPipe = 13;
@@ -72,7 +75,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
     /// <returns>The exit code.</returns>
     private async Task<int> RunCommandAsync(PulledJob job, string key)
     {
-        // Ctrl-C reaches every program on the terminal. The command ignores it, so that it can finish.
+        // Ctrl-C goes to the whole foreground process group. The child ignores it so that it can finish.
         using Process command = Process.Start(
             new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {parsed.GetValue<string>("--exec")}"])
             {
@@ -89,7 +92,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
                 },
             })!;
 
-        // A second Ctrl-C ends this program at once, and the command with it.
+        // A second Ctrl-C exits immediately and kills the child.
         bool isExiting = false;
         AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
         using var renewal = new CancellationTokenSource();
@@ -101,7 +104,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         }
         catch (IOException)
         {
-            // The command has ended without reading it.
+            // The child exited without reading its input.
         }
 
         await command.WaitForExitAsync();
@@ -110,7 +113,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (isExiting)
         {
-            // Otherwise, the exit code would be that of a success.
+            // Returning from Main would replace the pending exit code with 0.
             await Task.Delay(Timeout.Infinite, CancellationToken.None);
         }
 
@@ -123,7 +126,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         }
     }
 
-    /// <summary>Renews the lease until it is over, or has been lost.</summary>
+    /// <summary>Renews the lease until cancelled or until the lease is lost.</summary>
     private async Task RenewLeaseAsync(string id, string key, CancellationToken token)
     {
         for (bool isHeld = true; isHeld;)
@@ -133,10 +136,10 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         }
     }
 
-    /// <summary>With the key of an earlier pull, renews its lease.</summary>
+    /// <summary>Leases one result. Reusing the key of an earlier pull renews that lease.</summary>
     private async Task<List<PulledJob>> PullAsync(string key, string wait, CancellationToken cancellation)
     {
-        // Learns about new nodes.
+        // Refresh the list of failover nodes.
         await client.GetStatusAsync(cancellation);
         string json = await pull.PullAsync(1, key, cancellation, $"&lease={_lease.TotalSeconds}s&wait={wait}");
         return ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
@@ -149,7 +152,7 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
         key,
         new StringContent($"[\"{id}\"]", Encoding.UTF8, "application/json"));
 
-    /// <summary>Repeats a call until a node answers.</summary>
+    /// <summary>Retries a request until a node responds.</summary>
     private async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
     {
         for (bool hasWarned = false; ; hasWarned = true)

@@ -7,10 +7,10 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode pull</c>: takes results, once or as they come.</summary>
+/// <summary><c>jobnode pull</c>: pulls results, once or continuously.</summary>
 /// <remarks>
-/// A pull takes results out of the queue. With the same key, any node repeats the answer, so the key is kept until the results
-/// are written, and named if they are not.
+/// A pull removes results from the queue. Any node replays the response for the same idempotency key, so the key is kept until
+/// the results are written, and printed if they cannot be.
 /// </remarks>
 internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 {
@@ -20,37 +20,38 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Enough for <c>head</c> to end after it has read what it wants.</summary>
+    /// <summary>Long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
     private static readonly TimeSpan ReaderExitTimeout = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Null if the output goes elsewhere.</summary>
+    /// <summary>Null if the command does not write to the process's standard output.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
 
     public static Verb Create() => new Verb(
         "pull",
-        "Take results and print them as sha512sum does.",
+        "Pull results and print them in sha512sum format.",
         "jobnode pull --top 100",
         "jobnode pull --top 10 --order newest --json",
-        "jobnode pull --follow                           # as they come, until Ctrl-C",
+        "jobnode pull --follow                           # continuously, until Ctrl-C",
         "jobnode pull --follow --count 1000 --json >results.ndjson",
         "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'")
     {
-        Flags.Number("--top", $"At most this many results (default {DefaultTop}).", 1, int.MaxValue),
-        Flags.Choice("--order", "Which results first (default oldest).", "oldest", "newest"),
-        JobVerbs.BatchFlag("Only results of this batch."),
-        Flags.IdempotencyKey("If an answer gets lost, pull again with the same key to get the same results. Begin it with once: to make an "
-            + "empty answer final, too."),
-        Flags.Switch("--follow", "Keep taking results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
+        Flags.Number(
+            "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue),
+        Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"),
+        JobVerbs.BatchFlag("Only results in this batch."),
+        Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
+            + "key with once: to make an empty response final too."),
+        Flags.Switch("--follow", "Keep pulling results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
         Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue),
         Flags.Text(
             "--exec",
             "COMMAND",
-            "With --follow: run this shell command for each result. It gets the line of --json as standard input, and the "
+            "With --follow: run this shell command for each result. It gets the result's JSON on standard input, and the "
             + "variables JOB_ID, JOB_RESULT, JOB_ITERATIONS, JOB_NAME, JOB_COMPLETED_AT and JOB_DELIVERIES. If it fails, the "
-            + "result comes back."),
-        Flags.Seconds("--lease", "With --exec: how soon a result comes back if its command failed or this program died "
+            + "result is redelivered."),
+        Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
             + "(default 60).", MaxLeaseSeconds),
-        Flags.Switch("--json", "Print the answer to POST /pullCompleted, a line of JSON; with --follow, a line "
+        Flags.Switch("--json", "Print the response of POST /pullCompleted, a line of JSON; with --follow, a line "
             + "per result."),
     }
     .WithApiAction((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
@@ -65,9 +66,9 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             : !isFollowing && parsed.GetValue<long?>("--count") is not null
                 ? "--count needs --follow. To limit a single pull, use --top."
             : command is null && parsed.GetValue<int?>("--lease") is not null
-                ? "--lease needs --exec. Without it, results do not come back."
+                ? "--lease needs --exec. Without it, results are not redelivered."
             : command is null ? null
-            : string.IsNullOrWhiteSpace(command) ? "--exec is empty: write the command to run, in quotation marks."
+            : string.IsNullOrWhiteSpace(command) ? "--exec is empty: specify the command to run, in quotes."
             : !isFollowing ? "--exec needs --follow. For a single result, add --count 1, too."
             : parsed.GetValue<int?>("--top") is not null ? "--exec takes one result at a time: remove --top."
             : null;
@@ -76,7 +77,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             throw new CliException(ExitCode.Usage, usageError);
         }
 
-        // Fails before anything is taken if there is no cluster, and learns about other nodes in case this one fails.
+        // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
         await (command is not null ? new PullExec(this, parsed, client).RunAsync(cancellation)
             : isFollowing ? FollowAsync(cancellation)
@@ -87,7 +88,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     {
         if (!HasReader())
         {
-            throw new CliException("the output cannot be written, so no results were taken.");
+            throw new CliException("the output cannot be written, so no results were pulled.");
         }
 
         string json;
@@ -101,7 +102,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         }
         catch (OperationCanceledException)
         {
-            throw new CliException(ExitCode.Interrupted, $"stopped before the answer arrived. {RetryHint(key)}");
+            throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
         }
 
         int count = Print(json, key, raw: parsed.AsJson);
@@ -127,7 +128,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             string node = client.Node;
             try
             {
-                // Ask first whether there are results, because every pull writes to the log, even if it finds nothing.
+                // Check for results first: even an empty pull appends to the log.
                 (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
                 if (status.Leader is null)
                 {
@@ -135,7 +136,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                 }
                 else if (key is not null || status.Queue.Completed > 0)
                 {
-                    // Ctrl-C must not discard an answer that is on its way.
+                    // Ctrl-C must not discard a response that is in flight.
                     key ??= NewKey();
                     count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
                     if (count > 0)
@@ -173,18 +174,19 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         HasReader(lastCount, lastKey);
         if (key is not null)
         {
-            throw new CliException(ExitCode.Unreachable, $"the last pull got no answer. {RetryHint(key)}");
+            throw new CliException(ExitCode.Unreachable, $"the last pull got no response. {RetryHint(key)}");
         }
     }
 
-    public Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "") => client.SendAsync(
+    public Task<string> PullAsync(
+        int top, string key, CancellationToken cancellation, string extraQuery = "") => client.SendAsync(
         HttpMethod.Post,
         $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
             + $"&batch={Uri.EscapeDataString(parsed.GetValue<string>("--batch") ?? "")}{extraQuery}",
         cancellation,
         key);
 
-    /// <summary>A key whose first answer is final, so that a late copy of its call takes nothing.</summary>
+    /// <summary>Creates a key whose first response is final, so that a delayed duplicate request consumes nothing.</summary>
     public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
 
     /// <returns>The number of results.</returns>
@@ -207,8 +209,8 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     }
 
     /// <summary>
-    /// Whether something reads the output. If not, it may have ended before it had read all of the last results, so this says how
-    /// to get them again.
+    /// Whether the output still has a reader. If not, the reader may have missed some of the last results, so this prints how to
+    /// fetch them again.
     /// </summary>
     private bool HasReader(int count = 0, string key = "", TimeSpan timeout = default)
     {
@@ -220,7 +222,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         if (count > 1)
         {
             parsed.Error.WriteLine(
-                $"jobnode: the program or terminal that got these {count} results has gone, perhaps before all were read. "
+                $"jobnode: the output was closed, possibly before all of these {count} results were read. "
                 + RetryHint(key));
         }
 

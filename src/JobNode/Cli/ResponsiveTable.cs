@@ -5,15 +5,16 @@ using Spectre.Console.Rendering;
 
 namespace JobNode.Cli;
 
-/// <summary>A table without borders, which uses a wide terminal and fits a narrow one. Only sentences and names wrap, between
-/// words.</summary>
-/// <param name="headers">The headings, with marks before them: &gt; aligns the column to the right, ~ lets it wrap, ? leaves it out
-/// where there is no room (the last one first), and + shows it only on a terminal, because scripts count the columns.</param>
+/// <summary>A borderless table that adapts to the terminal's width. Only text columns wrap, at word boundaries.</summary>
+/// <param name="headers">
+/// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, ? drops the column when space is short (rightmost
+/// first), and + shows it only on a terminal, because scripts rely on the piped columns.
+/// </param>
 internal sealed class ResponsiveTable(params string[] headers) : Renderable
 {
     private const int ColumnGap = 2;
 
-    /// <summary>Room for a sentence or name. For more, no column is left out.</summary>
+    /// <summary>The most width that a wrapping column can claim at the expense of optional columns.</summary>
     private const int MaxWrappedWidth = 30;
 
     private readonly List<(Style Style, string[] Cells)> _rows = [];
@@ -24,13 +25,15 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
     {
         List<int> visible = [.. Enumerable.Range(0, headers.Length)
             .Where(i => maxWidth < Terminal.RedirectedWidth || !headers[i].Contains('+'))];
-        while (visible.Sum(WidthOf) - ColumnGap > maxWidth && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
+        while (visible.Sum(WidthOf) - ColumnGap > maxWidth
+            && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
         {
             visible.RemoveAt(optional);
         }
 
-        // What does not even have room for headings goes, too, except for the first column.
-        while (visible.Sum(i => headers[i].Contains('~') ? ColumnGap + HeaderOf(i).Length : WidthOf(i)) - ColumnGap > maxWidth && visible.Count > 1)
+        // If even the headers do not fit, drop required columns too, but never the first.
+        while (visible.Sum(i => headers[i].Contains('~') ? ColumnGap + HeaderOf(i).Length : WidthOf(i)) - ColumnGap > maxWidth
+            && visible.Count > 1)
         {
             visible.RemoveAt(Math.Max(1, visible.FindLastIndex(i => !headers[i].Contains('~'))));
         }
@@ -51,7 +54,7 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
             table.AddRow(visible.Select(i => new Text(cells[i], style) { Overflow = Overflow.Ellipsis }));
         }
 
-        // The library fills the last column with spaces.
+        // Spectre pads the last column; trim the trailing spaces.
         foreach (SegmentLine line in Segment.SplitLines(((IRenderable)table).Render(options, maxWidth)))
         {
             int last = line.FindLastIndex(segment => !string.IsNullOrWhiteSpace(segment.Text));

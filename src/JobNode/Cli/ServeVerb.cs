@@ -5,12 +5,12 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode serve</c>: reads the options and refuses dangerous or useless combinations.</summary>
+/// <summary><c>jobnode serve</c>: parses the options and rejects unsafe or pointless combinations.</summary>
 internal static class ServeVerb
 {
     private const int MaxZoneLength = 64;
 
-    /// <summary>Long enough for a restart.</summary>
+    /// <summary>Long enough for a voter to restart.</summary>
     private static readonly TimeSpan MinReplaceAfter = TimeSpan.FromSeconds(5);
 
     public static Verb Create(Func<NodeOptions, CancellationToken, Task<int>> serve) => new Verb(
@@ -24,56 +24,56 @@ internal static class ServeVerb
         "    --api-cert a.pem --api-key a-key.pem")
     {
         Flags.Path("--data-dir", "DIR", "Directory for this node's data (default ./jobnode-data)."),
-        Flags.Address("--listen", null, "Address of the API (default 127.0.0.1:5000; *:5000 means every interface)."),
-        Flags.Address("--cluster-listen", null, "Address for traffic between nodes (default 127.0.0.1:5001)."),
+        Flags.Address("--listen", null, "Listen address of the HTTP API (default 127.0.0.1:5000; *:5000 means every interface)."),
+        Flags.Address("--cluster-listen", null, "Listen address for traffic between nodes (default 127.0.0.1:5001)."),
         Flags.Address(
             "--advertise",
             HostPort.DefaultClusterPort,
-            "Address at which other nodes reach this one (default: --cluster-listen, or this machine's own if that is 0.0.0.0)."),
+            "Address at which other nodes reach this one (default: --cluster-listen, or this host's address for 0.0.0.0)."),
         Flags.Addresses(
             "--peers",
             "A,B,C",
             HostPort.DefaultClusterPort,
-            "Cluster addresses of nodes to form a cluster with or to join, HOST[:5001] (default: run alone)."),
+            "Cluster addresses of the nodes to bootstrap with or join, as HOST[:5001] (default: run alone)."),
         Flags.Number(
-            "--bootstrap-expect", "Form a new cluster only once --peers names this many nodes.", 1, 100),
+            "--bootstrap-expect", "Bootstrap a new cluster only once --peers yields this many nodes.", 1, 100),
         Flags.Text("--zone", "NAME", "This node's availability zone. Voters are spread across zones."),
-        Flags.Switch("--compute-only", "Compute but never vote: for machines that can vanish, such as spot instances."),
-        Flags.Duration("--replace-after", "Replace a voter with a worker after this long without contact (default 2m)."),
+        Flags.Switch("--compute-only", "Never become a voter. For ephemeral machines such as spot instances."),
+        Flags.Duration("--replace-after", "Replace a voter with a worker once it has been unreachable this long (default 2m)."),
         Flags.Number("--threads", "Hash threads (default: one per core; 0: compute nothing).", 0, 4096),
         Flags.Choice("--isa", "Force a hash kernel (default: the fastest).", ChainKernel.Names),
-        Flags.Percent("--verify", "Share of jobs that another node spot-checks (default 0.1%)."),
-        Flags.Choice("--log-format", "Format of the log (default text).", "text", "json"),
-        Flags.Path("--cluster-ca", "FILE", "The cluster's CA: only nodes with a certificate it signed may join."),
+        Flags.Percent("--verify", "Percentage of jobs that another node spot-checks (default 0.1%)."),
+        Flags.Choice("--log-format", "Log format (default text).", "text", "json"),
+        Flags.Path("--cluster-ca", "FILE", "CA certificate for mutual TLS between nodes. Only nodes that it signed may join."),
         Flags.Path("--cluster-cert", "FILE", "This node's certificate; 'jobnode certs' creates one."),
         Flags.Path("--cluster-key", "FILE", "Private key for --cluster-cert."),
         Flags.Path("--join-token-file", "FILE", "File with the secret shared by the cluster's nodes."),
-        Flags.Path("--api-cert", "FILE", "Certificate for the API, which then uses HTTPS."),
+        Flags.Path("--api-cert", "FILE", "Certificate for the API; enables HTTPS."),
         Flags.Path("--api-key", "FILE", "Private key for --api-cert."),
-        Flags.Switch("--api-http", "With --api-cert, also answer plain HTTP on the same port."),
+        Flags.Switch("--api-http", "With --api-cert, also serve plain HTTP on the same port."),
         Flags.Path("--api-token-file", "FILE", "API tokens, one per line: TOKEN enqueue,pull [name]."),
         Flags.Addresses(
             "--allow-host",
             "NAME,NAME",
             HostPort.DefaultApiPort,
-            "More host names by which browsers may call this node, such as a proxy's."),
+            "Additional host names that browsers may use to reach this node, such as a proxy's."),
         Flags.Switch("--insecure", "Allow other machines to reach this node without TLS or tokens."),
         Flags.Number(
             "--max-jobs",
-            $"Refuse new jobs while the cluster has this many unfinished or unpulled ones (default {Limits.MaxJobs}).",
+            $"Reject new jobs while the cluster has this many unfinished or unpulled ones (default {Limits.MaxJobs}).",
             1,
             Limits.MaxJobs),
         Flags.Number(
             "--max-jobs-per-client", "The same limit for each client (default: half of --max-jobs).", 1, Limits.MaxJobs),
-        Flags.Number("--max-connections", "Most API connections at a time (default: 4096, or a third of the limit on open "
-            + "files if that is lower).", 8, 1_000_000),
-        Flags.Size("--max-memory", "Refuse new jobs while this node uses more memory; 0: no limit (default: 80% of the "
+        Flags.Number("--max-connections", "Maximum concurrent API connections (default: 4096, or a third of the open file "
+            + "limit if that is lower).", 8, 1_000_000),
+        Flags.Size("--max-memory", "Reject new jobs while this node uses more memory; 0: no limit (default: 80% of the "
             + "machine's, or 60% of a container's limit)."),
-        Flags.Size("--max-body", "Largest job body accepted; 0: no limit (default 1TiB)."),
-        Flags.Iterations("--max-iterations", "Most iterations a job may have (default 1e19)."),
-        Flags.Size("--min-free-disk", "Refuse new jobs while most voters have less free space (default 256MiB)."),
+        Flags.Size("--max-body", "Maximum size of a job's body; 0: no limit (default 1TiB)."),
+        Flags.Iterations("--max-iterations", "Maximum iterations per job (default 1e19)."),
+        Flags.Size("--min-free-disk", "Reject new jobs while a majority of voters have less free space (default 256MiB)."),
         Flags.Duration("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true),
-        Flags.Duration("--retention-unpulled", "Delete results not pulled after this long (default 0: never).", needsUnit: true),
+        Flags.Duration("--retention-unpulled", "Expire unpulled results after this long (default 0: never).", needsUnit: true),
         Flags.Duration("--drain-target", "Target time to empty the queue; 'jobnode status' shows how many nodes that takes "
             + "(default 10m)."),
     }
@@ -122,7 +122,7 @@ internal static class ServeVerb
 
         long? LimitOf(string flag) => parsed.GetValue<long?>(flag) is 0 ? long.MaxValue : parsed.GetValue<long?>(flag);
 
-        // Full paths, so that messages about a file are clear wherever they are read.
+        // Absolute paths keep messages unambiguous regardless of the working directory.
         string? PathOf(string flag) => parsed.GetValue<string>(flag) is { } path ? Path.GetFullPath(path) : null;
 
         TlsFiles? Tls(string? ca, string certificate, string key)
@@ -137,34 +137,34 @@ internal static class ServeVerb
         }
     }
 
-    /// <summary>Refuses ports left open by accident, and peers that could never reach this node.</summary>
+    /// <summary>Rejects accidentally exposed ports and settings under which peers could never reach this node.</summary>
     private static NodeOptions Validate(NodeOptions options)
     {
         string? problem = options switch
         {
             { Insecure: false, ClusterTls: null, ClusterListen.IsLoopback: false } =>
-                $"--cluster-listen {options.ClusterListen} is open to other machines, and any of them could join the "
+                $"--cluster-listen {options.ClusterListen} is open to other machines, any of which could join the "
                 + "cluster and forge its log. Add --cluster-ca, --cluster-cert and --cluster-key ('jobnode certs' "
-                + "makes the files), or --insecure on a network that you trust, or listen on 127.0.0.1.",
+                + "creates the files), or --insecure on a trusted network, or listen on 127.0.0.1.",
             { ApiTokenFile: not null, ClusterTls: null, JoinTokenFile: null, ClusterListen.IsLoopback: false } =>
-                $"--api-token-file protects the API, but anybody could get around it through the open --cluster-listen "
+                $"--api-token-file protects the API, but anyone could bypass it through the open --cluster-listen "
                 + $"{options.ClusterListen}. Add --join-token-file, or better, --cluster-ca, --cluster-cert and --cluster-key "
-                + "('jobnode certs' makes the files).",
+                + "('jobnode certs' creates the files).",
             { Insecure: false, ApiTokenFile: null, Listen.IsLoopback: false } =>
-                $"--listen {options.Listen} is open to other machines, and any of them could send jobs, cancel them "
+                $"--listen {options.Listen} is open to other machines, any of which could submit jobs, cancel them "
                 + "and take their results. Add --api-token-file, and --api-cert with --api-key for HTTPS, or "
-                + "--insecure on a network that you trust, or listen on 127.0.0.1.",
+                + "--insecure on a trusted network, or listen on 127.0.0.1.",
             { ClusterListen.IsLoopback: true, Advertise: null } when options.Peers.Any(peer => !peer.IsLoopback) =>
-                $"--peers names other machines, but they cannot reach --cluster-listen {options.ClusterListen}. Add "
-                + "--cluster-listen 0.0.0.0:5001, and --cluster-ca, --cluster-cert and --cluster-key ('jobnode certs' makes the "
-                + "files) or --insecure.",
+                $"--peers lists other machines, but they cannot reach --cluster-listen {options.ClusterListen}. Add "
+                + "--cluster-listen 0.0.0.0:5001, and --cluster-ca, --cluster-cert and --cluster-key ('jobnode certs' creates "
+                + "the files) or --insecure.",
             { Advertise: { } advertise } when advertise.IsWildcard || advertise.Port == 0 =>
                 $"--advertise {advertise} is not an address that other nodes can connect to: use this node's host and port.",
             { Listen.Port: > 0 } when options.Listen.Port == options.ClusterListen.Port =>
                 $"--listen {options.Listen} and --cluster-listen {options.ClusterListen} have the same port: use another one for "
                 + "the traffic between nodes.",
             { ComputeOnly: true, Peers.Count: 0 } =>
-                "--compute-only is for a node that joins a cluster: name voting nodes with --peers.",
+                "--compute-only is for a node that joins a cluster: list its voters in --peers.",
             { ComputeOnly: true, Threads: 0 } =>
                 "--compute-only with --threads 0 leaves this node nothing to do: drop one of them.",
             { Zone.Length: > MaxZoneLength } =>

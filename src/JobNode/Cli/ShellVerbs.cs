@@ -8,11 +8,11 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode completion</c>, <c>jobnode man</c> and <c>jobnode version</c>.</summary>
 internal static class ShellVerbs
 {
-    // All scripts ask System.CommandLine, which answers "[suggest:CURSOR]" with the possible words. Flags are offered only
-    // after a dash, so that file names can be completed, too.
+    // The scripts delegate to System.CommandLine's [suggest:CURSOR] directive. Flags are offered only after a dash, so that file
+    // name completion still works.
     private const string Bash =
         """
-        # For every new shell: jobnode completion bash >~/.local/share/bash-completion/completions/jobnode
+        # To install: jobnode completion bash >~/.local/share/bash-completion/completions/jobnode
         _jobnode() {
             local line=${COMP_LINE:0:COMP_POINT} word words
             word=${line##*[[:space:]=]}
@@ -26,7 +26,7 @@ internal static class ShellVerbs
     private const string Zsh =
         """
         #compdef jobnode
-        # For every new shell, in a directory of $fpath: jobnode completion zsh >~/.zfunc/_jobnode
+        # To install into a directory on $fpath: jobnode completion zsh >~/.zfunc/_jobnode
         _jobnode() {
             local line="${(j: :)words[1,CURRENT]}"
             local -a found=("${(@f)$(jobnode "[suggest:${#line}]" "$line" 2>/dev/null)}")
@@ -38,7 +38,7 @@ internal static class ShellVerbs
 
     private const string Fish =
         """
-        # For every new shell: jobnode completion fish >~/.config/fish/completions/jobnode.fish
+        # To install: jobnode completion fish >~/.config/fish/completions/jobnode.fish
         function __jobnode
             set -l line (commandline -cp)
             set -l found (jobnode "[suggest:"(string length -- $line)"]" $line 2>/dev/null | string match -r '.+')
@@ -84,7 +84,7 @@ internal static class ShellVerbs
         return parsed.WriteAsync($"jobnode {version}", new ProgramVersion(version), CliJson.Default.ProgramVersion);
     });
 
-    /// <summary>The help of all verbs, in roff with the man macros.</summary>
+    /// <summary>Renders the help of every command as roff with man macros.</summary>
     private static string ManPage(Command root)
     {
         var page = new StringBuilder(".TH JOBNODE 1\n.SH NAME\njobnode \\- iterated SHA\\-512 on a cluster\n");

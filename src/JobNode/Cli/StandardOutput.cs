@@ -4,10 +4,10 @@ using JobNode.Storage;
 namespace JobNode.Cli;
 
 /// <summary>
-/// Standard output for what must not get lost. Unlike <see cref="Console"/>, it fails once nothing reads it any more.
+/// An unbuffered standard output that, unlike <see cref="Console"/>, reports a broken pipe instead of dropping data.
 /// </summary>
-/// <param name="descriptor">The number of the open file.</param>
-/// <param name="throwOnError">If false, what cannot be written is dropped.</param>
+/// <param name="descriptor">The file descriptor.</param>
+/// <param name="throwOnError">If false, write errors are ignored.</param>
 internal sealed partial class StandardOutput(int descriptor = 1, bool throwOnError = true) : Stream
 {
     public override bool CanRead => false;
@@ -20,32 +20,36 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool throwOnErr
 
     public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
 
-    /// <summary>Lets <see cref="Console"/> write in this way, too. Errors that nobody can see stop nothing.</summary>
-    /// <param name="throwOnError">False for a node, which works without its log.</param>
+    /// <summary>Routes <see cref="Console"/> through this class. Write errors on standard error are always ignored.</summary>
+    /// <param name="throwOnError">False for a node, which keeps running if its log output fails.</param>
     public static void Install(bool throwOnError)
     {
         const int StandardError = 2;
         const string TermVariable = "TERM";
         string? terminal = Environment.GetEnvironmentVariable(TermVariable);
 
-        // If .NET knows the terminal, it gives the arrow keys another meaning when it first uses one, and leaves them so.
+        // With TERM set, .NET switches the terminal to application cursor keys on first use and never switches back.
         Environment.SetEnvironmentVariable(TermVariable, null);
         _ = Console.WindowWidth;
         Environment.SetEnvironmentVariable(TermVariable, terminal);
-        Console.SetOut(new StreamWriter(new StandardOutput(throwOnError: throwOnError), Console.Out.Encoding) { AutoFlush = true });
+        Console.SetOut(
+            new StreamWriter(new StandardOutput(throwOnError: throwOnError), Console.Out.Encoding) { AutoFlush = true });
         Console.SetError(
-            new StreamWriter(new StandardOutput(StandardError, throwOnError: false), Console.Error.Encoding) { AutoFlush = true });
+            new StreamWriter(new StandardOutput(StandardError, throwOnError: false), Console.Error.Encoding)
+            {
+                AutoFlush = true,
+            });
     }
 
-    /// <summary>Whether writing failed because the program that read the output has ended.</summary>
+    /// <summary>Whether the error is EPIPE: the reading process has exited.</summary>
     public static bool IsBrokenPipe(IOException error)
     {
         const int BrokenPipe = 32;
         return error.HResult == BrokenPipe;
     }
 
-    /// <summary>Whether the terminal is open, or a program still reads the pipe. Files always have a reader.</summary>
-    /// <param name="timeout">How long to wait for the reader of a pipe to end.</param>
+    /// <summary>Whether the terminal or the pipe's read end is still open. Always true for a regular file.</summary>
+    /// <param name="timeout">How long to wait for a pipe's reader to exit.</param>
     public bool HasReader(TimeSpan timeout = default)
     {
         const int FileTypeMask = 0xF000;
@@ -54,7 +58,7 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool throwOnErr
         return Write(descriptor, [], 0) == 0 && !WaitForEvent(0, isPipe ? (int)timeout.TotalMilliseconds : 0);
     }
 
-    /// <exception cref="IOException">Nothing reads the output, or the disk is full.</exception>
+    /// <exception cref="IOException">The pipe is broken or the disk is full.</exception>
     public override void Write(ReadOnlySpan<byte> buffer)
     {
         const int Interrupted = 4;
@@ -94,7 +98,7 @@ internal sealed partial class StandardOutput(int descriptor = 1, bool throwOnErr
 
     public override void SetLength(long value) => throw new NotSupportedException();
 
-    /// <summary>Waits for one of these events, or for an error.</summary>
+    /// <summary>Polls for the given events. Errors and hangups always end the wait.</summary>
     private bool WaitForEvent(short events, int timeoutMs)
     {
         var pollFd = new PollFd { Descriptor = descriptor, RequestedEvents = events };

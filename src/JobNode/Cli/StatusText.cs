@@ -7,12 +7,12 @@ using Spectre.Console.Rendering;
 
 namespace JobNode.Cli;
 
-/// <summary>What <c>status</c> and <c>top</c> show on a terminal.</summary>
+/// <summary>Renders the <c>status</c> and <c>top</c> screens.</summary>
 internal static class StatusText
 {
     private const int BarWidth = 16;
 
-    /// <summary>Those with the most jobs.</summary>
+    /// <summary>Only the clients with the most pending jobs are shown.</summary>
     private const int MaxClients = 10;
 
     private static readonly Style Green = new(Color.Green);
@@ -96,7 +96,7 @@ internal static class StatusText
             "NODE", "ROLE", "STATE", "?KERNEL", ">LANES", ">JOBS", ">NOW/S", "?>FULL/S", "+?VERSION", "+?ZONE");
         foreach (MemberStatus node in status.Nodes)
         {
-            // A voter that nobody has heard from since the last start of the leader.
+            // The version is empty for a voter that has not reported since the leader started.
             string IfKnown(string text) => node.Version.Length > 0 ? text : "";
             string state = node switch
             {

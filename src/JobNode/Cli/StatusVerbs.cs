@@ -12,7 +12,7 @@ internal static class StatusVerbs
     private const int MaxRefreshSeconds = 86_400;
     private const int MaxJobs = 40;
 
-    /// <summary>Lines that <c>top</c> needs besides those for nodes and jobs.</summary>
+    /// <summary>Lines that <c>top</c> uses in addition to the node and job rows.</summary>
     private const int ReservedLines = 15;
 
     private sealed record Frame(ClusterStatus Status, IReadOnlyList<JobView> Jobs, string Json)
@@ -28,8 +28,11 @@ internal static class StatusVerbs
         "jobnode status --json --node 10.0.0.2:5000")
     {
         Flags.Seconds(
-            "--watch", $"Keep refreshing (default: every {DefaultRefreshSeconds} seconds).", MaxRefreshSeconds, implicitValue: DefaultRefreshSeconds),
-        Flags.Switch("--json", "Print the answer to GET /status, a line of JSON; with --watch, a line each time."),
+            "--watch",
+            $"Keep refreshing; without a value, every {DefaultRefreshSeconds} seconds.",
+            MaxRefreshSeconds,
+            implicitValue: DefaultRefreshSeconds),
+        Flags.Switch("--json", "Print the response of GET /status, a line of JSON; with --watch, a line each time."),
     }
     .WithApiAction((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
         ? WatchAsync(parsed, client, seconds, () => FetchAsync(client, null, cancellation), cancellation)
@@ -54,7 +57,7 @@ internal static class StatusVerbs
             cancellation)
         : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
 
-    /// <summary>Also shows jobs if it gets a number of lines for everything.</summary>
+    /// <summary>Fetches one frame. Jobs are included only if <paramref name="lines"/> gives the screen height.</summary>
     private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
     {
         (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
@@ -65,7 +68,7 @@ internal static class StatusVerbs
 
         if (status.Leader is null)
         {
-            // Only the leader knows the jobs.
+            // Only the leader can list jobs.
             return new Frame(status, [], $"{{\"status\":{json},\"jobs\":{{\"jobs\":[],\"nextCursor\":null}}}}");
         }
 
@@ -77,7 +80,7 @@ internal static class StatusVerbs
             $"{{\"status\":{json},\"jobs\":{page}}}");
     }
 
-    /// <summary>The status must not wait for this, and nodes of earlier versions do not know it.</summary>
+    /// <summary>Best effort: this must not delay the status, and older nodes lack the route.</summary>
     private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
         ApiClient client, ClusterStatus status, CancellationToken cancellation)
     {
@@ -88,7 +91,8 @@ internal static class StatusVerbs
                 ? []
                 : await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
         }
-        catch (Exception error) when (error is CliException or OperationCanceledException && !cancellation.IsCancellationRequested)
+        catch (Exception error) when (error is CliException or OperationCanceledException
+            && !cancellation.IsCancellationRequested)
         {
             return [];
         }
@@ -110,7 +114,7 @@ internal static class StatusVerbs
     }
 
     /// <summary>
-    /// On a terminal, redraws the screen; elsewhere, prints a line each time. If a node stops answering, asks another.
+    /// Redraws the screen on a terminal, or prints a line per refresh. Fails over if the node stops responding.
     /// </summary>
     private static async Task<int> WatchAsync(
         ParseResult parsed, ApiClient client, int seconds, Func<Task<Frame>> fetch, CancellationToken cancellation)
@@ -130,7 +134,7 @@ internal static class StatusVerbs
         return await console.Live(new Text("")).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom)
             .StartAsync(live =>
             {
-                // As for progress bars.
+                // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
                 console.Cursor.Show();
                 void Draw(string header, Frame frame) =>
                     live.UpdateTarget(new Rows(new Text(header), StatusText.Render(frame.Status, frame.Jobs, frame.Clients)));
@@ -150,7 +154,7 @@ internal static class StatusVerbs
                     show($"{now}  {node}", last);
                     if (last.Status.Leader is null)
                     {
-                        // Perhaps only this node is cut off.
+                        // This node may be partitioned from a healthy majority.
                         client.FailOver();
                     }
                 }

@@ -8,10 +8,10 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary>Tables, colours and progress bars on a terminal, plain lines elsewhere.</summary>
+/// <summary>Output helpers: tables, colors and progress bars on a terminal, plain lines otherwise.</summary>
 internal static class Terminal
 {
-    /// <summary>Wide enough for any line of a table.</summary>
+    /// <summary>Wide enough that no table row wraps.</summary>
     public const int RedirectedWidth = 1000;
 
     extension(ParseResult parsed)
@@ -24,7 +24,7 @@ internal static class Terminal
 
         public bool AsJson => parsed.GetValue<bool>("--json");
 
-        /// <summary>Writes to standard output, and fails if nothing reads it any more, or the disk is full.</summary>
+        /// <summary>Writes to standard output, throwing on a broken pipe or a full disk.</summary>
         public void WriteOrThrow(byte[] bytes)
         {
             if (parsed.Out == Console.Out)
@@ -37,16 +37,18 @@ internal static class Terminal
             }
         }
 
-        /// <summary>Prints a text, or with --json, what it says as a line of JSON.</summary>
+        /// <summary>Prints the text, or with --json the value as one line of JSON.</summary>
         public Task WriteAsync<T>(string text, T value, JsonTypeInfo<T> type) =>
             parsed.Out.WriteLineAsync(parsed.AsJson ? JsonSerializer.Serialize(value, type) : text);
 
-        /// <summary>Prints a sentence, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonDetail"/>).</summary>
+        /// <summary>Prints a message, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonDetail"/>).</summary>
         public Task WriteDetailAsync(string detail) =>
             parsed.WriteAsync(detail, new Done(detail), ApiJson.Default.Done);
 
-        /// <summary>Shows a progress bar while <paramref name="action"/> runs, if standard error is a terminal. Where a node
-        /// estimates the time left, show its estimate instead.</summary>
+        /// <summary>
+        /// Shows a progress bar while <paramref name="action"/> runs, if standard error is a terminal. Callers with a better
+        /// estimate turn off <paramref name="showEta"/> and put theirs in the description.
+        /// </summary>
         public Task<T> WithProgressAsync<T>(
             string description, double total, Func<ProgressTask, Task<T>> action, bool showEta = true)
         {
@@ -63,14 +65,14 @@ internal static class Terminal
                 ])
                 .StartAsync(progress =>
                 {
-                    // The library hides the cursor, and Ctrl-Z or a kill would leave the shell without one.
+                    // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
                     console.Cursor.Show();
                     return action(progress.AddTask(Markup.Escape(description), maxValue: total));
                 });
         }
     }
 
-    /// <summary>Respects NO_COLOR. Output that is not to a terminal has no colours and is not wrapped.</summary>
+    /// <summary>Respects NO_COLOR. Redirected output is neither colored nor wrapped.</summary>
     public static IAnsiConsole Open(TextWriter writer)
     {
         var output = new AnsiConsoleOutput(writer);
@@ -80,7 +82,7 @@ internal static class Terminal
             Ansi = output.IsTerminal ? AnsiSupport.Detect : AnsiSupport.No,
             ColorSystem = output.IsTerminal ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
 
-            // Otherwise, a progress bar on standard error becomes many lines if standard output goes to a file.
+            // Auto-detection would print a progress bar on stderr as many lines when stdout is redirected.
             Interactive = output.IsTerminal ? InteractionSupport.Yes : InteractionSupport.No,
         });
         if (!output.IsTerminal)
@@ -91,7 +93,7 @@ internal static class Terminal
         return console;
     }
 
-    /// <summary>A time of the API, in the time zone of this terminal.</summary>
+    /// <summary>Formats an API timestamp in the local time zone.</summary>
     public static string ToLocalTime(string time, string format) =>
         DateTimeOffset.Parse(time, CultureInfo.InvariantCulture).ToLocalTime().ToString(format, CultureInfo.InvariantCulture);
 }

@@ -1,14 +1,16 @@
 namespace JobNode.Cli;
 
-/// <summary>Uploads and downloads take as long as they need, so no time-out tells when their node is lost. While one lasts, this
-/// asks the node whether it is alive.</summary>
+/// <summary>
+/// Detects a dead node during an upload or download. Transfers have no timeout, so this probes <c>/livez</c> while one is in
+/// flight.
+/// </summary>
 internal static class TransferWatchdog
 {
     private const int MaxProbeFailures = 2;
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(8);
 
-    /// <exception cref="TimeoutException">The node is lost.</exception>
+    /// <exception cref="TimeoutException">The node stopped responding to probes.</exception>
     public static async Task<T> RunAsync<T>(
         Func<CancellationToken, Task<T>> transfer, HttpClient http, Uri livez, TimeProvider time, CancellationToken cancellation)
     {

@@ -6,19 +6,18 @@ using Spectre.Console;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode unlock</c>: computes the chains of a lock one after the other, and saves its place beside the
-/// file.</summary>
+/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, checkpointing to FILE.place.</summary>
 internal static class UnlockVerb
 {
-    /// <summary>About 3,000 years. The calendar of .NET ends in the year 9999.</summary>
+    /// <summary>About 3,000 years, which keeps the ETA below <see cref="DateTime.MaxValue"/>.</summary>
     private const double MaxEtaSeconds = 1e11;
 
     public static Verb Create() => new Verb(
         "unlock",
-        "Open a lock. After a stop, go on where it was.",
+        "Open a time lock, resuming if it was interrupted.",
         "jobnode unlock lock.json >key.txt")
     {
-        new Argument<string>("FILE") { Description = "Made by 'jobnode lock'; - is standard input." },
+        new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." },
     }
     .WithAction(RunAsync);
 
@@ -30,15 +29,15 @@ internal static class UnlockVerb
         UnlockState state = checkpoint.Read() is not { } saved
             ? new UnlockState(timeLock)
             : UnlockState.Parse(saved, timeLock) ?? throw new CliException(
-                $"{path}.place is damaged, or from the work on another lock. Move it away to open {path} from the beginning.");
-        checkpoint.SaveInitial($"{state}", "Copy the lock to a directory where you may write, and open it there.");
+                $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
+        checkpoint.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
 
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
         double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
         double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
         await parsed.Error.WriteLineAsync(
             $"jobnode: {path} will be open in about {HumanFormat.Duration(seconds)}, on "
-            + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If this is stopped, run it again to go on.");
+            + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If interrupted, run it again to resume.");
         try
         {
             parsed.WriteOrThrow(await parsed.WithProgressAsync(path, totalIterations, OpenAsync, showEta: false));
@@ -72,7 +71,7 @@ internal static class UnlockVerb
                 if (state.IsRetrying)
                 {
                     await parsed.Error.WriteLineAsync(
-                        "jobnode: a chain has a wrong end, so it is computed again, on every core. To find out whether this "
+                        "jobnode: a chain ended in the wrong digest; recomputing it on every core. To test whether this "
                         + "machine miscalculates, run 'jobnode burnin'.");
                 }
             }

@@ -1,23 +1,23 @@
 namespace JobNode.Cli;
 
 /// <summary>
-/// Flow control for uploads. A node needs dozens of concurrent uploads to fill its SIMD lanes, but on a slow link so many would
-/// starve each other and time out. So beyond <see cref="MinUploads"/> uploads, the bytes in flight are limited to those delivered in the
-/// last second, which grows like TCP's slow start.
+/// Flow control for uploads. A node needs dozens of concurrent uploads to fill its SIMD lanes, but on a slow link that many would
+/// starve each other and time out. Beyond <see cref="MinUploads"/> uploads, bytes in flight are therefore capped at the bytes
+/// delivered in the last second, so the window grows like TCP slow start.
 /// </summary>
-/// <remarks>A cancellation must end all uploads, because the window does not account for cancelled waiters.</remarks>
+/// <remarks>Cancellation must abort all uploads, because cancelled waiters are not removed from the window.</remarks>
 internal sealed class UploadWindow(TimeProvider time)
 {
     /// <summary>Enough to hide the latency of the cluster and its disks.</summary>
     public const int MinUploads = 4;
 
-    /// <summary>The 16 lanes of AVX-512 on two cores, and as many uploads that wait for the log.</summary>
+    /// <summary>16 AVX-512 lanes on each of two cores, plus as many uploads awaiting commit.</summary>
     public const int MaxUploads = 64;
 
-    /// <summary>Headers, so that empty files count, too.</summary>
+    /// <summary>Accounts for headers, so that empty files have a cost too.</summary>
     private const long OverheadBytes = 1 << 10;
 
-    /// <summary>Of a larger upload, most may have been delivered before the last second.</summary>
+    /// <summary>Caps the credit per upload: most of a large one may have been delivered over a second ago.</summary>
     private const long MaxCreditBytes = 1 << 20;
 
     private static readonly TimeSpan RateInterval = TimeSpan.FromSeconds(1);
@@ -25,7 +25,7 @@ internal sealed class UploadWindow(TimeProvider time)
 
     private readonly TimeProvider _time = time;
 
-    /// <summary>Guards what follows. Waiters continue on other threads, so nothing runs under it.</summary>
+    /// <summary>Guards the fields below. Continuations are asynchronous, so no caller code runs under it.</summary>
     private readonly Lock _lock = new();
     private readonly PriorityQueue<(long Bytes, TaskCompletionSource Admitted), int> _waiters = new();
     private readonly Queue<(long At, long Bytes)> _deliveries = new();
@@ -34,7 +34,7 @@ internal sealed class UploadWindow(TimeProvider time)
     private int _inFlight;
     private long? _failedAt;
 
-    /// <summary>Waits until there is room for an upload. The lowest <paramref name="order"/> goes first.</summary>
+    /// <summary>Waits for room in the window. Waiters are admitted in ascending <paramref name="order"/>.</summary>
     public async Task<Slot> AcquireAsync(int order, long bytes, CancellationToken cancellation)
     {
         await Enqueue(order, bytes + OverheadBytes).WaitAsync(cancellation);
@@ -71,10 +71,10 @@ internal sealed class UploadWindow(TimeProvider time)
         }
     }
 
-    /// <summary>The place of one upload in the window.</summary>
+    /// <summary>One upload's reservation in the window.</summary>
     internal sealed class Slot(UploadWindow window, int order, long bytes) : IDisposable
     {
-        /// <summary>Records that a node has received the upload. One that the cluster already has may never be sent.</summary>
+        /// <summary>Records a completed upload. Not called for a duplicate that was never sent.</summary>
         public void OnDelivered()
         {
             long credit = Math.Min(bytes, MaxCreditBytes);
@@ -85,8 +85,10 @@ internal sealed class UploadWindow(TimeProvider time)
             }
         }
 
-        /// <summary>Shrinks the window after a failure, and waits for room to retry. The node may have reached its limit of
-        /// connections, and the retries must not run into it again.</summary>
+        /// <summary>
+        /// Shrinks the window after a failure and waits for room to retry. The node may be at its connection limit, and the
+        /// retries must not hit it again.
+        /// </summary>
         public Task BackOffAsync(CancellationToken cancellation)
         {
             lock (window._lock)

@@ -6,26 +6,25 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary>
-/// The environment's variables for jobnode. Every flag can be set as one: <c>--data-dir</c> as <c>JOBNODE_DATA_DIR</c>.
-/// </summary>
+/// <summary>The JOBNODE_* environment variables. Every flag has one: <c>--data-dir</c> is <c>JOBNODE_DATA_DIR</c>.</summary>
 internal sealed partial class Variables
 {
     private const string Prefix = "JOBNODE_";
 
-    /// <summary>Used by the installer, the scripts and tests.</summary>
+    /// <summary>Read by the installer, scripts and tests, so never reported as unknown.</summary>
     private static readonly string[] NonFlagVariables =
         ["JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", .. LegacyNames.BenchLoadVariables];
 
     private readonly Dictionary<string, string> _values = new(StringComparer.OrdinalIgnoreCase);
 
-    /// <param name="environment">All variables, as programs such as Docker read them from files: with quotation marks.</param>
+    /// <param name="environment">All variables. They may still be quoted: Docker passes env files on verbatim.</param>
     public Variables(IEnumerable<(string Name, string Value)> environment)
     {
         foreach ((string name, string value) in environment.OrderBy(variable => variable.Name, StringComparer.Ordinal))
         {
             string unquoted = InputParser.Unwrap(name);
-            if (unquoted.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase) && !ServiceLinkRegex().IsMatch($"{unquoted}={value}"))
+            if (unquoted.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase)
+                && !ServiceLinkRegex().IsMatch($"{unquoted}={value}"))
             {
                 _values.TryAdd(unquoted, InputParser.Unwrap(value));
             }
@@ -35,19 +34,21 @@ internal sealed partial class Variables
     public static Variables FromEnvironment() => new(
         Environment.GetEnvironmentVariables().Cast<DictionaryEntry>().Select(entry => ((string)entry.Key, $"{entry.Value}")));
 
-    public static string NameOf(Option option) =>
-        Prefix + option.Name.TrimStart('-').Replace('-', '_').ToUpperInvariant();
+    public static string NameOf(Option option) => NameOf(option.Name);
 
-    /// <summary>Returns null if it is missing or empty.</summary>
+    public static string NameOf(string flag) => Prefix + flag.TrimStart('-').Replace('-', '_').ToUpperInvariant();
+
+    /// <summary>Returns null if the variable is unset or empty.</summary>
     public string? Find(string name) => _values.GetValueOrDefault(name) is { Length: > 0 } value ? value : null;
 
-    /// <summary>Names the variables that no command uses, or returns null.</summary>
+    /// <summary>Returns a warning about variables that no command reads, or null if there are none.</summary>
     public string? FindUnknown(ParseResult parsed)
     {
         string[] flags = [.. AllOptions(parsed.RootCommandResult.Command).Select(option => NameOf(option)[Prefix.Length..])];
         string[] unknown =
         [
-            .. _values.Keys.Except([.. flags.Select(flag => Prefix + flag), .. NonFlagVariables], StringComparer.OrdinalIgnoreCase)
+            .. _values.Keys
+                .Except([.. flags.Select(flag => Prefix + flag), .. NonFlagVariables], StringComparer.OrdinalIgnoreCase)
                 .Select(name => Spelling.FindNearest(name[Prefix.Length..], flags) is { } nearest
                     ? $"{name} (did you mean {Prefix}{nearest}?)"
                     : name),
@@ -60,7 +61,7 @@ internal sealed partial class Variables
     private static IEnumerable<Option> AllOptions(Command command) =>
         command.Options.Concat(command.Subcommands.SelectMany(AllOptions));
 
-    // Kubernetes and Docker describe a service or container called "jobnode", or "jobnode-a", by variables of these forms.
+    // Service links: Kubernetes and Docker inject these variables for a service or container named "jobnode" or "jobnode-a".
     [GeneratedRegex(
         @"^JOBNODE_(\w+_)?(SERVICE_(HOST|PORT\w*)=|PORT_\d+_\w+=|PORT=\w+://|NAME=/|ENV_)",
         RegexOptions.ExplicitCapture,

@@ -8,22 +8,24 @@ using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode verify</c>: checks a result on this machine. With a proof, it uses all lanes. Without one, it computes the
-/// whole chain again, in a single lane.</summary>
+/// <summary>
+/// <c>jobnode verify</c>: checks a result locally. With a proof, the segments are checked in parallel on all lanes; without one,
+/// the whole chain is recomputed on a single lane.
+/// </summary>
 internal static class VerifyVerb
 {
     public static Verb Create() => new Verb(
         "verify",
-        "Check the result of a job on this machine.",
+        "Verify a job's result on this machine.",
         "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
         "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
         "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline")
     {
         new Argument<string>("FILE") { Description = "The file that was sent; - is standard input." },
-        new Argument<string?>("ID") { Description = "The job's id, as enqueue printed it.", Arity = ArgumentArity.ZeroOrOne },
-        Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: that of the job, if it has one)."),
+        new Argument<string?>("ID") { Description = "The job ID, as printed by enqueue.", Arity = ArgumentArity.ZeroOrOne },
+        Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."),
         Flags.Iterations("--iterations", "Without an ID: how many iterations to check."),
-        Flags.Text("--result", "HEX", "Without an ID: the expected result (default: that of the proof)."),
+        Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."),
         Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", ChainKernel.Names),
         Flags.Switch("--json", "Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
             + "\"equal\"}, and \"error\" if the proof is wrong."),
@@ -34,27 +36,27 @@ internal static class VerifyVerb
         string? proof = parsed.GetValue<string>("--proof-file") is { } saved
             ? await Task.Run(() => ReadProofFile(saved), cancellation).WaitAsync(cancellation)
             : null;
-        VerifiedFile share;
+        VerifiedFile claim;
         if (parsed.GetValue<string?>("ID") is { } id)
         {
-            share = await ReadJobAsync(file, id, client, cancellation);
-            proof ??= await ReadProofAsync(share.Id!, client, cancellation);
+            claim = await ReadJobAsync(file, id, client, cancellation);
+            proof ??= await ReadProofAsync(claim.Id!, client, cancellation);
         }
         else
         {
-            share = ReadClaim(file, proof, parsed);
+            claim = ReadClaim(file, proof, parsed);
         }
 
         await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
 
-        // A read from a pipe ignores the token.
+        // Pipe reads ignore cancellation.
         Digest512 first = await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation).AsTask().WaitAsync(cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(parsed.GetValue<string>("--isa")), parsed.Time);
         VerifiedFile verified = await parsed.WithProgressAsync(
             file,
-            share.Iterations,
+            claim.Iterations,
             progress => CheckAsync(
-                share,
+                claim,
                 proof,
                 first,
                 parts => hasher.ComputeAsync(
@@ -79,7 +81,7 @@ internal static class VerifyVerb
         if (parsed.GetValue<ulong?>("--iterations") is not { } iterations || (proof ?? result) is null)
         {
             throw new CliException(
-                ExitCode.Usage, "name a job by its ID, or say what to check: --iterations with --proof-file, --result or both.");
+                ExitCode.Usage, "specify a job ID, or --iterations with --proof-file, --result or both.");
         }
 
         return result is null || Digest512.TryParse(result, out _)
@@ -90,7 +92,7 @@ internal static class VerifyVerb
     private static string ReadProofFile(string path) =>
         string.Concat(TextFile.Read(path).Trim().ReplaceLineEndings("\n").Split('\n').Select(line => $"{line.Trim()}\n"));
 
-    /// <returns>Null if the job has none, or the node is too old to know.</returns>
+    /// <returns>Null if the job has no proof, or the node predates proofs.</returns>
     private static async Task<string?> ReadProofAsync(string id, ApiClient client, CancellationToken cancellation)
     {
         using var proof = new MemoryStream();
@@ -108,25 +110,25 @@ internal static class VerifyVerb
     }
 
     private static async Task<VerifiedFile> CheckAsync(
-        VerifiedFile share, string? proofText, Digest512 first, Func<ChainPart[], Task<Digest512[]>> compute)
+        VerifiedFile claim, string? proofText, Digest512 first, Func<ChainPart[], Task<Digest512[]>> compute)
     {
         if (proofText is null)
         {
-            Digest512[] ends = await compute([new ChainPart(first, 1, share.Iterations)]);
+            Digest512[] ends = await compute([new ChainPart(first, 1, claim.Iterations)]);
             string computed = ends[0].ToString();
-            return share with { Computed = computed, Equal = computed == share.Result };
+            return claim with { Computed = computed, Equal = computed == claim.Result };
         }
 
         try
         {
             var proof = new ChainProof(proofText);
-            Digest512? result = Digest512.TryParse(share.Result, out Digest512 expected) ? expected : null;
-            proof.Verify(await compute(proof.GetParts(first, share.Iterations, result)));
-            return share with { Result = $"{proof.Result}", Computed = $"{proof.Result}", Equal = true };
+            Digest512? result = Digest512.TryParse(claim.Result, out Digest512 expected) ? expected : null;
+            proof.Verify(await compute(proof.GetParts(first, claim.Iterations, result)));
+            return claim with { Result = $"{proof.Result}", Computed = $"{proof.Result}", Equal = true };
         }
         catch (ProofException invalid)
         {
-            return share with { Error = invalid.Message };
+            return claim with { Error = invalid.Message };
         }
     }
 
@@ -134,6 +136,7 @@ internal static class VerifyVerb
     {
         string summary = $"SHA-512 applied {verified.Iterations} times to {verified.File}";
         string result = verified.Id is { } id ? $"the result of job {id}" : $"{verified.Result}";
+        string file = InputParser.ShellQuote(verified.File);
         return verified switch
         {
             { Equal: true } => $"Right: {summary} gives {result}.",
@@ -141,7 +144,7 @@ internal static class VerifyVerb
             { Error: { } error } => $"""
                 WRONG: {error}.
                 To check the result without the proof, run:
-                jobnode verify {InputParser.ShellQuote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
+                jobnode verify {file} --iterations {verified.Iterations} --result {verified.Result}
                 """,
             _ => $"""
                 WRONG: {summary} does not give {result}.

@@ -1,43 +1,61 @@
-// Needed for scripts that were written for version 0.1.
+// Needed for scripts written for earlier versions.
 using System.CommandLine;
 
 namespace JobNode.Cli.Legacy;
 
-/// <summary>A flag of an earlier version. The help does not show it.</summary>
+/// <summary>A flag from an earlier version, hidden from the help.</summary>
 internal sealed class LegacyFlag(string name, string replacement) : Option<string?>(name)
 {
-    /// <summary>The flag that has replaced it, or why there is none.</summary>
+    /// <summary>The flag that replaces this one, or an explanation if there is none.</summary>
     public string Replacement => replacement;
+
+    /// <summary>Whether the flag still works, as an alias of <see cref="Replacement"/>.</summary>
+    public bool IsRenamed => replacement.StartsWith("--", StringComparison.Ordinal);
 }
 
-/// <summary>What earlier versions offered. It still works, or a warning names what has replaced it.</summary>
+/// <summary>Flags and commands from earlier versions. Each still works, or warns and names its replacement.</summary>
 internal static class LegacyNames
 {
     private static readonly (string Verb, string Flag, string Replacement)[] Flags =
     [
         ("serve", "--workers", "--threads"),
+        ("lock", "--place", "--checkpoint"),
         ("serve", "--voters", "a cluster keeps three voters, or five if at least five nodes can vote"),
-        ("serve", "--reap-after", "the cluster forgets silent nodes by itself, and replaces voters after --replace-after"),
-        ("serve", "--no-rebuild", "a node with damaged data sets it aside and copies that of the others"),
-        ("serve", "--scrub-every", "'jobnode check' looks for damage in the data of a stopped node"),
-        ("restore", "--advertise", "give it to 'jobnode serve'"),
+        ("serve", "--reap-after", "the cluster expires unreachable nodes itself and replaces voters after --replace-after"),
+        ("serve", "--no-rebuild", "a node with corrupt data archives it and restores from its peers"),
+        ("serve", "--scrub-every", "'jobnode check' checks a stopped node's data for corruption"),
+        ("restore", "--advertise", "pass it to 'jobnode serve'"),
     ];
 
-    private static readonly (string Verb, string Name, int Code, string Replacement)[] Verbs =
+    /// <summary>Renamed flags that are accepted without a warning.</summary>
+    private static readonly string[] QuietAliases = ["--workers"];
+
+    /// <summary>Removed commands, with the exit code that each now returns.</summary>
+    public static (string Verb, string Name, int Code, string Replacement)[] Verbs { get; } =
     [
-        ("members", "promote", 0, "the cluster promotes workers to voters by itself"),
-        ("bench", "load", ExitCode.Usage, "use 'make bench' in the source code"),
+        ("members", "promote", 0, "the cluster promotes workers to voters automatically"),
+        ("bench", "load", ExitCode.Usage, "use 'make bench' in the source tree"),
     ];
 
-    /// <summary>Those of 'bench load'.</summary>
-    public static string[] BenchLoadVariables { get; } = ["JOBNODE_DURATION", "JOBNODE_IN_FLIGHT", "JOBNODE_SIZE", "JOBNODE_WHAT"];
+    /// <summary>The variables of the removed 'bench load' command.</summary>
+    public static string[] BenchLoadVariables { get; } =
+        ["JOBNODE_DURATION", "JOBNODE_IN_FLIGHT", "JOBNODE_SIZE", "JOBNODE_WHAT"];
 
     public static void AddTo(RootCommand root)
     {
         foreach ((string verb, string flag, string replacement) in Flags)
         {
-            root.Subcommands.Single(command => command.Name == verb).Add(
-                new LegacyFlag(flag, replacement) { Hidden = true, Arity = ArgumentArity.ZeroOrOne });
+            var legacy = new LegacyFlag(flag, replacement) { Hidden = true };
+            legacy.Arity = legacy.IsRenamed ? ArgumentArity.ExactlyOne : ArgumentArity.ZeroOrOne;
+            legacy.Validators.Add(result =>
+            {
+                // Forwarded as "--new=", an empty value would consume the next argument.
+                if (legacy.IsRenamed && result.Tokens is [{ Value: "" }])
+                {
+                    result.AddError($"Required argument missing for option: '{flag}'.");
+                }
+            });
+            root.Subcommands.Single(command => command.Name == verb).Add(legacy);
         }
 
         foreach ((string verb, string name, int code, string replacement) in Verbs)
@@ -52,24 +70,36 @@ internal static class LegacyNames
         }
     }
 
-    /// <summary>Returns what was given under the old name of a flag, or null.</summary>
-    public static string? FindLegacyValue(Option option, ParseResult parsed, Variables variables)
+    /// <summary>Finds a value for a flag that was not given: from its old name, its variable, or its old variable.</summary>
+    /// <returns>The value, if any, and the variable that supplied it, if any.</returns>
+    public static (string? Value, string? Variable) FindValue(Option option, ParseResult parsed, Variables variables)
     {
         LegacyFlag? old = LegacyFlagsOf(parsed).FirstOrDefault(old => old.Replacement == option.Name);
-        return old is null ? null
-            : parsed.GetValue(old) ?? variables.Find(Variables.NameOf(option)) ?? variables.Find(Variables.NameOf(old));
+        if (old is not null && parsed.GetResult(old) is { Tokens: [var token] })
+        {
+            return (token.Value is "" ? null : token.Value, null);
+        }
+
+        string name = Variables.NameOf(old is not null && variables.Find(Variables.NameOf(option)) is null ? old : option);
+        return (variables.Find(name), name);
     }
 
-    /// <summary>Says of each flag or variable in use that has no effect why that is so.</summary>
+    /// <summary>Returns a warning for each legacy flag or variable in use.</summary>
     public static IEnumerable<string> FindWarnings(ParseResult parsed, Variables variables)
     {
-        // A variable may be meant for another command, which still has the flag.
+        // A variable may be intended for another command that still has the flag.
         HashSet<string> current = [.. parsed.RootCommandResult.Command.Subcommands
             .SelectMany(command => command.Options).Where(option => option is not LegacyFlag).Select(option => option.Name)];
-        return LegacyFlagsOf(parsed)
-            .Where(old => !old.Replacement.StartsWith("--", StringComparison.Ordinal) && (parsed.GetResult(old) is not null
-                || (!current.Contains(old.Name) && variables.Find(Variables.NameOf(old)) is not null)))
-            .Select(old => $"{old.Name} no longer has an effect: {old.Replacement}.");
+        foreach (LegacyFlag old in LegacyFlagsOf(parsed).Where(old => !QuietAliases.Contains(old.Name)))
+        {
+            bool isFlag = parsed.GetResult(old) is not null;
+            if (isFlag || (!current.Contains(old.Name) && variables.Find(Variables.NameOf(old)) is not null))
+            {
+                yield return !old.IsRenamed ? $"{old.Name} no longer has an effect: {old.Replacement}."
+                    : isFlag ? $"{old.Name} is deprecated: use {old.Replacement}."
+                    : $"{Variables.NameOf(old)} is deprecated: use {Variables.NameOf(old.Replacement)}.";
+            }
+        }
     }
 
     private static IEnumerable<LegacyFlag> LegacyFlagsOf(ParseResult parsed) =>
