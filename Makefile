@@ -1,4 +1,4 @@
-# Builds, runs and tests jobnode. Needs the .NET SDK 10. Other tools are installed if they are missing.
+# Builds, runs and tests jobnode. Requires the .NET 10 SDK; other tools are installed on demand.
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
@@ -10,14 +10,14 @@ DATA ?= artifacts/data
 
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
-# Otherwise, MSBuild's helper processes outlive make and keep its output open.
+# MSBuild's server and worker nodes would outlive make and hold its output open.
 export DOTNET_CLI_USE_MSBUILD_SERVER := 0
 export MSBUILDDISABLENODEREUSE := 1
 
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test promise chaos upgrade journeys siege bench publish kernels deb dist ec2 alerts lint clean
+.PHONY: help run test promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 alerts lint clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' Makefile
@@ -30,26 +30,29 @@ test: publish ## run the tests (FILTER=, for example FILTER=Hashing)
 		busybox git npm zsh /usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 	@bash scripts/test.sh "$(FILTER)"
 
-promise: ## add new verbs, flags, routes, fields, metrics and so on to the list of what must keep working
+promise: ## add new commands, flags, routes, fields and metrics to the compatibility promise
 	@PROMISE=add bash scripts/test.sh PromiseTests
 
-chaos: publish ## test a cluster under load while its nodes, disks and network fail (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
+reference: ## regenerate docs/reference.md from the program
+	@REFERENCE=write bash scripts/test.sh ReferenceTests
+
+chaos: publish ## inject node, disk and network faults into a loaded cluster (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FAULTS="$(FAULTS)" bash scripts/chaos.sh "$(or $(TIME),10m)"
 
-upgrade: ## upgrade a loaded cluster node by node from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
+upgrade: ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" bash scripts/upgrade.sh "$(FROM)"
 
-siege: publish ## attack three nodes with hostile clients while an ordinary one works (TIME=600, in seconds)
+siege: publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests "console;verbosity=detailed"
 
-journeys: ## play the ways from one node to many, to other addresses and machines, and back, with jobs on board
+journeys: ## test scaling out, scaling in and moving to new addresses and machines, with jobs queued
 	@bash scripts/test.sh JourneyTests "console;verbosity=detailed"
 
 publish: artifacts/jobnode ## build the native binary artifacts/jobnode
 
-lint: ## check the code, scripts and texts without running them
+lint: ## run static checks on the code, scripts and docs
 	@bash scripts/install-tools.sh shellcheck flake8 mypy npx=npm
 	@bash scripts/lint.sh
 
@@ -71,13 +74,13 @@ deb: publish ## build the Debian package, and a tar archive for other systems
 	@bash scripts/install-tools.sh lintian
 	@lintian --fail-on=error,warning --allow-root artifacts/jobnode_*.deb
 
-dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RELEASE=its address)
+dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RELEASE=its download URL)
 	@bash scripts/install-tools.sh readelf=binutils aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu qemu-aarch64=qemu-user xxd curl \
 		/usr/aarch64-linux-gnu/lib/Scrt1.o=libc6-dev-arm64-cross \
 		npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 	@RELEASE="$(RELEASE)" bash scripts/dist.sh
 
-ec2: deb ## follow docs/ec2.md on simulated hosts, with a stand-in for AWS
+ec2: deb ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 	@bash scripts/install-tools.sh ip=iproute2 python3
 	@bash scripts/ec2-rehearsal.sh
 
@@ -85,7 +88,7 @@ alerts: ## test the Prometheus alerts
 	@bash scripts/install-tools.sh promtool=prometheus
 	@cd deploy/prometheus && promtool check config prometheus.yml && promtool test rules jobnode.rules.test.yml
 
-clean: ## delete everything that was built, but keep the data of 'make run'
+clean: ## delete all build output, but keep the data of 'make run'
 	@find src tools -type d \( -name bin -o -name obj \) -prune -exec rm -rf {} +
 	@[ ! -d artifacts ] || find artifacts -mindepth 1 -maxdepth 1 -not -name data -exec rm -rf {} +
 

@@ -1,0 +1,139 @@
+using System.CommandLine;
+using System.Text.RegularExpressions;
+using JobNode.Cli;
+using JobNode.Cli.Legacy;
+using static JobNode.Tests.Documents.ReferencePage;
+using CommandLine = JobNode.Cli.CommandLine;
+
+namespace JobNode.Tests.Documents;
+
+/// <summary>The reference's sections on the CLI: commands, flags, environment variables and exit codes.</summary>
+internal static partial class ReferenceCommands
+{
+    private static readonly string[] FlagHeaders = ["argument or flag", "variable", "default", "description"];
+
+    private static readonly Dictionary<int, string> ExitCodes = new()
+    {
+        [0] = "Success.",
+        [ExitCode.Failed] = "The command failed: for example, a request was rejected or a result is wrong.",
+        [ExitCode.Usage] = "Usage error: an invalid flag, argument or variable.",
+        [ExitCode.Unreachable] = "The node is unreachable or timed out.",
+        [ExitCode.NoLeader] = "The cluster has no leader, or the node responded with 503 for another reason.",
+        [ExitCode.Interrupted] = "Interrupted by SIGINT, SIGTERM or SIGHUP before the work was done.",
+    };
+
+    /// <summary>Listed by hand, because libraries read most of them.</summary>
+    private static readonly (string Name, string Description)[] OtherVariables =
+    [
+        ("JOBNODE_TOKEN", "The API token for client commands. `--token-file` takes precedence."),
+        ("NO_COLOR", "Disables colors on a terminal."),
+        ("TZ", "The time zone of the times that commands print. Defaults to that of `/etc/localtime`."),
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", "If set, a node also exports metrics and traces to this OTLP collector."),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "`grpc` or `http/protobuf`. Defaults to gRPC on port 4317; otherwise HTTP, then gRPC."),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "Headers for the collector, as `NAME=VALUE,NAME=VALUE`."),
+        ("OTEL_SERVICE_NAME", "The service name in exported telemetry. Defaults to `jobnode`."),
+        ("OTEL_RESOURCE_ATTRIBUTES", "Additional resource attributes, as `NAME=VALUE,NAME=VALUE`."),
+        ("OTEL_*", "All others are passed to the OpenTelemetry SDK."),
+    ];
+
+    public static void Write(ReferencePage page)
+    {
+        Command[] commands = [.. Descendants(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
+        var client = new Command("client");
+        ApiClient.AddFlags(client);
+
+        page.Add("## Commands");
+        page.Add("""
+            Every flag can also be set by its environment variable; the flag takes precedence. Switches are off by default, and
+            their variables accept `yes` or `no`. Every command accepts `--help`, which also shows examples.
+            """);
+        foreach (Command command in commands.Where(command => command.Action is not null))
+        {
+            WriteCommand(page, command, client);
+        }
+
+        page.Add("## Client flags");
+        page.Add("Accepted by every command that connects to a node.");
+        page.AddTable(["flag", .. FlagHeaders[1..]], client.Options.Where(flag => !flag.Hidden).Select(RowOf));
+
+        page.Add("## Superseded names");
+        page.Add("A renamed flag still works, and so does its variable. The others only print a warning.");
+        page.AddTable(["command", "old name", "successor"], SupersededNames(commands));
+
+        page.Add("## Environment variables");
+        page.Add("These are read in addition to the variables of the flags.");
+        page.AddTable(
+            ["variable", "description"], OtherVariables.Select(variable => new[] { Code(variable.Name), variable.Description }));
+
+        // Indexing fails for an exit code that has no description yet.
+        page.Add("## Exit codes");
+        page.AddTable(
+            ["code", "meaning"],
+            typeof(ExitCode).GetFields().Select(field => (int)field.GetRawConstantValue()!).Append(0).Order()
+                .Select(code => new[] { $"{code}", ExitCodes[code] }));
+    }
+
+    private static void WriteCommand(ReferencePage page, Command command, Command client)
+    {
+        bool isClient = client.Options.All(shared => command.Options.Any(flag => flag.Name == shared.Name));
+        Option[] flags = [.. command.Options.Where(
+            flag => !flag.Hidden && !(isClient && client.Options.Any(shared => shared.Name == flag.Name)))];
+
+        // Placeholders get their own code spans, because DocumentTests parses every span that has a command.
+        List<string> usage =
+        [
+            Code(CommandLine.PathOf(command)),
+            .. command.Arguments.Select(argument => Code(UsageOf(argument))),
+            .. flags.Where(flag => flag.Required).Select(flag => Code(UsageOf(flag))),
+        ];
+        usage.AddRange(flags.Any(flag => !flag.Required) ? ["[flags]"] : []);
+        usage.AddRange(isClient ? ["[[client flags](#client-flags)]"] : []);
+
+        page.Add($"### {CommandLine.PathOf(command)}");
+        page.Add(Prose(command.Description));
+        page.Add($"Usage: {string.Join(' ', usage)}");
+        page.AddTable(FlagHeaders, command.Arguments.Select(RowOf).Concat(flags.Select(RowOf)));
+    }
+
+    private static IEnumerable<string[]> SupersededNames(Command[] commands) => commands
+        .SelectMany(command => command.Options.OfType<LegacyFlag>().Select(flag => new[]
+        {
+            Code(command.Name),
+            Code(flag.Name),
+            flag.IsRenamed ? $"renamed to {Code(flag.Replacement)}" : Prose(flag.Replacement),
+        }))
+        .Concat(LegacyNames.Verbs.Select(verb => new[] { Code(verb.Verb), Code(verb.Name), Prose(verb.Replacement) }));
+
+    private static string[] RowOf(Argument argument) =>
+    [
+        Code(argument.Name),
+        "",
+        argument.HasDefaultValue ? Code($"{argument.GetDefaultValue()}") : "",
+        Prose(argument.Description),
+    ];
+
+    /// <summary>Moves the "(default ...)" of the help text to its own column.</summary>
+    private static string[] RowOf(Option flag) =>
+    [
+        Code([.. flag.Aliases, UsageOf(flag)]),
+        Code(Variables.NameOf(flag)),
+        flag.Required ? "required" : Prose(Default().Match(flag.Description!).Groups["value"].Value),
+        Prose(Default().Replace(flag.Description!, "")),
+    ];
+
+    private static string UsageOf(Argument argument)
+    {
+        string name = argument.Arity.MaximumNumberOfValues > 1 ? $"{argument.Name}..." : argument.Name;
+        return argument.Arity.MinimumNumberOfValues == 0 || argument.HasDefaultValue ? $"[{name}]" : name;
+    }
+
+    private static string UsageOf(Option flag) => flag.HelpName is null ? flag.Name
+        : flag.Arity.MinimumNumberOfValues == 0 ? $"{flag.Name} [{flag.HelpName}]"
+        : $"{flag.Name} {flag.HelpName}";
+
+    private static IEnumerable<Command> Descendants(Command command) =>
+        command.Subcommands.Where(child => !child.Hidden).SelectMany(child => Descendants(child).Prepend(child));
+
+    [GeneratedRegex(@" \(default:? (?<value>[^)]+)\)", RegexOptions.ExplicitCapture)]
+    private static partial Regex Default();
+}
