@@ -1,4 +1,4 @@
-// Needed for scripts written for earlier versions.
+// Needed for scripts written for version 0.1, and for flags renamed since.
 using System.CommandLine;
 
 namespace JobNode.Cli.Legacy;
