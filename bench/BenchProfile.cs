@@ -1,16 +1,16 @@
 namespace JobNode.Bench;
 
-/// <summary>How long to measure.</summary>
-/// <param name="Rounds">Number of rounds, in each of which all sides take turns.</param>
-/// <param name="LoadTime">Length of each measurement under load.</param>
+/// <summary>Durations and sizes of the benchmarks.</summary>
+/// <param name="IsQuick">Whether this is a smoke test, whose figures are meaningless.</param>
+/// <param name="LoadTime">Duration of each measurement under load, excluding the warm-up.</param>
 /// <param name="LaneTime">How long to keep the lanes busy.</param>
-/// <param name="Kills">Number of leaders to kill in each round.</param>
-/// <param name="SlowDiskTime">How long to count elections while the disks are slow.</param>
-/// <param name="SettleTime">How long to wait before measuring the memory of an idle cluster.</param>
-/// <param name="SpreadTime">How long one node would take for the jobs that other nodes then share.</param>
+/// <param name="Kills">Leader kills per round.</param>
+/// <param name="SlowDiskTime">How long to count elections on slow disks, excluding the warm-up.</param>
+/// <param name="SettleTime">Delay before measuring an idle cluster.</param>
+/// <param name="SpreadTime">Size of the rebalancing workload, as the time that a single node would need.</param>
 /// <param name="WorkerCounts">Numbers of simulated workers.</param>
 internal sealed record BenchProfile(
-    int Rounds,
+    bool IsQuick,
     TimeSpan LoadTime,
     TimeSpan LaneTime,
     int Kills,
@@ -20,23 +20,22 @@ internal sealed record BenchProfile(
     IReadOnlyList<int> WorkerCounts)
 {
     public static readonly BenchProfile Full = new(
-        5,
-        TimeSpan.FromSeconds(4),
-        TimeSpan.FromSeconds(10),
-        5,
-        TimeSpan.FromSeconds(48),
-        TimeSpan.FromSeconds(5),
-        TimeSpan.FromMinutes(2),
-        [100, 1000]);
+        IsQuick: false,
+        LoadTime: TimeSpan.FromSeconds(3),
+        LaneTime: TimeSpan.FromSeconds(10),
+        Kills: 5,
+        SlowDiskTime: TimeSpan.FromSeconds(48),
+        SettleTime: TimeSpan.FromSeconds(5),
+        SpreadTime: TimeSpan.FromMinutes(2),
+        WorkerCounts: [100, 1000]);
 
-    /// <summary>Only to check that the benchmarks work.</summary>
     public static readonly BenchProfile Quick = new(
-        1,
-        TimeSpan.FromSeconds(0.5),
-        TimeSpan.FromSeconds(1.5),
-        1,
-        TimeSpan.FromSeconds(4),
-        TimeSpan.FromSeconds(0.5),
-        TimeSpan.FromMinutes(1),
-        [20]);
+        IsQuick: true,
+        LoadTime: TimeSpan.FromSeconds(0.5),
+        LaneTime: TimeSpan.FromSeconds(1.5),
+        Kills: 1,
+        SlowDiskTime: TimeSpan.FromSeconds(4),
+        SettleTime: TimeSpan.FromSeconds(0.5),
+        SpreadTime: TimeSpan.FromMinutes(1),
+        WorkerCounts: [20]);
 }

@@ -3,112 +3,93 @@ using JobNode.Bench.Peers;
 
 namespace JobNode.Bench;
 
-/// <summary>Runs the benchmarks and writes the results.</summary>
+/// <summary>Runs benchmarks and updates their sections of the results page.</summary>
 internal static class BenchmarkSuite
 {
-    private const string HeadingPrefix = "\n## ";
+    /// <summary>In page order. Benchmarks that take a minute or more per round default to fewer rounds.</summary>
+    private static readonly Benchmark[] Benchmarks =
+    [
+        new("whole", "End-to-end throughput, compared with Python and Flask", 5, EndToEndJobs.RunAsync),
+        new("order", "Mean completion time, compared with the optimal order", 3, ResultOrder.RunAsync),
+        new("multibuffer", "Hashing on one core, compared with ipsec-mb and OpenSSL", 5, MultiBuffer.RunAsync),
+        new("peers", "Enqueue throughput and latency, compared with other queues", 3, PeerComparison.RunAsync),
+        new("enqueue", "Enqueue throughput, latency and CPU time", 5, run => new ClusterBenchmarks(run).EnqueueAsync()),
+        new("jobs", "End-to-end latency and throughput of small jobs", 5, run => new ClusterBenchmarks(run).RunEndToEndAsync()),
+        new("lanes", "Lane utilization", 3, run => new ClusterBenchmarks(run).FillLanesAsync()),
+        new("failover", "Failover time", 5, run => new ClusterBenchmarks(run).KillLeadersAsync()),
+        new("slowdisk", "Leader stability on slow disks", 1, run => new ClusterBenchmarks(run).CountElectionsAsync()),
+        new("spread", "Rebalancing as nodes join", 1, run => new ScalingBenchmarks(run).AddNodesAsync()),
+        new("workers", "Overhead of many workers", 1, run => new ScalingBenchmarks(run).ConnectWorkersAsync()),
+        new("estimates", "ETA accuracy", 1, run => EtaAccuracy.RunAsync(run.IsQuick)),
+        new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.Run(run.IsQuick, run.Directory))),
 
-    private const string EndToEndTitle = "Whole jobs, compared with the stack of the earlier designs";
-    private const string OrderTitle = "Mean time to a result, compared with the optimal order";
-    private const string MultiBufferTitle = "Chains and uploads on one core, compared with ipsec-mb and OpenSSL";
+        // One section per instruction set, so that a run never overwrites figures that its CPU cannot produce.
+        new("hash", $"SHA-512 kernels on a CPU with {Machine.InstructionSet}", 1, MeasureKernelsAsync),
+    ];
 
-    private const string Introduction = """
-        # Measurements
-
-        Written by `make bench`. All sides take turns in each round. Compare only figures from the same run: absolute
-        values depend on what else the machine is doing, ratios hardly do. Leaders are killed several times in each round,
-        and the figures are those of all kills.
-        """;
-
-    /// <summary>The sections about the job that jobnode is for come first, and the others follow alphabetically.</summary>
-    private static readonly string[] LeadingTitles = [EndToEndTitle, OrderTitle, MultiBufferTitle];
+    public static string[] Names => [.. Benchmarks.Select(benchmark => benchmark.Name)];
 
     /// <param name="binary">The binary to measure.</param>
-    /// <param name="versus">A binary to compare it with, or null.</param>
-    /// <param name="peer">The command that starts another job server, or null.</param>
-    /// <param name="isQuick">Whether to check only that the benchmarks work.</param>
+    /// <param name="versus">Another build to compare with, or null. Comparisons are only printed, never saved.</param>
+    /// <param name="peer">A command that starts another job server, or null.</param>
+    /// <param name="isQuick">Whether this is only a smoke test.</param>
     /// <param name="only">Names of the benchmarks to run; empty for all.</param>
-    /// <param name="kills">How many leaders to kill in each round, or null for the usual number.</param>
-    /// <param name="rounds">How many times to measure everything, or null for the usual number.</param>
-    /// <param name="page">The Markdown file to write.</param>
+    /// <param name="kills">Leader kills per round, or null for the default.</param>
+    /// <param name="rounds">Number of rounds, or null for each benchmark's default.</param>
+    /// <param name="page">The Markdown file to update.</param>
     public static async Task RunAsync(
         string binary, string? versus, string? peer, bool isQuick, string[] only, int? kills, int? rounds, string page)
     {
         BenchProfile profile = isQuick ? BenchProfile.Quick : BenchProfile.Full;
-        profile = profile with { Kills = kills ?? profile.Kills, Rounds = rounds ?? profile.Rounds };
+        profile = profile with { Kills = kills ?? profile.Kills };
 
-        // Not in the system's temporary directory, which may be in memory, where fsync costs nothing.
+        // Not under /tmp, which may be a tmpfs, where fsync is free.
         string directory = Directory.CreateDirectory("artifacts/bench").FullName;
         Directory.Delete(directory, recursive: true);
-        string description = await Machine.DescribeAsync(profile);
 
-        var binaries = new Dictionary<string, string> { ["this build"] = binary };
+        var binaries = new Dictionary<string, string> { [versus is null ? "jobnode" : "this build"] = binary };
         if (versus is not null)
         {
-            binaries.Add("the other", versus);
-            description += $"\nThe other is jobnode {await Machine.RunAsync(versus, "--version")}.";
+            binaries.Add($"{Path.GetFileName(versus)} {await Machine.RunAsync(versus, "--version")}", versus);
         }
 
-        // Parts that are not measured now stay as they are.
-        var parts = new SortedDictionary<string, string>(StringComparer.OrdinalIgnoreCase);
-        foreach (string part in (File.Exists(page) ? await File.ReadAllTextAsync(page) : "").Split(HeadingPrefix).Skip(1))
+        string environment = await Machine.DescribeAsync(page);
+        string variables = string.Concat(
+            isQuick ? " QUICK=1" : "",
+            rounds is null ? "" : $" ROUNDS={rounds}",
+            kills is null ? "" : $" KILLS={kills}",
+            versus is null ? "" : $" VERSUS={versus}",
+            peer is null ? "" : $" PEER=\"{peer}\"");
+        List<string> sections = [];
+        foreach (Benchmark benchmark in Benchmarks.Where(benchmark => only.Length == 0 || only.Contains(benchmark.Name)))
         {
-            parts[part.Split('\n')[0]] = part;
+            var run = new BenchRun(binaries, peer, profile, rounds ?? (isQuick ? 1 : benchmark.Rounds), directory);
+            string body = await benchmark.RunAsync(run);
+            string command = $"make bench ONLY={benchmark.Name}{variables}";
+            sections.Add($"{benchmark.Title}\n\nCommand: `{command}`.\n{environment}\n\n{body}");
+
+            // Saved after every benchmark, so that an interrupted run keeps the finished ones.
+            if (versus is null)
+            {
+                await ResultsPage.UpdateAsync(page, sections[^1], Benchmarks.Select(other => other.Title));
+            }
         }
 
-        foreach ((string name, Workload workload) in new ClusterBenchmarks(binaries, profile).Workloads.Where(item => IsSelected(item.Key)))
-        {
-            var experiment = new Experiment(profile.Rounds, directory, [.. binaries.Keys]);
-            await experiment.RunAsync(workload);
-            AddSection(name, $"jobnode: {name}", experiment.ToTable());
-        }
-
-        if (IsSelected("hash"))
-        {
-            string table = await Machine.RunAsync(binary, "bench", "hash");
-            AddSection("hash", "SHA-512 on one core, compared with OpenSSL", $"```\n{table}\n```");
-        }
-
-        if (IsSelected("peers"))
-        {
-            AddSection("peers", "Queues of small durable messages", await PeerComparison.RunAsync(binary, profile, directory));
-        }
-
-        if (IsSelected("whole"))
-        {
-            AddSection("whole", EndToEndTitle, await EndToEndJobs.RunAsync(binaries, peer, profile, directory));
-        }
-
-        if (IsSelected("order"))
-        {
-            AddSection("order", OrderTitle, await ResultOrder.RunAsync(binaries, profile, directory));
-        }
-
-        if (IsSelected("multibuffer"))
-        {
-            AddSection("multibuffer", MultiBufferTitle, await MultiBuffer.RunAsync(binary, profile, directory));
-        }
-
-        if (IsSelected("estimates"))
-        {
-            AddSection("estimates", "Estimates", await EtaAccuracy.RunAsync(isQuick));
-        }
-
-        if (IsSelected("micro"))
-        {
-            AddSection("micro", "Parts", await Task.Run(() => MicroBenchmarks.Run(isQuick, directory)));
-        }
-
-        IEnumerable<string> sections = LeadingTitles.Where(parts.ContainsKey).Union(parts.Keys).Select(title => parts[title]);
-
-        // Tables for the terminal have spaces at the end of their lines.
-        string text = string.Join(HeadingPrefix, sections.Select(part => part.Trim() + "\n").Prepend(Introduction + "\n")).Trim();
-        await File.WriteAllLinesAsync(page, text.Split('\n').Select(line => line.TrimEnd()));
-        Console.WriteLine($"\n{text}\nbench: wrote {page}");
-
-        bool IsSelected(string workload) => only.Length == 0 || only.Contains(workload);
-
-        void AddSection(string name, string title, string part) =>
-            parts[title] = $"{title}\n\nCommand: `make bench ONLY={name}`.\n{description}\n\n{part}";
+        sections.ForEach(section => Console.WriteLine($"\n## {section.Trim()}"));
+        Console.WriteLine(versus is null ? $"\nbench: updated {page}" : "\nbench: comparisons with another build are not saved");
     }
+
+    private static async Task<string> MeasureKernelsAsync(BenchRun run) => $"""
+        The output of `jobnode bench hash`: medians of short, interleaved rounds on one thread.
+
+        ```
+        {await Machine.RunAsync(run.Binary, "bench", "hash")}
+        ```
+        """;
+
+    /// <param name="Name">Selects it with <c>--only</c>.</param>
+    /// <param name="Title">The heading of its section.</param>
+    /// <param name="Rounds">The default number of rounds.</param>
+    /// <param name="RunAsync">Returns the body of its section, in Markdown.</param>
+    private sealed record Benchmark(string Name, string Title, int Rounds, Func<BenchRun, Task<string>> RunAsync);
 }

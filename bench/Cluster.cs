@@ -5,7 +5,7 @@ using JobNode.Membership;
 
 namespace JobNode.Bench;
 
-/// <summary>A cluster on loopback, with default settings and empty data directories.</summary>
+/// <summary>A cluster on loopback, with default settings and fresh data directories.</summary>
 internal sealed class Cluster
 {
     private static readonly HttpClient Http = new() { Timeout = TimeSpan.FromSeconds(5) };
@@ -39,7 +39,7 @@ internal sealed class Cluster
 
     public double ResidentMegabytes => _servers.Average(server => server!.ResidentBytes) / 1e6;
 
-    /// <summary>Total processor time of all nodes.</summary>
+    /// <summary>Total CPU time of all nodes.</summary>
     public double CpuMicroseconds => _servers.Sum(server => server!.CpuTime.TotalMicroseconds);
 
     public static async Task<Cluster> StartAsync(
@@ -55,7 +55,7 @@ internal sealed class Cluster
         return cluster;
     }
 
-    /// <summary>Starts or restarts a node, with the data it had.</summary>
+    /// <summary>Starts a node, or restarts it on its existing data directory.</summary>
     public void Start(int node)
     {
         int nodes = Nodes.Count;
@@ -77,7 +77,7 @@ internal sealed class Cluster
 
     public long ResidentBytesOf(int node) => _servers[node]!.ResidentBytes;
 
-    /// <summary>Starts another node, which only computes.</summary>
+    /// <summary>Starts an additional compute-only node.</summary>
     public void AddWorker()
     {
         int[] ports = ServerProcess.FindFreePorts(2);
@@ -93,7 +93,7 @@ internal sealed class Cluster
             _variables);
     }
 
-    /// <summary>Returns how many iterations all nodes have computed.</summary>
+    /// <summary>Sums the iteration counters of all nodes.</summary>
     public async Task<double> SumIterationsAsync()
     {
         const string Name = "jobnode_iterations_total";
@@ -110,11 +110,10 @@ internal sealed class Cluster
         return sum;
     }
 
-    /// <summary>Reads the status from the leader.</summary>
     public async Task<ClusterStatus> ReadLeaderStatusAsync() =>
         (await Http.GetFromJsonAsync(new Uri(Nodes[Leader], "/status"), ApiJson.Default.ClusterStatus))!;
 
-    /// <summary>Waits until every node is ready and a voter, and one of them is the leader.</summary>
+    /// <summary>Waits until all nodes are ready voters and a leader is elected.</summary>
     public async Task WaitUntilReadyAsync()
     {
         for (int node = 0; node < Nodes.Count; node++)
@@ -129,12 +128,12 @@ internal sealed class Cluster
             Leader = Array.IndexOf(roles, "leader");
             if (Leader < 0 || roles.Count(role => role == "voter") != roles.Length - 1)
             {
-                throw new InvalidOperationException($"The nodes are {string.Join(", ", roles)}.");
+                throw new InvalidOperationException($"The cluster has not formed. Node roles: {string.Join(", ", roles)}.");
             }
         });
     }
 
-    /// <summary>The highest term of any node, which grows with every election.</summary>
+    /// <summary>Returns the highest term of any node. Every election increments it.</summary>
     public async Task<long> ReadTermAsync()
     {
         long term = 0;

@@ -7,53 +7,77 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;
 
-/// <summary>Benchmarks of one or two builds of jobnode.</summary>
-/// <param name="binaries">Paths, by the names of the sides.</param>
-/// <param name="profile">How long to measure.</param>
-internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> binaries, BenchProfile profile)
+/// <summary>Benchmarks of a fixed-size jobnode cluster.</summary>
+internal sealed class ClusterBenchmarks(BenchRun run)
 {
     private const ulong ShortJob = 1_000;
     private const ulong LongJob = 500_000;
     private const ulong EndlessJob = 1_000_000_000_000;
+    private const long SyncDelayMs = 200;
 
     private static readonly byte[] SmallBody = new byte[100];
     private static readonly byte[] Body = new byte[1000];
 
-    /// <summary>The benchmarks by their names for <c>--only</c>.</summary>
-    public IReadOnlyDictionary<string, Workload> Workloads => new Dictionary<string, Workload>
-    {
-        ["enqueue"] = EnqueueAsync,
-        ["jobs"] = RunEndToEndAsync,
-        ["lanes"] = FillLanesAsync,
-        ["failover"] = KillLeadersAsync,
-        ["slowdisk"] = CountElectionsAsync,
-        ["spread"] = new ScalingBenchmarks(binaries, profile).AddNodesAsync,
-        ["workers"] = new ScalingBenchmarks(binaries, profile).ConnectWorkersAsync,
-    };
+    public Task<string> EnqueueAsync() => run.MeasureAsync(
+        $"""
+        Three nodes with default settings. Each client sends a {SmallBody.Length}-byte job with `PUT /enqueue` and waits
+        for the response before sending the next. The baseline, write + fdatasync, overwrites 300 bytes of a preallocated
+        file on the same disk.
+        """,
+        EnqueueAsync);
+
+    public Task<string> RunEndToEndAsync() => run.MeasureAsync(
+        $"""
+        Three nodes with default settings. Each client enqueues a job of 1 KB and {ShortJob:N0} iterations at the leader, and
+        waits until its result has been pulled before sending the next.
+        """,
+        RunEndToEndAsync);
+
+    public Task<string> FillLanesAsync() => run.MeasureAsync(
+        $"""
+        One node works through a backlog of jobs that average {LongJob:N0} iterations. Throughput is derived from their
+        completion times, excluding the first and last tenth of the jobs, when some lanes are idle. The raw kernel
+        throughput is that of `jobnode bench hash` on all cores. It is measured separately, so the ratio can exceed 1.
+        """,
+        FillLanesAsync);
+
+    public Task<string> KillLeadersAsync() => run.MeasureAsync(
+        $"""
+        The time from `kill -9` of the leader of three nodes until one of the other two acknowledges an enqueue.
+        Leader kills per round: {run.Profile.Kills}.
+        """,
+        KillLeadersAsync);
+
+    public Task<string> CountElectionsAsync() => run.MeasureAsync(
+        $"""
+        Three nodes serve 16 clients while all cores are hashing and every fsync is delayed by {SyncDelayMs} ms. No node fails,
+        so any election is spurious.
+        """,
+        CountElectionsAsync);
 
     private async Task EnqueueAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 3);
-        await Task.Delay(profile.SettleTime);
-        emit("resident memory of an idle node in MB", cluster.ResidentMegabytes);
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
+        await Task.Delay(run.Profile.SettleTime);
+        emit("resident memory of an idle node (MB)", cluster.ResidentMegabytes);
         foreach (bool isLeader in (bool[])[true, false])
         {
             using var client = new JobClient(cluster.Nodes[isLeader ? cluster.Leader : cluster.Follower]);
-            foreach (int callers in (int[])[1, 16, 256])
+            foreach (int clients in (int[])[1, 16, 256])
             {
                 double before = cluster.CpuMicroseconds;
                 LoadReport report = await LoadDriver.RunAsync(
-                    callers, profile.LoadTime, caller => client.EnqueueAsync(caller, SmallBody, 1));
+                    clients, run.Profile.LoadTime, index => client.EnqueueAsync(index, SmallBody, 1));
                 double cpuTime = cluster.CpuMicroseconds - before;
-                string label = $"{LoadDriver.Label(callers)} at {(isLeader ? "the leader" : "a follower")}";
-                emit($"enqueues per second, {label}", report.Rate);
-                emit($"p99 of an enqueue in ms, {label}", report.P99Ms);
-                emit($"processor time of all nodes per enqueue in us, {label}", cpuTime / report.Requests);
-                if (isLeader && callers == 1)
+                string label = $"{LoadDriver.Label(clients)} at {(isLeader ? "the leader" : "a follower")}";
+                emit($"throughput (enqueues/s), {label}", report.Rate);
+                emit($"p99 latency (ms), {label}", report.P99Ms);
+                emit($"CPU time per enqueue on all nodes (μs), {label}", cpuTime / report.Requests);
+                if (isLeader && clients == 1)
                 {
-                    double writeMs = await Machine.MeasureWriteMsAsync(directory, profile.LoadTime);
-                    emit("one write with fdatasync in ms", writeMs);
-                    emit($"median enqueue as a multiple of one write with fdatasync, {label}", report.MedianMs / writeMs);
+                    double writeMs = await Machine.MeasureWriteMsAsync(directory, run.Profile.LoadTime);
+                    emit("median write + fdatasync (ms)", writeMs);
+                    emit($"median latency / median write + fdatasync, {label}", report.MedianMs / writeMs);
                 }
             }
         }
@@ -61,26 +85,22 @@ internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> bina
 
     private async Task RunEndToEndAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 3);
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
         using var client = new JobClient(cluster.Nodes[cluster.Leader]);
-        LoadReport idle = await LoadDriver.RunAsync(1, profile.LoadTime, _ => client.RunOneJobAsync(Body, ShortJob));
-        emit("one job at a time, from enqueue to pulled result in ms", idle.MedianMs);
-        LoadReport busy = await client.RunEndToEndAsync(256, profile.LoadTime, Body, ShortJob);
-        emit($"whole jobs per second, 1 KB and {ShortJob:N0} iterations", busy.Rate);
+        LoadReport idle = await LoadDriver.RunAsync(1, run.Profile.LoadTime, _ => client.RunOneJobAsync(Body, ShortJob));
+        emit("median latency (ms), 1 client", idle.MedianMs);
+        LoadReport busy = await client.RunEndToEndAsync(256, run.Profile.LoadTime, Body, ShortJob);
+        emit("throughput (jobs/s), 256 clients", busy.Rate);
     }
 
-    /// <summary>
-    /// Measures how much of the kernels' speed is used, from the completion times of the jobs. Ignores the first and last tenth,
-    /// when not all lanes are busy.
-    /// </summary>
     private async Task FillLanesAsync(string target, string directory, Action<string, double> emit)
     {
-        double kernelRate = await KernelRateAsync(binaries[target]);
+        double kernelRate = await KernelRateAsync(run.Binaries[target]);
 
-        // Jobs of equal length would all finish at the same time, which would distort the measurement.
-        int jobs = Math.Max(200, (int)(kernelRate * profile.LaneTime.TotalSeconds / LongJob));
+        // Vary the lengths: equal jobs would finish in bursts and skew the rate.
+        int jobs = Math.Max(200, (int)(kernelRate * run.Profile.LaneTime.TotalSeconds / LongJob));
         ulong[] lengths = [.. Enumerable.Range(0, jobs).Select(job => LongJob / 100 * (ulong)(50 + (job * 37 % 101)))];
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 1);
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 1);
         using var client = new JobClient(cluster.Nodes);
         await client.EnqueueAsync(lengths);
         var done = new List<(DateTimeOffset At, double Iterations)>();
@@ -95,11 +115,11 @@ internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> bina
         int tenth = jobs / 10;
         double rate = done[(tenth + 1)..^tenth].Sum(job => job.Iterations)
             / (done[^(tenth + 1)].At - done[tenth].At).TotalSeconds;
-        emit("all lanes busy, iterations per second", rate);
-        emit("all lanes busy, share of the kernels' rate", rate / kernelRate);
+        emit("throughput (iterations/s)", rate);
+        emit("throughput / raw kernel throughput", rate / kernelRate);
     }
 
-    /// <summary>Iterations per second of the fastest kernel on all cores.</summary>
+    /// <summary>Returns the total throughput of the fastest kernel on all cores, in iterations per second.</summary>
     private static async Task<double> KernelRateAsync(string binary)
     {
         int threads = Environment.ProcessorCount;
@@ -112,8 +132,8 @@ internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> bina
 
     private async Task KillLeadersAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 3);
-        for (int kill = 0; kill < profile.Kills; kill++)
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
+        for (int kill = 0; kill < run.Profile.Kills; kill++)
         {
             int leader = cluster.Leader;
             using var client = new JobClient([.. cluster.Nodes.Where((_, node) => node != leader)]);
@@ -122,19 +142,17 @@ internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> bina
             long killedAt = Stopwatch.GetTimestamp();
             await await Task.WhenAny(RetryEnqueueAsync(client, 0), RetryEnqueueAsync(client, 1))
                 .WaitAsync(TimeSpan.FromMinutes(1));
-            emit("from kill -9 of the leader to the next accepted job in ms", Stopwatch.GetElapsedTime(killedAt).TotalMilliseconds);
+            emit("failover time (ms)", Stopwatch.GetElapsedTime(killedAt).TotalMilliseconds);
             cluster.Start(leader);
             await cluster.WaitUntilReadyAsync();
         }
     }
 
-    /// <summary>Counts elections, although all nodes live, while the hash threads are busy and every sync takes longer.</summary>
     private async Task CountElectionsAsync(string target, string directory, Action<string, double> emit)
     {
-        const long DelayMs = 200;
         string controlPath = Path.Combine(directory, "settings");
         await File.WriteAllBytesAsync(controlPath, new byte[2 * sizeof(long)]);
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 3, new Dictionary<string, string>
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3, new Dictionary<string, string>
         {
             ["LD_PRELOAD"] = Path.GetFullPath("artifacts/shim.so"),
             ["CHAOS_CONTROL"] = controlPath,
@@ -144,23 +162,21 @@ internal sealed class ClusterBenchmarks(IReadOnlyDictionary<string, string> bina
         long before = await cluster.ReadTermAsync();
         using (SafeFileHandle file = File.OpenHandle(controlPath, access: FileAccess.Write))
         {
-            // The clock's offset comes first (shim.c).
-            RandomAccess.Write(file, BitConverter.GetBytes(DelayMs), sizeof(long));
+            // The control file holds the clock offset, then the sync delay (see shim.c).
+            RandomAccess.Write(file, BitConverter.GetBytes(SyncDelayMs), sizeof(long));
         }
 
-        await LoadDriver.RunAsync(16, profile.SlowDiskTime, caller => client.EnqueueAsync(caller, SmallBody, 1));
-        emit(
-            $"elections in {profile.SlowDiskTime.TotalSeconds * 5 / 4:0} s while all cores hash and every sync takes {DelayMs} ms more",
-            await cluster.ReadTermAsync() - before);
+        await LoadDriver.RunAsync(16, run.Profile.SlowDiskTime, index => client.EnqueueAsync(index, SmallBody, 1));
+        emit($"elections in {run.Profile.SlowDiskTime.TotalSeconds * 5 / 4:0} s", await cluster.ReadTermAsync() - before);
     }
 
-    private static async Task RetryEnqueueAsync(JobClient client, int caller)
+    private static async Task RetryEnqueueAsync(JobClient client, int clientIndex)
     {
         while (true)
         {
             try
             {
-                await client.EnqueueAsync(caller, SmallBody, 1);
+                await client.EnqueueAsync(clientIndex, SmallBody, 1);
                 return;
             }
             catch (Exception error) when (error is HttpRequestException or OperationCanceledException)

@@ -3,15 +3,15 @@ using JobNode.Tests.Scheduler;
 
 namespace JobNode.Bench;
 
-/// <summary>Compares estimates with what then happens, in simulated time (<see cref="EstimateTrial"/>).</summary>
+/// <summary>Compares ETAs with actual completion times in a simulation (<see cref="EstimateTrial"/>).</summary>
 internal static class EtaAccuracy
 {
     private const string Introduction = """
-        When jobs, batches and clients would be done, compared with when they were: the median of the relative errors, and
-        in brackets the value that nine of ten do not exceed. The dispatcher is the real one, while workers and time are
-        simulated. Five clients have a million short jobs, a few very long ones, batches of all sizes and priorities, and
-        single jobs of all lengths. One of them comes later, and estimates from before that do not count. On a busy
-        machine, other programs take half of the processor time from then on.
+        The dispatcher is real, while the workers and the clock are simulated. Five clients submit a million short jobs, a few
+        very long ones, batches of varying size and priority, and single jobs of varying length. One client arrives late, and
+        ETAs from before its arrival are excluded. On the busy machine, other processes take half of the CPU from then on.
+
+        Each cell is the median relative error of the ETAs, with the 90th percentile (p90) in parentheses.
 
         """;
 
@@ -22,7 +22,7 @@ internal static class EtaAccuracy
         ("about an hour ahead", 1_800, 7_200),
     ];
 
-    /// <returns>A table in Markdown.</returns>
+    /// <returns>The method and the table, in Markdown.</returns>
     public static async Task<string> RunAsync(bool isQuick)
     {
         const double ChainRate = 4e6, ThreadRate = 10e6;

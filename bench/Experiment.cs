@@ -3,18 +3,19 @@ using System.Text;
 
 namespace JobNode.Bench;
 
-/// <summary>Measures one side: starts its servers in the directory, and records named figures, some more than once.</summary>
+/// <summary>Measures one target once: starts its servers in the directory and emits named samples. A name may repeat.</summary>
 internal delegate Task Workload(string target, string directory, Action<string, double> emit);
 
 /// <summary>
-/// Measures several sides in turns, so that disturbances affect all of them, and creates a table of the results. Every
-/// measurement starts with new servers.
+/// Measures several targets in alternating order, so that noise affects them alike, and tabulates the results. Every
+/// measurement starts fresh servers.
 /// </summary>
 internal sealed class Experiment(int rounds, string directory, params IReadOnlyList<string> targets)
 {
-    private const int MinSamplesForP99 = 20;
+    private const int MinSamplesForP99 = 100;
 
-    private readonly Dictionary<(string Name, string Side), SortedDictionary<int, List<double>>> _samples = [];
+    private readonly Dictionary<(string Name, string Target), SortedDictionary<int, List<double>>> _samples = [];
+    private readonly List<string> _failures = [];
 
     public async Task RunAsync(Workload workload)
     {
@@ -28,18 +29,17 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
     }
 
     /// <summary>
-    /// Returns a Markdown table with medians, and the lowest and highest values in brackets; also the 99th percentile, if there
-    /// are many values. The first side is divided by each other one in each round: in another column if there are two sides, and
-    /// in rows below the figures if there are more. Rows are grouped by their name up to the first comma.
+    /// Returns a legend and a table. Ratios compare the first target with each of the others: in an extra column for two
+    /// targets, and in extra rows for more. Rows are grouped by their name up to the first comma.
     /// </summary>
-    public string ToTable()
+    public string ToMarkdown()
     {
         string[] names =
         [
             .. _samples.Keys.Select(key => key.Name).Distinct().GroupBy(name => name.Split(',')[0]).SelectMany(group => group),
         ];
         bool isPair = targets.Count == 2;
-        var table = new StringBuilder();
+        var table = new StringBuilder($"{Legend()}\n\n");
         AppendRow(["", .. targets, .. isPair ? [$"{targets[0]} / {targets[1]}"] : Array.Empty<string>()]);
         AppendRow(Enumerable.Repeat("---", targets.Count + (isPair ? 2 : 1)));
         foreach (string name in names)
@@ -50,10 +50,10 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
 
         if (targets.Count > 2)
         {
-            AppendRow([$"**{targets[0]} divided by each**", .. targets.Select(_ => "")]);
+            AppendRow(["**ratio**", "", .. targets.Skip(1).Select(target => $"**{targets[0]} / {target}**")]);
             foreach (string name in names)
             {
-                AppendRow([name, "1", .. targets.Skip(1).Select(target => DescribeRatio(name, target))]);
+                AppendRow([name, "", .. targets.Skip(1).Select(target => DescribeRatio(name, target))]);
             }
         }
 
@@ -62,10 +62,22 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
         void AppendRow(IEnumerable<string> texts) => table.AppendLine($"| {string.Join(" | ", texts)} |");
     }
 
+    private string Legend()
+    {
+        int samples = _samples.Values.Select(byRound => byRound.Values.Sum(all => all.Count)).DefaultIfEmpty().Max();
+        string legend = samples <= 1
+            ? "Each cell is a single measurement."
+            : $"Each cell is the median of {samples} {(samples == rounds ? "rounds" : "samples")}, "
+                + "with the minimum and maximum in parentheses.";
+        return legend
+            + (targets.Count > 1 && rounds > 1 ? " Ratios are computed per round." : "")
+            + (_failures.Count > 0 ? $"\n**Incomplete**, because these runs failed: {string.Join("; ", _failures)}." : "");
+    }
+
     private SortedDictionary<int, List<double>> SamplesOf(string name, string target) =>
         _samples.GetValueOrDefault((name, target)) ?? [];
 
-    /// <summary>Describes the ratios of the first side to another one in the rounds that both have finished.</summary>
+    /// <summary>Formats the per-round ratios of the first target to another, for the rounds that both completed.</summary>
     private string DescribeRatio(string name, string target)
     {
         SortedDictionary<int, List<double>> first = SamplesOf(name, targets[0]);
@@ -78,7 +90,8 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
 
     private async Task RunAsync(Workload workload, string target, int round)
     {
-        string runDir = Path.Combine(directory, $"{target}-{workload.Method.Name}-{round}");
+        // Not named after the target, which may be a shell command.
+        string runDir = Path.Combine(directory, Path.GetRandomFileName());
         Directory.CreateDirectory(runDir);
         try
         {
@@ -88,8 +101,9 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
         }
         catch (Exception error)
         {
-            // Continue, because the other benchmarks are still useful.
-            Console.WriteLine($"{target}: {workload.Method.Name}: {error.Message} The servers' logs are in {runDir}.");
+            // Keep going: the other targets and rounds are still useful.
+            _failures.Add($"{target}, round {round + 1}");
+            Console.WriteLine($"{target}, round {round + 1} failed: {error.Message} The server logs are in {runDir}.");
             ServerProcess.KillAll();
         }
 
@@ -102,11 +116,15 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
 
             rounds.TryAdd(round, []);
             rounds[round].Add(value);
-            Console.WriteLine($"{round + 1}  {target,-12} {name,-70} {Format(value)}");
+            Console.WriteLine($"{round + 1}  {target,-18} {name,-70} {Format(value)}");
         }
     }
 
-    private static double Median(IEnumerable<double> values) => LoadDriver.Quantile([.. values.Order()], 0.5);
+    private static double Median(IEnumerable<double> values)
+    {
+        double[] sorted = [.. values.Order()];
+        return (sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2;
+    }
 
     private static string Describe(IEnumerable<double> values)
     {
@@ -119,7 +137,7 @@ internal sealed class Experiment(int rounds, string directory, params IReadOnlyL
         } + (sorted.Length < MinSamplesForP99 ? "" : $", p99 {Format(LoadDriver.Quantile(sorted, 0.99))}");
     }
 
-    /// <summary>Rounds to about three digits, since more would not be reproducible.</summary>
+    /// <summary>Keeps about three significant digits, or the integer part. Further digits are noise.</summary>
     private static string Format(double value) => value switch
     {
         >= 1e6 => (value / 1e6).ToString("0.0", CultureInfo.InvariantCulture) + " M",

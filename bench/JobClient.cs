@@ -1,62 +1,67 @@
 using System.Collections.Concurrent;
-using System.Net.Http.Headers;
 using System.Net.Http.Json;
+using System.Text;
 using JobNode.Api;
-using JobNode.Membership;
 
 namespace JobNode.Bench;
 
-/// <summary>Sends jobs and pulls results. The callers are distributed over the nodes.</summary>
+/// <summary>Enqueues jobs and pulls results. Concurrent clients are assigned to the nodes round-robin.</summary>
 internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
 {
     private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(20) };
 
-    public async Task<string> EnqueueAsync(int caller, byte[] body, ulong iterations)
+    /// <summary>Encodes jobs as NDJSON for <c>POST /jobs</c>. The texts are not escaped.</summary>
+    public static byte[] EncodeBatch(IEnumerable<(string Text, ulong Iterations)> jobs) => Encoding.UTF8.GetBytes(
+        string.Concat(jobs.Select(job => $"{{\"text\":\"{job.Text}\",\"iterations\":{job.Iterations}}}\n")));
+
+    public async Task<string> EnqueueAsync(int clientIndex, byte[] body, ulong iterations)
     {
         using var content = new ByteArrayContent(body);
         using HttpResponseMessage response = await _http.PutAsync(
-            UriOf(caller, $"/enqueue?iterations={iterations}"), content);
+            UriOf(clientIndex, $"/enqueue?iterations={iterations}"), content);
         EnqueuedJob? job = await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync(
             ApiJson.Default.EnqueuedJob);
         return job!.Id;
     }
 
-    /// <summary>Sends small jobs in a single call.</summary>
-    public async Task EnqueueAsync(IReadOnlyCollection<ulong> iterations)
+    /// <summary>Enqueues one small job per iteration count, all in one request.</summary>
+    public Task EnqueueAsync(IReadOnlyCollection<ulong> iterations) =>
+        EnqueueBatchAsync(0, EncodeBatch(iterations.Select((count, job) => ($"{job}", count))), iterations.Count);
+
+    /// <summary>Posts a body from <see cref="EncodeBatch"/>, and throws unless all its jobs are accepted.</summary>
+    public async Task EnqueueBatchAsync(int clientIndex, byte[] batch, int jobs)
     {
-        using var content = new StringContent(
-            string.Concat(iterations.Select((count, job) => $"{{\"text\":\"{job}\",\"iterations\":{count}}}\n")),
-            new MediaTypeHeaderValue("application/x-ndjson"));
-        using HttpResponseMessage response = await _http.PostAsync(UriOf(0, "/jobs"), content);
+        using var content = new ByteArrayContent(batch) { Headers = { ContentType = new("application/x-ndjson") } };
+        using HttpResponseMessage response = await _http.PostAsync(UriOf(clientIndex, "/jobs"), content);
         string text = await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
-        if (text.AsSpan().Count("{\"id\":") != iterations.Count)
+        if (text.AsSpan().Count("{\"id\":") != jobs)
         {
             throw new HttpRequestException($"Not all jobs were accepted: {text[..Math.Min(500, text.Length)]}");
         }
     }
 
-    public async Task<List<PulledJob>> PullAsync(int caller, int top)
+    public async Task<List<PulledJob>> PullAsync(int clientIndex, int top)
     {
-        using HttpResponseMessage response = await _http.PostAsync(UriOf(caller, $"/pullCompleted?top={top}"), null);
+        using HttpResponseMessage response = await _http.PostAsync(UriOf(clientIndex, $"/pullCompleted?top={top}"), null);
         return (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob))!;
     }
 
-    /// <summary>Sends a job, and pulls until there is a result.</summary>
+    /// <summary>Enqueues a job and polls until its result is available.</summary>
     public async Task RunOneJobAsync(byte[] body, ulong iterations)
     {
         await EnqueueAsync(0, body, iterations);
         while ((await PullAsync(0, 1)).Count == 0)
         {
-            // Ask again at once, because this measures latency.
+            // No delay between polls: it would add to the measured latency.
         }
     }
 
     /// <summary>
-    /// Lets each caller send a job and wait for its result. Another connection pulls the results for all of them.
+    /// Runs a closed loop in which each client enqueues a job and awaits its result. One task pulls the results for all.
     /// </summary>
-    public async Task<LoadReport> RunEndToEndAsync(int callers, TimeSpan duration, byte[] body, ulong iterations)
+    public async Task<LoadReport> RunEndToEndAsync(int clients, TimeSpan duration, byte[] body, ulong iterations)
     {
-        // A result may be pulled before the answer to its enqueue is read, so either of them may create the entry.
+        // A result may be pulled before the enqueue response is read, so either side may create the entry.
         var results = new ConcurrentDictionary<string, TaskCompletionSource>();
         TaskCompletionSource ResultOf(string id) =>
             results.GetOrAdd(id, _ => new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -72,9 +77,9 @@ internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
                 }
             }
         });
-        LoadReport report = await LoadDriver.RunAsync(callers, duration, async caller =>
+        LoadReport report = await LoadDriver.RunAsync(clients, duration, async clientIndex =>
         {
-            string id = await EnqueueAsync(caller, body, iterations);
+            string id = await EnqueueAsync(clientIndex, body, iterations);
             await await Task.WhenAny(ResultOf(id).Task, pulling);
             results.TryRemove(id, out _);
         });
@@ -85,5 +90,5 @@ internal sealed class JobClient(params IReadOnlyList<Uri> nodes) : IDisposable
 
     public void Dispose() => _http.Dispose();
 
-    private Uri UriOf(int caller, string path) => new(nodes[caller % nodes.Count], path);
+    private Uri UriOf(int clientIndex, string path) => new(nodes[clientIndex % nodes.Count], path);
 }

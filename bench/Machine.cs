@@ -1,40 +1,57 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics.Arm;
+using System.Runtime.Intrinsics.X86;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;
 
-/// <summary>Describes and measures this machine.</summary>
+/// <summary>Describes the host, measures its disk, and runs programs on it.</summary>
 internal static partial class Machine
 {
-    public static async Task<string> DescribeAsync(BenchProfile profile)
+    /// <summary>The widest vector extension for which jobnode has kernels.</summary>
+    public static string InstructionSet =>
+        Avx512F.IsSupported ? "AVX-512" : Avx2.IsSupported ? "AVX2" : AdvSimd.IsSupported ? "NEON" : "no usable SIMD";
+
+    /// <param name="page">The results page. Changes to it do not mark the commit as dirty.</param>
+    public static async Task<string> DescribeAsync(string page)
     {
-        string cpu = DescribeCpu();
-        string commit = await RunAsync("git", "describe", "--always", "--dirty");
-        string rounds = profile.Rounds == 1
-            ? "One round."
-            : $"Medians of {profile.Rounds} rounds, with the lowest and the highest in brackets.";
-        return $"""
-            Measured on {DateTime.UtcNow:yyyy-MM-dd} at {commit}, on {Environment.ProcessorCount} cores of {cpu},
-            shared by servers and clients. {rounds}
-            """;
+        string commit = await RunAsync("git", "rev-parse", "--short", "HEAD");
+        string changed = await RunAsync("git", "diff", "--name-only", "HEAD");
+        commit += changed.Length == 0 || changed == page ? "" : "-dirty";
+        return $"Measured on {DateTime.UtcNow:yyyy-MM-dd} at commit {commit}, "
+            + $"on {Environment.ProcessorCount} cores of {DescribeCpu()}, {InstructionSet}.";
     }
 
-    /// <summary>Virtual machines may give only a brand as the name, and Arm gives none, so the model's numbers follow.</summary>
+    /// <summary>Includes the model numbers, because a hypervisor may report only a brand name, and Arm reports none.</summary>
     private static string DescribeCpu()
     {
-        string[][] fields = [.. File.ReadLines("/proc/cpuinfo").TakeWhile(line => line.Length > 0)
-            .Select(line => line.Split(':', 2, StringSplitOptions.TrimEntries))];
-        string name = fields.FirstOrDefault(field => field[0] == "model name")?[1] ?? $"{RuntimeInformation.OSArchitecture}";
-        IEnumerable<string> numbers = fields
-            .Where(field => field[0] is "cpu family" or "model" or "CPU implementer" or "CPU part")
-            .Select(field => string.Join(' ', field));
-        return $"{name} ({string.Join(", ", numbers)})";
+        Dictionary<string, string> fields = File.ReadLines("/proc/cpuinfo").TakeWhile(line => line.Length > 0)
+            .Select(line => line.Split(':', 2, StringSplitOptions.TrimEntries))
+            .ToDictionary(field => field[0], field => field[^1]);
+        string name = fields.GetValueOrDefault("model name", $"{RuntimeInformation.OSArchitecture}");
+        if (!int.TryParse(fields.GetValueOrDefault("cpu family"), out int family)
+            || !int.TryParse(fields.GetValueOrDefault("model"), out int model))
+        {
+            return $"{name}, implementer {fields.GetValueOrDefault("CPU implementer")} "
+                + $"part {fields.GetValueOrDefault("CPU part")}";
+        }
+
+        // Server parts only: Rome, Milan, Genoa and Turin.
+        string generation = (fields.GetValueOrDefault("vendor_id"), family, model) switch
+        {
+            ("AuthenticAMD", 23, 49) => " (Zen 2)",
+            ("AuthenticAMD", 25, 1) => " (Zen 3)",
+            ("AuthenticAMD", 25, 17) => " (Zen 4)",
+            ("AuthenticAMD", 26, 2) => " (Zen 5)",
+            _ => "",
+        };
+        return $"{name}, family {family} model {model}{generation}";
     }
 
-    /// <summary>Measures the fastest way to write a log entry: in place, into a file that has its final size.</summary>
-    /// <returns>The median in milliseconds.</returns>
+    /// <summary>Measures the lower bound for persisting a log entry: overwriting a preallocated file, then fdatasync.</summary>
+    /// <returns>The median latency in milliseconds.</returns>
     public static async Task<double> MeasureWriteMsAsync(string directory, TimeSpan duration)
     {
         byte[] entry = new byte[300];
@@ -53,7 +70,7 @@ internal static partial class Machine
         return report.MedianMs;
     }
 
-    /// <summary>Runs a program and returns its output.</summary>
+    /// <summary>Runs a program and returns its standard output. Throws if it exits with a nonzero code.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments)
     {
         var startInfo = new ProcessStartInfo(program, arguments)

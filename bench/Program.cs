@@ -7,14 +7,14 @@ using JobNode.Bench.Micro;
 
 if (args is not ["run" or "load", ..])
 {
-    // As .NET developers know it: --list flat, --filter '*Kernel*', --exporters json, and so on.
+    // Everything else is BenchmarkDotNet's command line: --list flat, --filter '*Kernel*', --exporters json.
     BenchmarkSwitcher.FromAssembly(typeof(MicroBenchmarks).Assembly).Run([.. args, "--inProcess"]);
     return 0;
 }
 
-var root = new RootCommand("Benchmarks of jobnode.") { CreateRunCommand(), CreateLoadCommand() };
+var root = new RootCommand("Benchmarks for jobnode.") { CreateRunCommand(), CreateLoadCommand() };
 
-// Exit normally, so that the servers are stopped, too.
+// Environment.Exit raises ProcessExit, whose handler kills the servers.
 using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => Environment.Exit(130));
 using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Environment.Exit(143));
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = null });
@@ -22,21 +22,19 @@ return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessT
 static Command CreateRunCommand()
 {
     var binary = Option("--binary", "artifacts/jobnode", "The binary to measure.");
-    var versus = new Option<string?>("--versus") { Description = "Another binary to compare it with." };
+    var versus = new Option<string?>("--versus") { Description = "Another build to compare with. Results are not saved." };
     var peer = new Option<string?>("--peer")
     {
-        Description = "The command that starts another job server on 127.0.0.1:{port}, to compare whole jobs with it.",
+        Description = "A command that starts another job server on 127.0.0.1:{port}, for the benchmark 'whole'.",
     };
-    var quick = new Option<bool>("--quick") { Description = "Use short runs, only to check that the benchmarks work." };
+    var quick = new Option<bool>("--quick") { Description = "Run a short smoke test. Its figures are meaningless." };
     var only = Option<string[]>("--only", [], "Run only these benchmarks.");
     only.AllowMultipleArgumentsPerToken = true;
-    only.AcceptOnlyFromAmong(
-        "whole", "order", "multibuffer", "enqueue", "jobs", "lanes", "failover", "slowdisk", "spread", "workers", "hash",
-        "peers", "estimates", "micro");
-    var kills = new Option<int?>("--kills") { Description = "How many leaders to kill in each round." };
-    var rounds = new Option<int?>("--rounds") { Description = "How many times to measure everything." };
-    var page = Option("--page", "bench/RESULTS.md", "The Markdown file to write.");
-    var command = new Command("run", "Run the benchmarks and write the results.")
+    only.AcceptOnlyFromAmong(BenchmarkSuite.Names);
+    var kills = new Option<int?>("--kills") { Description = "Leader kills per round of the benchmark 'failover'." };
+    var rounds = new Option<int?>("--rounds") { Description = "Number of rounds. The default depends on the benchmark." };
+    var page = Option("--page", "bench/RESULTS.md", "The Markdown file to update.");
+    var command = new Command("run", "Run the benchmarks and update the results page.")
     {
         binary, versus, peer, quick, only, kills, rounds, page,
     };
@@ -56,12 +54,12 @@ static Command CreateLoadCommand()
 {
     var nodes = Option<string[]>("--nodes", ["http://127.0.0.1:5000"], "API addresses.");
     nodes.AllowMultipleArgumentsPerToken = true;
-    var mode = Option("--mode", "enqueue", "enqueue: only enqueue; jobs: also wait for the results; idle: one job at a time.");
+    var mode = Option("--mode", "enqueue", "enqueue: enqueue only; jobs: also await the results; idle: one job at a time.");
     mode.AcceptOnlyFromAmong("enqueue", "jobs", "idle");
-    var callers = Option("--callers", 64, "Number of parallel calls.");
+    var callers = Option("--callers", 64, "Number of concurrent clients.");
     var seconds = Option("--seconds", 10.0, "How long to measure.");
-    var iterations = Option("--iterations", 1000UL, "Iterations per job, except for enqueue.");
-    var command = new Command("load", "Send load to running nodes.")
+    var iterations = Option("--iterations", 1000UL, "Iterations per job. The mode 'enqueue' always uses 1.");
+    var command = new Command("load", "Generate load against running nodes.")
     {
         nodes, mode, callers, seconds, iterations,
     };
@@ -75,7 +73,7 @@ static Command CreateLoadCommand()
         {
             "jobs" => await client.RunEndToEndAsync(count, duration, new byte[1000], jobIterations),
             "idle" => await LoadDriver.RunAsync(1, duration, _ => client.RunOneJobAsync(new byte[1000], jobIterations)),
-            _ => await LoadDriver.RunAsync(count, duration, caller => client.EnqueueAsync(caller, new byte[100], 1)),
+            _ => await LoadDriver.RunAsync(count, duration, index => client.EnqueueAsync(index, new byte[100], 1)),
         };
         Console.WriteLine(string.Create(
             CultureInfo.InvariantCulture,

@@ -2,19 +2,24 @@ using System.Globalization;
 
 namespace JobNode.Bench;
 
-/// <summary>Compares the mean time to a result in a batch with that of the optimal order, shortest job first.</summary>
+/// <summary>Compares a batch's mean completion time with that of the optimal order, shortest job first.</summary>
 internal static class ResultOrder
 {
     private const int Seed = 1;
 
-    public static async Task<string> RunAsync(IReadOnlyDictionary<string, string> binaries, BenchProfile profile, string directory)
+    public static async Task<string> RunAsync(BenchRun run)
     {
-        TimeSpan duration = 3 * profile.LoadTime;
-        var experiment = new Experiment(profile.Rounds, directory, [.. binaries.Keys]);
-        await experiment.RunAsync(async (target, runDir, emit) =>
+        TimeSpan duration = 4 * run.Profile.LoadTime;
+        string method = $"""
+            A node with one hash thread gets about {duration.TotalSeconds:0} s of work in one request: equal jobs of 2 million
+            iterations, or mixed jobs of 1.1 to 6.6 million. The optimum is calculated for shortest job first on the same number
+            of lanes. Times are divided by the makespan (the time for the whole batch), so CPU speed cancels out. A ratio of 1.00
+            is optimal. It can be slightly lower, because the optimum's makespan assumes that no lane is idle at the end.
+            """;
+        return await run.MeasureAsync(method, async (target, runDir, emit) =>
         {
             Cluster cluster = await Cluster.StartAsync(
-                binaries[target], runDir, 1, new Dictionary<string, string> { ["JOBNODE_THREADS"] = "1" });
+                run.Binaries[target], runDir, 1, new Dictionary<string, string> { ["JOBNODE_THREADS"] = "1" });
             (int lanes, double speed) = await ReadCapacityAsync(cluster);
             using var client = new JobClient(cluster.Nodes);
             foreach (string kind in (string[])["equal", "mixed"])
@@ -29,22 +34,15 @@ internal static class ResultOrder
                 double[] completions = await TimeJobsAsync(client, sizes, 10 * duration);
                 double mean = completions.Average() / completions.Max();
                 double optimal = OptimalMeanShare(sizes, lanes);
-                emit($"mean time to a result divided by the optimum, {kind} jobs", mean / optimal);
-                emit($"mean time to a result as a share of the batch's time, {kind} jobs", mean);
-                emit($"the same in the optimal order, {kind} jobs", optimal);
-                emit($"first result as a share of the batch's time, {kind} jobs", completions.Min() / completions.Max());
+                emit($"mean completion time / optimum, {kind} jobs", mean / optimal);
+                emit($"mean completion time / makespan, {kind} jobs", mean);
+                emit($"optimal mean completion time / makespan, {kind} jobs", optimal);
+                emit($"time to first result / makespan, {kind} jobs", completions.Min() / completions.Max());
             }
         });
-        return experiment.ToTable() + $"""
-
-            A node with one hash thread gets a batch of about {duration.TotalSeconds:0} s in one call: equal jobs of 2 million
-            iterations, or mixed ones of 1.1 to 6.6 million. The optimum is computed: shortest job first on as many lanes. Both
-            are shares of the time for the whole batch, so the machine's speed cancels out. A ratio of 1.00 is optimal. It can be
-            slightly lower, because the optimum's batch time assumes that no lane is idle at the end.
-            """;
     }
 
-    /// <summary>Waits until the leader knows the lanes and the speed of its node.</summary>
+    /// <summary>Waits until the node has reported its lane count and hash rate.</summary>
     private static async Task<(int Lanes, double Speed)> ReadCapacityAsync(Cluster cluster)
     {
         for (int attempt = 0; attempt < 100; attempt++)
@@ -57,10 +55,10 @@ internal static class ResultOrder
             await Task.Delay(100);
         }
 
-        throw new InvalidOperationException("The node does not report its speed.");
+        throw new InvalidOperationException("The node has not reported its hash rate.");
     }
 
-    /// <returns>Seconds from sending the batch to the completion of each job.</returns>
+    /// <returns>Seconds from submitting the batch to each job's completion.</returns>
     private static async Task<double[]> TimeJobsAsync(JobClient client, List<ulong> sizes, TimeSpan timeout)
     {
         DateTimeOffset begin = DateTimeOffset.UtcNow;
@@ -81,11 +79,10 @@ internal static class ResultOrder
         return [.. completions];
     }
 
-    /// <summary>The mean completion time with the shortest job first, as a share of the time that the lanes need for
-    /// all.</summary>
+    /// <summary>Returns the mean completion time under shortest job first, divided by (total work / lanes).</summary>
     private static double OptimalMeanShare(List<ulong> sizes, int lanes)
     {
-        // In ascending order, the lanes become free in turn.
+        // With jobs in ascending order, lanes become free round-robin.
         double[] busyUntil = new double[lanes];
         double sum = 0;
         foreach ((int job, ulong size) in sizes.Order().Index())

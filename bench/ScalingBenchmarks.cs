@@ -5,19 +5,30 @@ using JobNode.Settings;
 
 namespace JobNode.Bench;
 
-/// <summary>Benchmarks of clusters that grow.</summary>
-/// <param name="binaries">Paths, by the names of the sides.</param>
-/// <param name="profile">How long to measure.</param>
-internal sealed class ScalingBenchmarks(IReadOnlyDictionary<string, string> binaries, BenchProfile profile)
+/// <summary>Benchmarks of a jobnode cluster that scales out.</summary>
+internal sealed class ScalingBenchmarks(BenchRun run)
 {
     private const ulong ShortJob = 1_000;
     private const ulong EndlessJob = 1_000_000_000_000;
     private const int JobsPerRequest = 2_000;
 
-    /// <summary>Doubles the number of nodes three times, with three times as many jobs as one node has lanes.</summary>
-    public async Task AddNodesAsync(string target, string directory, Action<string, double> emit)
+    public Task<string> AddNodesAsync() => run.MeasureAsync(
+        """
+        A node with one hash thread gets three times as many long jobs as it has lanes. Compute-only nodes then join,
+        doubling the cluster three times. Utilization is busy lanes / min(lanes, jobs).
+        """,
+        AddNodesAsync);
+
+    public Task<string> ConnectWorkersAsync() => run.MeasureAsync(
+        """
+        Three voters serve simulated workers, which use real connections but do not hash. CPU time is the total of the
+        voters. Reconnect time runs from `kill -9` of the leader until every worker has received a message from the new one.
+        """,
+        ConnectWorkersAsync);
+
+    private async Task AddNodesAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(binaries[target], directory, 1, new Dictionary<string, string>
+        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 1, new Dictionary<string, string>
         {
             ["JOBNODE_THREADS"] = "1",
             ["JOBNODE_VERIFY"] = "0",
@@ -29,7 +40,7 @@ internal sealed class ScalingBenchmarks(IReadOnlyDictionary<string, string> bina
         }
 
         int jobs = 3 * first.Lanes;
-        ulong length = (ulong)(profile.SpreadTime.TotalSeconds * first.IterationsPerSecond / jobs);
+        ulong length = (ulong)(run.Profile.SpreadTime.TotalSeconds * first.IterationsPerSecond / jobs);
         using var client = new JobClient(cluster.Nodes);
         await client.EnqueueAsync([.. Enumerable.Repeat(length, jobs)]);
         int moved = 0;
@@ -51,46 +62,45 @@ internal sealed class ScalingBenchmarks(IReadOnlyDictionary<string, string> bina
             MemberStatus[] after = [.. (await cluster.ReadLeaderStatusAsync()).Nodes];
             moved += after.Sum(node => Math.Max(0, before.GetValueOrDefault(node.Id) - node.JobsHeld));
             emit(
-                $"share of the lanes busy 5 s after a join, or of the jobs if there are fewer, {HumanFormat.Count(nodes, "node")}",
+                $"utilization 5 s after the join, {HumanFormat.Count(nodes, "node")}",
                 after.Sum(node => node.LanesBusy) / (double)Math.Min(jobs, after.Sum(node => node.Lanes)));
         }
 
-        emit("running jobs that were moved", moved);
+        emit("running jobs migrated", moved);
         for (int done = 0; done < jobs; done += (await client.PullAsync(0, 1000)).Count)
         {
             await Task.Delay(250);
         }
 
-        // The first iteration of a job is done where it is received.
+        // The first iteration hashes the upload on the receiving node, and the metric excludes it.
         double computed = await cluster.SumIterationsAsync();
-        emit("iterations lost, because another node had to repeat them", computed - (jobs * (length - 1.0)));
+        emit("iterations recomputed", computed - (jobs * (length - 1.0)));
     }
 
-    /// <summary>Measures what workers cost the voters. They are simulated, but their connections are real.</summary>
-    public async Task ConnectWorkersAsync(string target, string directory, Action<string, double> emit)
+    private async Task ConnectWorkersAsync(string target, string directory, Action<string, double> emit)
     {
-        foreach (int count in profile.WorkerCounts)
+        foreach (int count in run.Profile.WorkerCounts)
         {
             string label = $"{count:N0} workers";
             Cluster cluster = await Cluster.StartAsync(
-                binaries[target], Path.Combine(directory, $"{count}"), 3, new Dictionary<string, string>
+                run.Binaries[target], Path.Combine(directory, $"{count}"), 3, new Dictionary<string, string>
                 {
                     ["JOBNODE_THREADS"] = "0",
                     ["JOBNODE_VERIFY"] = "0",
                 });
-            await Task.Delay(profile.SettleTime);
+            await Task.Delay(run.Profile.SettleTime);
             double idle = await MeasureCpuAsync(cluster);
             await using var workers = new SimulatedWorkers(count, cluster.ClusterAddresses);
             await workers.WaitUntilConnectedAsync();
-            await Task.Delay(profile.SettleTime);
+            await Task.Delay(run.Profile.SettleTime);
             double busy = await MeasureCpuAsync(cluster);
-            emit($"processor time for an idle worker in us per second, {label}", (busy - idle) / count);
-            emit($"resident memory of the leader in MB, {label}", cluster.ResidentBytesOf(cluster.Leader) / 1e6);
+            emit($"CPU time per idle worker (μs/s), {label}", (busy - idle) / count);
+            emit($"resident memory of the leader (MB), {label}", cluster.ResidentBytesOf(cluster.Leader) / 1e6);
 
             using var client = new JobClient(cluster.Nodes[cluster.Leader]);
             long begin = Stopwatch.GetTimestamp();
             long sent = 0;
-            for (; Stopwatch.GetElapsedTime(begin) < profile.LaneTime; sent += JobsPerRequest)
+            for (; Stopwatch.GetElapsedTime(begin) < run.Profile.LaneTime; sent += JobsPerRequest)
             {
                 await client.EnqueueAsync([.. Enumerable.Repeat(ShortJob, JobsPerRequest)]);
             }
@@ -100,25 +110,23 @@ internal sealed class ScalingBenchmarks(IReadOnlyDictionary<string, string> bina
                 await Task.Delay(10);
             }
 
-            emit($"jobs handed out per second, {label}", sent / Stopwatch.GetElapsedTime(begin).TotalSeconds);
+            emit($"dispatch throughput (jobs/s), {label}", sent / Stopwatch.GetElapsedTime(begin).TotalSeconds);
             await client.EnqueueAsync([.. Enumerable.Repeat(EndlessJob, count)]);
             await cluster.WaitUntilReadyAsync();
             cluster.Kill(cluster.Leader);
             begin = Stopwatch.GetTimestamp();
             await workers.WaitUntilConnectedAsync(oldLeader: cluster.ClusterAddresses[cluster.Leader]);
-            emit(
-                $"from kill -9 of the leader until all work for the next one in ms, {label}",
-                Stopwatch.GetElapsedTime(begin).TotalMilliseconds);
+            emit($"reconnect time (ms), {label}", Stopwatch.GetElapsedTime(begin).TotalMilliseconds);
             ServerProcess.KillAll();
         }
     }
 
-    /// <returns>Microseconds per second.</returns>
+    /// <returns>CPU time of all voters, in microseconds per second.</returns>
     private async Task<double> MeasureCpuAsync(Cluster cluster)
     {
         double before = cluster.CpuMicroseconds;
         long begin = Stopwatch.GetTimestamp();
-        await Task.Delay(4 * profile.LaneTime);
+        await Task.Delay(4 * run.Profile.LaneTime);
         return (cluster.CpuMicroseconds - before) / Stopwatch.GetElapsedTime(begin).TotalSeconds;
     }
 }

@@ -4,7 +4,7 @@ using System.Net.Sockets;
 
 namespace JobNode.Bench;
 
-/// <summary>A server started by this program, with its own directory.</summary>
+/// <summary>A child process that runs a server in its own directory.</summary>
 internal sealed class ServerProcess
 {
     private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1);
@@ -15,12 +15,12 @@ internal sealed class ServerProcess
 
     static ServerProcess() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
     {
-        // Never released, so that nothing can start after this.
+        // The lock is never released, so no server can start afterward.
         Monitor.Enter(Running);
         KillAll();
     };
 
-    /// <param name="directory">Working directory, created if missing, which also gets the server's output.</param>
+    /// <param name="directory">The working directory, created if missing. Output goes to output.log in it.</param>
     /// <param name="command">The program and its arguments.</param>
     /// <param name="variables">Additional environment variables.</param>
     public ServerProcess(string directory, IEnumerable<string> command, IReadOnlyDictionary<string, string>? variables = null)
@@ -73,14 +73,14 @@ internal sealed class ServerProcess
         }
     }
 
-    /// <summary>Kills the server and all processes that it has started.</summary>
+    /// <summary>Kills the server's entire process tree.</summary>
     public void Kill()
     {
         _process.Kill(entireProcessTree: true);
         _process.WaitForExit();
     }
 
-    /// <summary>Repeats the attempt until it succeeds. Gives up after a minute, or if the server has exited.</summary>
+    /// <summary>Retries until the attempt succeeds, the server exits, or <see cref="RetryTimeout"/> elapses.</summary>
     public async Task RetryAsync(Func<Task> attempt)
     {
         long begin = Stopwatch.GetTimestamp();

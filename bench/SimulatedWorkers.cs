@@ -5,25 +5,25 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Scheduler;
 using JobNode.Transport;
 
 namespace JobNode.Bench;
 
 /// <summary>
-/// Workers in this process, each with its own connection to the leader. They hash nothing: they return a wrong result for each
-/// short job at once, and keep long ones for ever.
+/// In-process workers, each with its own connection to the leader. They do not hash: they complete short jobs immediately
+/// with a bogus digest, and hold long jobs forever.
 /// </summary>
 internal sealed class SimulatedWorkers : IAsyncDisposable
 {
-    /// <summary>As real workers do while nothing changes.</summary>
+    /// <summary>Matches the report interval of an idle real worker.</summary>
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly IReadOnlyList<string> _nodes;
     private readonly CancellationTokenSource _stop = new();
-    private readonly ConcurrentDictionary<int, string> _discovery = new();
+    private readonly ConcurrentDictionary<int, string> _leaderByWorker = new();
     private readonly Task[] _running;
     private long _jobsDone;
 
@@ -35,18 +35,19 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         _running = [.. Enumerable.Range(0, count).Select(number => Task.Run(() => RunAsync(number)))];
     }
 
-    /// <summary>Number of short jobs that the workers got and finished.</summary>
+    /// <summary>Number of short jobs completed.</summary>
     public long JobsDone => Volatile.Read(ref _jobsDone);
 
-    /// <summary>Waits until each worker has had a message from a leader other than this one.</summary>
+    /// <summary>Waits until every worker has received a message from a leader other than <paramref name="oldLeader"/>.</summary>
     public async Task WaitUntilConnectedAsync(string oldLeader = "")
     {
         long begin = Stopwatch.GetTimestamp();
-        while (_discovery.Count < _running.Length || _discovery.Values.Contains(oldLeader))
+        while (_leaderByWorker.Count < _running.Length || _leaderByWorker.Values.Contains(oldLeader))
         {
             if (Stopwatch.GetElapsedTime(begin) > TimeSpan.FromMinutes(2))
             {
-                throw new TimeoutException($"Only {_discovery.Values.Count(leader => leader != oldLeader)} workers have a leader.");
+                int connected = _leaderByWorker.Values.Count(leader => leader != oldLeader);
+                throw new TimeoutException($"Only {connected} of {_running.Length} workers connected to the leader.");
             }
 
             await Task.Delay(10);
@@ -73,7 +74,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
             Lanes = 16,
             FullRate = 50e6,
             ChainRate = 7e6,
-            Protocol = 1,
+            Protocol = LogProtocol.Current,
         };
         var held = new Dictionary<ByteString, Job>();
         using SocketsHttpHandler handler = CreateHandler(number);
@@ -92,7 +93,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
             }
             catch (Exception error) when (ClusterNetwork.IsTransportError(error))
             {
-                // It asks another node.
+                // Try the next node.
             }
 
             await Task.Delay(100);
@@ -102,7 +103,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
     private static GrpcChannel Connect(string node, SocketsHttpHandler handler) =>
         GrpcChannel.ForAddress($"http://{node}", new GrpcChannelOptions { HttpHandler = handler });
 
-    /// <summary>Gives each worker an address of its own, because a node accepts only some connections from each.</summary>
+    /// <summary>Gives each worker its own source address, because nodes limit connections per address.</summary>
     private static SocketsHttpHandler CreateHandler(int number) => new()
     {
         ConnectCallback = async (context, token) =>
@@ -135,7 +136,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
         {
             await foreach (FromLeader message in call.ResponseStream.ReadAllAsync(session.Token))
             {
-                _discovery[number] = leader;
+                _leaderByWorker[number] = leader;
                 foreach (ByteString id in message.Dropped)
                 {
                     held.Remove(id);

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Benchmarks artifacts/jobnode, compares it with the binary VERSUS if given, and writes bench/RESULTS.md.
-# Usage: [VERSUS=PATH] [PEER=COMMAND] [QUICK=1] [ONLY="jobs lanes"] [KILLS=10] [ROUNDS=5] scripts/bench.sh
-# QUICK=1 only checks that the benchmarks work: it takes two minutes and writes to artifacts/bench-quick.md.
-# PEER starts one more job server on 127.0.0.1:{port}, for ONLY=whole: PEER="python3 server.py {port}".
-# KILLS is the number of leaders to kill in each of the rounds.
+# Benchmarks artifacts/jobnode and updates the corresponding sections of bench/RESULTS.md.
+# Usage: [ONLY="jobs lanes"] [ROUNDS=5] [KILLS=10] [VERSUS=PATH] [PEER=COMMAND] [QUICK=1] scripts/bench.sh
+# ROUNDS overrides each benchmark's default number of rounds. KILLS is the number of leader kills per round of ONLY=failover.
+# VERSUS compares with another build, and prints the results instead of saving them.
+# PEER adds a job server on 127.0.0.1:{port} to ONLY=whole, for example PEER="python3 server.py {port}".
+# QUICK=1 is a smoke test of a few minutes, which writes to artifacts/bench-quick.md instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

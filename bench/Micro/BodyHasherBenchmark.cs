@@ -4,7 +4,7 @@ using JobNode.Hashing;
 
 namespace JobNode.Bench.Micro;
 
-/// <summary>Compares our hashing of uploads with .NET's, which uses OpenSSL.</summary>
+/// <summary>Compares upload hashing with .NET's SHA-512, which calls OpenSSL.</summary>
 public class BodyHasherBenchmark
 {
     private readonly byte[] _digest = new byte[SHA512.HashSizeInBytes];

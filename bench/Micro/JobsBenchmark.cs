@@ -5,7 +5,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Bench.Micro;
 
-/// <summary>The cost of a job in a large replicated state, and of a snapshot of that state.</summary>
+/// <summary>Measures a job's lifecycle in the state machine, and snapshots, at two state sizes.</summary>
 [MemoryDiagnoser]
 public class JobsBenchmark
 {
@@ -16,18 +16,18 @@ public class JobsBenchmark
     private byte[] _snapshot = [];
 
     [Params(1_000, 1_000_000)]
-    public int Held { get; set; }
+    public int StoredJobs { get; set; }
 
     [GlobalSetup]
     public void Setup()
     {
-        for (int job = 1; job <= Held; job++)
+        for (int job = 1; job <= StoredJobs; job++)
         {
             _machine.Apply(new Entry { TimeMs = 1, Commands = { new Command { Enqueue = NewJob(job) } } });
         }
 
-        // Restores the original state, so that the same commands can be applied again.
-        Job[] jobs = [.. Enumerable.Range(Held + 1, JobsPerEntry).Select(NewJob)];
+        // This entry leaves the state as it found it, so it can be applied repeatedly.
+        Job[] jobs = [.. Enumerable.Range(StoredJobs + 1, JobsPerEntry).Select(NewJob)];
         _lifecycle = new Entry
         {
             TimeMs = 1,

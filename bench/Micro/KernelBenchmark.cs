@@ -3,7 +3,7 @@ using JobNode.Hashing;
 
 namespace JobNode.Bench.Micro;
 
-/// <summary>The time per hash with all lanes busy.</summary>
+/// <summary>Measures the time per hash with all lanes busy.</summary>
 public class KernelBenchmark
 {
     private const int Hashes = 160_000;
@@ -11,7 +11,9 @@ public class KernelBenchmark
     private LaneKernel? _kernel;
     private ulong[] _chains = [];
 
-    [Params("scalar", "avx2", "avx512")]
+    public static IEnumerable<string> SupportedPaths => ChainKernel.Create(null).Paths.Select(path => path.Name);
+
+    [ParamsSource(nameof(SupportedPaths))]
     public string Path { get; set; } = "";
 
     [GlobalSetup]

@@ -9,10 +9,17 @@ using BenchmarkDotNet.Toolchains.InProcess.Emit;
 
 namespace JobNode.Bench.Micro;
 
-/// <summary>Runs the benchmarks in this directory, within this process.</summary>
+/// <summary>Runs the BenchmarkDotNet benchmarks in process.</summary>
 internal static class MicroBenchmarks
 {
-    /// <returns>The results as tables in Markdown.</returns>
+    private const string Introduction = """
+        BenchmarkDotNet's short job, run in process on the JIT rather than in the native binary. `Error` is half of the 99.9%
+        confidence interval. The tables show the time per hash with all lanes busy, the time to hash an upload (`Platform` is
+        .NET's SHA-512), and the state machine's time per job or snapshot.
+
+        """;
+
+    /// <returns>The method and the tables, in Markdown.</returns>
     public static string Run(bool isQuick, string directory)
     {
         IConfig config = ManualConfig.CreateEmpty()
@@ -21,7 +28,7 @@ internal static class MicroBenchmarks
             .AddLogger(ConsoleLogger.Default)
             .WithArtifactsPath(directory);
         Type[] benchmarks = [typeof(KernelBenchmark), typeof(BodyHasherBenchmark), typeof(JobsBenchmark)];
-        return string.Join('\n', benchmarks.Select(type => TableOf(BenchmarkRunner.Run(type, config))));
+        return string.Join('\n', benchmarks.Select(type => TableOf(BenchmarkRunner.Run(type, config))).Prepend(Introduction));
     }
 
     private static string TableOf(Summary summary)

@@ -1,14 +1,13 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
-using JobNode.Membership;
 
 namespace JobNode.Bench.Peers;
 
-/// <summary>Compares whole jobs with files of 16 to 256 KB with other servers that understand the same calls.</summary>
+/// <summary>Compares end-to-end throughput for 16 to 256 KB uploads with other servers that implement the same API.</summary>
 internal static class EndToEndJobs
 {
-    private const string Flask = "Python, Flask, hashlib";
+    private const string Flask = "Flask";
     private const string FlaskCommand =
         "PYTHONDONTWRITEBYTECODE=1 /usr/bin/gunicorn --chdir bench/Peers --threads 8 --bind 127.0.0.1:{port} flask_server:app";
 
@@ -19,23 +18,21 @@ internal static class EndToEndJobs
     private static readonly TimeSpan ResultTimeout = TimeSpan.FromSeconds(30);
     private static readonly HttpClient Http = new();
 
-    /// <param name="binaries">Builds of jobnode, by the names of their sides.</param>
-    /// <param name="peer">The command that starts one more server, or null.</param>
-    /// <param name="profile">How long to measure.</param>
-    /// <param name="directory">For the servers' data.</param>
-    public static async Task<string> RunAsync(
-        IReadOnlyDictionary<string, string> binaries, string? peer, BenchProfile profile, string directory)
+    public static async Task<string> RunAsync(BenchRun run)
     {
-        // wrk measures whole seconds.
-        int seconds = (int)Math.Ceiling(profile.LoadTime.TotalSeconds * 3 / 4);
+        // wrk accepts only whole seconds.
+        int seconds = (int)Math.Ceiling(run.Profile.LoadTime.TotalSeconds);
         var servers = new Dictionary<string, string> { [Flask] = FlaskCommand };
-        if (peer is not null)
+        if (run.Peer is { } peer)
         {
-            servers.Add("the other server", peer);
+            servers.Add($"`{peer}`", peer);
         }
 
-        var experiment = new Experiment(profile.Rounds, directory, [.. binaries.Keys, .. servers.Keys]);
-        await experiment.RunAsync(async (target, runDir, emit) =>
+        string method = $"""
+            `wrk` uploads files with {Iterations} iterations over {Connections} connections for {seconds} s, then one
+            connection pulls the results. Throughput counts correct results, from the first upload to the last pull.
+            """;
+        string results = await run.MeasureAsync(method, [.. run.Binaries.Keys, .. servers.Keys], async (target, runDir, emit) =>
         {
             if (servers.TryGetValue(target, out string? command))
             {
@@ -43,9 +40,9 @@ internal static class EndToEndJobs
                 return;
             }
 
-            await MeasureSizesAsync((await Cluster.StartAsync(binaries[target], $"{runDir}/one", 1)).Nodes[0], "one node");
+            await MeasureSizesAsync((await Cluster.StartAsync(run.Binaries[target], $"{runDir}/one", 1)).Nodes[0], "one node");
             ServerProcess.KillAll();
-            Cluster cluster = await Cluster.StartAsync(binaries[target], $"{runDir}/three", 3);
+            Cluster cluster = await Cluster.StartAsync(run.Binaries[target], $"{runDir}/three", 3);
             await MeasureSizesAsync(cluster.Nodes[cluster.Leader], "three nodes");
 
             async Task MeasureSizesAsync(Uri server, params string[] rows)
@@ -53,20 +50,16 @@ internal static class EndToEndJobs
                 foreach (int kilobytes in Kilobytes)
                 {
                     double rate = await MeasureAsync(server, runDir, 1000 * kilobytes, seconds);
-                    Array.ForEach(rows, row => emit($"jobs per second on {row}, {kilobytes} KB", rate));
+                    Array.ForEach(rows, row => emit($"throughput on {row} (jobs/s), {kilobytes} KB", rate));
                 }
             }
         });
-        return experiment.ToTable() + $"""
+        return results + $"""
 
-            For {seconds} s, `wrk` uploads files with {Iterations} iterations over {Connections} connections. Then one more
-            connection pulls the results. The rate counts correct results, from the first upload to the last result pulled.
-
-            - jobnode: default settings; it syncs each job to disk before it answers. Three nodes share this machine's cores, and
-              the uploads go to their leader.
-            - {Flask}: the stack of the earlier designs, written anew in `bench/Peers/flask_server.py` and run by
-              gunicorn, with a worker thread per core. It keeps jobs only in memory and has no replication, so the figures of its
-              single server stand in both groups of rows.
+            - jobnode: default settings, so every job is fsynced before it is acknowledged. With three nodes, uploads go to the
+              leader.
+            - {Flask}: `bench/Peers/flask_server.py` under gunicorn, with one hashlib thread per core. It keeps jobs in memory and
+              does not replicate, so the figures of its single server appear in both groups of rows.
             """;
     }
 
@@ -75,7 +68,7 @@ internal static class EndToEndJobs
         int port = ServerProcess.FindFreePorts(1)[0];
         var address = new Uri($"http://127.0.0.1:{port}");
 
-        // Runs where this program does, so that the command may contain relative paths.
+        // Run in the current directory, so that relative paths in the command resolve.
         var server = new ServerProcess(
             directory, ["sh", "-c", $"cd \"$0\" && {command.Replace("{port}", $"{port}")}", Environment.CurrentDirectory]);
         await server.RetryAsync(() => PullAsync(address, ExpectedDigest(0)));
@@ -124,7 +117,7 @@ internal static class EndToEndJobs
         return done / Stopwatch.GetElapsedTime(begin).TotalSeconds;
     }
 
-    /// <summary>Pulls results and counts the correct ones, whatever form the server gives its answer.</summary>
+    /// <summary>Pulls results and counts the correct ones, regardless of the response format.</summary>
     private static async Task<int> PullAsync(Uri server, string expected)
     {
         using HttpResponseMessage response = await Http.PostAsync(new Uri(server, "/pullCompleted?top=1000"), null);

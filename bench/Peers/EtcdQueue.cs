@@ -4,7 +4,7 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class EtcdQueue(EtcdClient client) : IQueue
 {
-    public const string Description = "three servers; it syncs before it answers";
+    public const string Description = "three servers, one put per message; fsyncs before acknowledging";
 
     private static readonly string Text = new('m', IQueue.Message.Length);
 
@@ -31,7 +31,7 @@ internal sealed class EtcdQueue(EtcdClient client) : IQueue
         return queue;
     }
 
-    public async Task PushAsync(int caller) =>
+    public async Task PushAsync(int clientIndex) =>
         await client.PutAsync($"jobs/{Interlocked.Increment(ref _next)}", Text);
 
     public ValueTask DisposeAsync()

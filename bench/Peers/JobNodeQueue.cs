@@ -1,10 +1,21 @@
+using System.Text;
+
 namespace JobNode.Bench.Peers;
 
 internal sealed class JobNodeQueue(Cluster cluster) : IQueue
 {
+    public const string Description = "three nodes with default settings; fsyncs before acknowledging";
+
     private readonly JobClient _client = new(cluster.Nodes);
 
-    public Task PushAsync(int caller) => _client.EnqueueAsync(caller, IQueue.Message, 1);
+    public Task PushAsync(int clientIndex) => _client.EnqueueAsync(clientIndex, IQueue.Message, 1);
+
+    /// <summary>Returns a variant of <see cref="PushAsync"/> that sends a batch of messages per request.</summary>
+    public Func<int, Task> CreateBatchSender(int size)
+    {
+        byte[] batch = JobClient.EncodeBatch(Enumerable.Repeat((Encoding.ASCII.GetString(IQueue.Message), 1UL), size));
+        return clientIndex => _client.EnqueueBatchAsync(clientIndex, batch, size);
+    }
 
     public ValueTask DisposeAsync()
     {

@@ -4,36 +4,36 @@ using JobNode.Hashing;
 
 namespace JobNode.Bench.Peers;
 
-/// <summary>Compares jobnode's kernels on one core with OpenSSL, and with Intel's multi-buffer library.</summary>
+/// <summary>Compares jobnode's kernels on one core with OpenSSL and Intel's multi-buffer library.</summary>
 internal static class MultiBuffer
 {
-    /// <summary>scripts/bench.sh builds it from ipsec-mb.c where the library is installed.</summary>
+    /// <summary>Built from ipsec-mb.c by scripts/bench.sh, if the library is installed.</summary>
     private const string Driver = "artifacts/ipsec-mb";
     private const string JobNode = "jobnode";
     private const string OpenSsl = "OpenSSL";
     private const string IpsecMb = "ipsec-mb";
-    private const string Chains = "chains in iterations per second";
-    private const string Uploads = "uploads in GB/s";
+    private const string Chains = "chains (iterations/s)";
+    private const string Uploads = "uploads (GB/s)";
 
-    public static async Task<string> RunAsync(string binary, BenchProfile profile, string directory)
+    public static async Task<string> RunAsync(BenchRun run)
     {
         bool hasLibrary = File.Exists(Driver);
-        var experiment = new Experiment(profile.Rounds, directory, hasLibrary ? [JobNode, OpenSsl, IpsecMb] : [JobNode, OpenSsl]);
+        var experiment = new Experiment(run.Rounds, run.Directory, hasLibrary ? [JobNode, OpenSsl, IpsecMb] : [JobNode, OpenSsl]);
         HashBenchmarkReport? shared = null;
         DriverReport? library = null;
         await experiment.RunAsync(async (target, _, emit) =>
         {
             if (target == IpsecMb)
             {
-                string seconds = (profile.LoadTime.TotalSeconds / 4).ToString(CultureInfo.InvariantCulture);
+                string seconds = (run.Profile.LoadTime.TotalSeconds / 3).ToString(CultureInfo.InvariantCulture);
                 library = await ReadAsync<DriverReport>(Driver, seconds);
                 emit(Chains, library.IterationsPerSecond);
                 emit(Uploads, library.BytesPerSecond / 1e9);
                 return;
             }
 
-            // One run measures jobnode and OpenSSL in turns, so it serves both sides of a round.
-            HashBenchmarkReport report = shared ?? await ReadAsync<HashBenchmarkReport>(binary, "bench", "hash", "--json");
+            // One invocation interleaves jobnode and OpenSSL, so both targets of a round share its report.
+            HashBenchmarkReport report = shared ?? await ReadAsync<HashBenchmarkReport>(run.Binary, "bench", "hash", "--json");
             shared = shared is null ? report : null;
             HashBenchmarkRow[] rows =
                 [.. report.Rows.Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (target == OpenSsl))];
@@ -43,15 +43,15 @@ internal static class MultiBuffer
         string libraryNote = library is null
             ? $"{IpsecMb}: **not measured**, because " + (hasLibrary
                 ? "its driver failed."
-                : "the library (Debian's `libipsec-mb-dev`) is not installed. It exists only for x86-64.")
+                : "the library (Debian's `libipsec-mb-dev`) is not installed. It is available only for x86-64.")
             : string.Create(CultureInfo.InvariantCulture, $"""
-                {IpsecMb}: Intel's library, version {library.Version} with {library.Architecture}, through its multi-buffer
-                  job API without parameter checks. `bench/Peers/ipsec-mb.c` keeps its lanes full, with uploads of 64 KB, and
-                  checks the digests. That is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one
-                  job at a time. It has no function for chains, so each iteration is a job. For 100 KB, the job API of
-                  version 1.3 returns wrong digests.
+                {IpsecMb}: Intel's library, version {library.Version} with {library.Architecture}, through its
+                  multi-buffer job API without parameter checks. `bench/Peers/ipsec-mb.c` verifies the digests and keeps all lanes
+                  full, which is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one job at a time.
+                  Uploads are 64 KB, because the job API of version 1.3 returns wrong digests at 100 KB. The library has no
+                  chain primitive, so each iteration is a separate job.
                 """);
-        return experiment.ToTable() + $"""
+        return experiment.ToMarkdown() + $"""
 
             - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
             - {OpenSsl}: from the same command, one message at a time. It has no multi-buffer SHA-512.

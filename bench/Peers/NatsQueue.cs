@@ -6,23 +6,24 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class NatsQueue(NatsConnection[] connections) : IQueue
 {
-    public const string Description = "three servers, a JetStream stream with 3 replicas in files; **weaker than the "
-        + "others**: it answers before the disk has the message, and syncs every two minutes";
+    public const string Description = "three servers, a file-backed JetStream stream with 3 replicas. **Weaker durability**: "
+        + "it acknowledges before fsync, which runs every two minutes";
+
+    public const string SyncedDescription = "like NATS (default), but with `sync_interval: always`, which fsyncs every write";
+
+    /// <summary>Earlier versions apply <c>sync_interval: always</c> only on the leader, or do not support it.</summary>
+    public static readonly Version MinSyncVersion = new(2, 10, 23);
 
     private readonly NatsJSContext[] _streams = [.. connections.Select(connection => new NatsJSContext(connection))];
 
-    public const string SyncedDescription = "the same with `sync_interval: always`: it syncs before it answers";
+    public static async Task<bool> CanSyncAsync() => await ReadVersionAsync() >= MinSyncVersion;
 
-    /// <summary>Whether every replica can sync each message. In older versions, only the leader can, or none.</summary>
-    public static async Task<bool> CanSyncAsync()
-    {
-        // For example "nats-server: v2.10.27".
-        string version = (await Machine.RunAsync("nats-server", "--version")).Split('v')[^1];
-        return Version.Parse(version.Split('-')[0]) >= new Version(2, 10, 23);
-    }
+    /// <summary>Parses output such as "nats-server: v2.10.27".</summary>
+    public static async Task<Version> ReadVersionAsync() =>
+        Version.Parse((await Machine.RunAsync("nats-server", "--version")).Split('v')[^1].Split('-')[0]);
 
     /// <param name="directory">Where the servers store their data.</param>
-    /// <param name="isSynced">Whether the servers sync before they answer (<see cref="CanSyncAsync"/>).</param>
+    /// <param name="isSynced">Whether to fsync every write (see <see cref="CanSyncAsync"/>).</param>
     public static async Task<IQueue> StartAsync(string directory, bool isSynced)
     {
         int[] ports = ServerProcess.FindFreePorts(6);
@@ -48,8 +49,8 @@ internal sealed class NatsQueue(NatsConnection[] connections) : IQueue
         return queue;
     }
 
-    public async Task PushAsync(int caller) =>
-        (await _streams[caller % 3].PublishAsync("jobs", IQueue.Message)).EnsureSuccess();
+    public async Task PushAsync(int clientIndex) =>
+        (await _streams[clientIndex % 3].PublishAsync("jobs", IQueue.Message)).EnsureSuccess();
 
     public async ValueTask DisposeAsync()
     {

@@ -1,41 +1,68 @@
 namespace JobNode.Bench.Peers;
 
-/// <summary>Compares how many small durable messages per second different servers accept, using their own clients.</summary>
+/// <summary>Compares enqueue throughput and latency with other queues, each driven by its own .NET client.</summary>
 internal static class PeerComparison
 {
-    public static async Task<string> RunAsync(string binary, BenchProfile profile, string directory)
+    private const int MaxInFlight = 256;
+    private const int BatchSize = 64;
+    private const int BatchClients = MaxInFlight / BatchSize;
+    private const string SyncedNats = "NATS (sync always)";
+
+    public static async Task<string> RunAsync(BenchRun run)
     {
-        var targets = new Dictionary<string, (string Description, Func<string, Task<IQueue>> Start)>
-        {
-            ["jobnode"] = (
-                "three nodes with default settings; it syncs before it answers",
-                async runDir => new JobNodeQueue(await Cluster.StartAsync(binary, runDir, 3))),
-            ["Redis"] = (RedisQueue.Description, RedisQueue.StartAsync),
-            ["NATS"] = (NatsQueue.Description, runDir => NatsQueue.StartAsync(runDir, isSynced: false)),
-            ["RabbitMQ"] = (RabbitQueue.Description, RabbitQueue.StartAsync),
-            ["etcd"] = (EtcdQueue.Description, EtcdQueue.StartAsync),
-        };
-        if (await NatsQueue.CanSyncAsync())
-        {
-            targets["NATS, synced"] = (NatsQueue.SyncedDescription, runDir => NatsQueue.StartAsync(runDir, isSynced: true));
-        }
+        bool canSync = await NatsQueue.CanSyncAsync();
+        (string Name, string Description, Func<string, Task<IQueue>>? Start)[] queues =
+        [
+            (
+                "jobnode",
+                JobNodeQueue.Description,
+                async runDir => new JobNodeQueue(await Cluster.StartAsync(run.Binary, runDir, 3))),
+            canSync
+                ? (SyncedNats, NatsQueue.SyncedDescription, runDir => NatsQueue.StartAsync(runDir, isSynced: true))
+                : (SyncedNats, $"**not measured**, because it needs nats-server {NatsQueue.MinSyncVersion} or later", null),
+            (
+                "NATS (default)",
+                $"version {await NatsQueue.ReadVersionAsync()}, {NatsQueue.Description}",
+                runDir => NatsQueue.StartAsync(runDir, isSynced: false)),
+            ("RabbitMQ", RabbitQueue.Description, RabbitQueue.StartAsync),
+            ("etcd", EtcdQueue.Description, EtcdQueue.StartAsync),
+            ("Redis", RedisQueue.Description, RedisQueue.StartAsync),
+        ];
+        string method = $"""
+            Each client sends a {IQueue.Message.Length}-byte message and waits for the acknowledgment before sending the next.
+            For jobnode, that is one `PUT /enqueue`, with one HTTP connection per client. The libraries of the other queues
+            multiplex all clients over a few connections.
 
-        var experiment = new Experiment(profile.Rounds, directory, [.. targets.Keys]);
-        await experiment.RunAsync(async (target, runDir, emit) =>
+            In the batched row, {BatchClients} jobnode clients send `POST /jobs` with {BatchSize} jobs per request. That keeps
+            {MaxInFlight} messages in flight, so the other columns repeat their figure for {MaxInFlight} clients.
+            Their own batch APIs are not measured.
+            """;
+        TimeSpan duration = run.Profile.LoadTime;
+        string[] targets = [.. queues.Where(queue => queue.Start is not null).Select(queue => queue.Name)];
+        string results = await run.MeasureAsync(method, targets, async (target, runDir, emit) =>
         {
-            await using IQueue queue = await targets[target].Start(runDir);
-            foreach (int callers in (int[])[1, 16, 256])
+            await using IQueue queue = await queues.Single(other => other.Name == target).Start!(runDir);
+            double rate = 0;
+            foreach (int clients in (int[])[1, 16, MaxInFlight])
             {
-                LoadReport report = await LoadDriver.RunAsync(callers, profile.LoadTime, queue.PushAsync);
-                emit($"messages per second, {LoadDriver.Label(callers)}", report.Rate);
-                emit($"p99 in ms, {LoadDriver.Label(callers)}", report.P99Ms);
+                LoadReport report = await LoadDriver.RunAsync(clients, duration, queue.PushAsync);
+                rate = report.Rate;
+                emit($"throughput (messages/s), {LoadDriver.Label(clients)}", rate);
+                emit($"p99 latency (ms), {LoadDriver.Label(clients)}", report.P99Ms);
             }
+
+            if (queue is JobNodeQueue jobNode)
+            {
+                rate = BatchSize * (await LoadDriver.RunAsync(BatchClients, duration, jobNode.CreateBatchSender(BatchSize))).Rate;
+            }
+
+            emit($"throughput (messages/s), {MaxInFlight} in flight, jobnode in batches of {BatchSize}", rate);
         });
-        return experiment.ToTable() + """
+        return results + """
 
-            In the lower half, jobnode's figure is divided by that of each other column, round by round. Above 1, jobnode accepts
-            more messages per second, or has the longer p99.
+            A ratio above 1 means higher throughput or higher latency for jobnode. The like-for-like comparisons are the queues
+            that replicate and fsync before acknowledging: NATS (sync always), RabbitMQ and etcd.
 
-            """ + string.Concat(targets.Select(target => $"\n- {target.Key}: {target.Value.Description}."));
+            """ + string.Concat(queues.Select(queue => $"\n- {queue.Name}: {queue.Description}."));
     }
 }

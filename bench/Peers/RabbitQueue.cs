@@ -7,19 +7,19 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
 {
     public const string Description = "three nodes, a quorum queue, persistent messages, publisher confirms";
 
-    // A channel serves one caller at a time.
+    // One channel per client, because channels are not meant for concurrent publishers.
     private readonly ConcurrentDictionary<int, Task<IChannel>> _channels = new();
 
     public static async Task<IQueue> StartAsync(string directory)
     {
         int[] ports = ServerProcess.FindFreePorts(7);
 
-        // Otherwise, Erlang starts its port mapper daemon by itself, and leaves it running.
+        // Start the port mapper explicitly, or Erlang would spawn one that outlives the benchmark.
         _ = new ServerProcess(Path.Combine(directory, "epmd"), ["epmd", "-port", $"{ports[6]}", "-address", "127.0.0.1"]);
         var connections = new List<IConnection>();
         for (int i = 0; i < 3; i++)
         {
-            // One by one. The first node forms the cluster, and the others have joined it once they accept connections.
+            // Start sequentially: the first node bootstraps the cluster, and the others join before accepting connections.
             ServerProcess node = StartNode(Path.Combine(directory, $"rabbit{i}"), i, ports);
             var factory = new ConnectionFactory { HostName = "127.0.0.1", Port = ports[i] };
             await node.RetryAsync(async () => connections.Add(await factory.CreateConnectionAsync()));
@@ -35,9 +35,9 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
         return new RabbitQueue(connections);
     }
 
-    public async Task PushAsync(int caller)
+    public async Task PushAsync(int clientIndex)
     {
-        IChannel channel = await _channels.GetOrAdd(caller, _ => connections[caller % 3].CreateChannelAsync(
+        IChannel channel = await _channels.GetOrAdd(clientIndex, _ => connections[clientIndex % 3].CreateChannelAsync(
             new CreateChannelOptions(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: true)));
         await channel.BasicPublishAsync(
             "", "jobs", mandatory: true, new BasicProperties { Persistent = true }, IQueue.Message);
@@ -59,6 +59,7 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
             configuration,
             $"""
             listeners.tcp.1 = 127.0.0.1:{ports[i]}
+            distribution.listener.interface = 127.0.0.1
             cluster_formation.peer_discovery_backend = classic_config
             cluster_formation.classic_config.nodes.1 = bench0@localhost
             cluster_formation.classic_config.nodes.2 = bench1@localhost

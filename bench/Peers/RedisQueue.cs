@@ -4,7 +4,7 @@ namespace JobNode.Bench.Peers;
 
 internal sealed class RedisQueue(ConnectionMultiplexer client) : IQueue
 {
-    public const string Description = "one server, not replicated; `appendonly yes`, `appendfsync always`";
+    public const string Description = "one server, **not replicated**; `appendonly yes`, `appendfsync always`";
 
     public static async Task<IQueue> StartAsync(string directory)
     {
@@ -20,7 +20,7 @@ internal sealed class RedisQueue(ConnectionMultiplexer client) : IQueue
         return new RedisQueue(client!);
     }
 
-    public Task PushAsync(int caller) => client.GetDatabase().ListLeftPushAsync("jobs", IQueue.Message);
+    public Task PushAsync(int clientIndex) => client.GetDatabase().ListLeftPushAsync("jobs", IQueue.Message);
 
     public ValueTask DisposeAsync() => client.DisposeAsync();
 }

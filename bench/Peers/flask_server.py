@@ -1,7 +1,7 @@
-"""A job server on the stack of jobnode's earlier designs: Python, Flask and hashlib. `make bench` runs it under gunicorn.
+"""A baseline job server in Python, Flask and hashlib. `make bench` runs it under gunicorn.
 
-Jobs are only in memory, and nothing is replicated. The workers are threads, because hashlib releases the GIL while it hashes
-a file, so no file is copied to another process.
+Jobs are kept in memory and not replicated. Workers are threads rather than processes: hashlib releases the GIL while hashing
+an upload, and threads avoid copying it.
 """
 
 import hashlib
@@ -17,7 +17,7 @@ from flask import Flask, jsonify, request
 app = Flask(__name__)
 pending: queue.SimpleQueue[tuple[str, int, bytes]] = queue.SimpleQueue()
 completed: deque[dict[str, str]] = deque()
-pulling = threading.Lock()
+pull_lock = threading.Lock()
 
 
 def enqueue() -> Any:
@@ -27,7 +27,7 @@ def enqueue() -> Any:
 
 
 def pull() -> Any:
-    with pulling:
+    with pull_lock:
         return jsonify([completed.popleft() for _ in range(min(int(request.args["top"]), len(completed)))])
 
 

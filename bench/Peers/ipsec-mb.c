@@ -1,5 +1,5 @@
-// Measures SHA-512 with Intel's ipsec-mb on one core, and prints a line of JSON. Usage: ipsec-mb SECONDS-PER-FIGURE
-// Every digest of the multi-buffer job API is compared with the single-buffer function, and that with a vector of FIPS 180-4.
+// Measures SHA-512 throughput of Intel's ipsec-mb on one core and prints a line of JSON. Usage: ipsec-mb SECONDS-PER-FIGURE
+// Multi-buffer digests are checked against the single-buffer function, which is checked against a FIPS 180-4 test vector.
 #define _POSIX_C_SOURCE 200809L
 #include <intel-ipsec-mb.h>
 #include <stdio.h>
@@ -7,8 +7,8 @@
 #include <string.h>
 #include <time.h>
 
-// MESSAGES is a multiple of the lanes of every architecture, so no lane is ever empty.
-// The job API of version 1.3 returns wrong digests for 100 KB: it is made for packets, below 64 KiB.
+// MESSAGES is a multiple of the lane count on every architecture, so no lane is ever idle.
+// The job API of version 1.3 returns wrong digests at 100 KB: it is designed for packets under 64 KiB.
 enum { MESSAGES = 32, DIGEST_BYTES = 64, UPLOAD_BYTES = 64000, STEPS = 1000 };
 
 static IMB_MGR *manager;
@@ -23,7 +23,7 @@ static void require(int condition, const char *failure)
     }
 }
 
-// Hashes MESSAGES adjacent messages into digests.
+// Hashes MESSAGES contiguous messages into digests.
 static void hash_in_lanes(const uint8_t *messages, size_t length)
 {
     for (size_t i = 0; i < MESSAGES; i++) {
@@ -49,17 +49,17 @@ static void hash_chains(void)
     for (int step = 0; step < STEPS; step++) {
         hash_in_lanes(digests[0], DIGEST_BYTES);
     }
-    require(!memcmp(digests, chain_ends, sizeof digests), "a chain has a wrong end");
+    require(!memcmp(digests, chain_ends, sizeof digests), "wrong digest for a chain");
 }
 
 static void hash_uploads(void)
 {
     memset(digests, 0, sizeof digests);
     hash_in_lanes(uploads[0], UPLOAD_BYTES);
-    require(!memcmp(digests, upload_digests, sizeof digests), "an upload has a wrong digest");
+    require(!memcmp(digests, upload_digests, sizeof digests), "wrong digest for an upload");
 }
 
-// With a flush after each job, only one lane has work.
+// Flushing after each job keeps only one lane busy.
 static void hash_one_upload(void)
 {
     IMB_JOB *job = IMB_GET_NEXT_JOB(manager);
@@ -71,7 +71,7 @@ static void hash_one_upload(void)
     memset(digests[0], 0, DIGEST_BYTES);
     IMB_SUBMIT_JOB_NOCHECK(manager);
     IMB_FLUSH_JOB(manager);
-    require(!memcmp(digests[0], upload_digests[0], DIGEST_BYTES), "a single upload has a wrong digest");
+    require(!memcmp(digests[0], upload_digests[0], DIGEST_BYTES), "wrong digest for a single upload");
 }
 
 static double now(void)
@@ -100,10 +100,11 @@ int main(int count, char **arguments)
     IMB_ARCH arch = IMB_ARCH_NONE;
     require((manager = alloc_mb_mgr(0)) != NULL, "cannot allocate a manager");
     init_mb_mgr_auto(manager, &arch);
-    require(arch != IMB_ARCH_NONE, "the library does not support this processor");
+    require(arch != IMB_ARCH_NONE, "the library does not support this CPU");
 
     IMB_SHA512(manager, "abc", 3, digests[0]);
-    require(!memcmp(digests[0], "\xdd\xaf\x35\xa1\x93\x61\x7a\xba\xcc\x41\x73\x49\xae\x20\x41\x31", 16), "wrong digest of abc");
+    require(!memcmp(digests[0], "\xdd\xaf\x35\xa1\x93\x61\x7a\xba\xcc\x41\x73\x49\xae\x20\x41\x31", 16),
+            "wrong digest for the test vector");
     for (int i = 0; i < MESSAGES; i++) {
         for (int byte = 0; byte < UPLOAD_BYTES; byte++) {
             uploads[i][byte] = (uint8_t)rand();
