@@ -11,7 +11,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
         OfAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries), variables);
 
     public static Task<CliRun> OfAsync(string[] words, params (string Name, string Value)[] variables) =>
-        OfAsync(new PatientClock(), words, variables);
+        OfAsync(new LenientClock(), words, variables);
 
     public static async Task<CliRun> OfAsync(TimeProvider time, string[] words, params (string Name, string Value)[] variables)
     {

@@ -16,7 +16,7 @@ public sealed partial class PullTests
         await using FakeNode node = await FakeNode.StartAsync(_ => Response);
         using var errors = new StringWriter();
         using var full = new FullDisk();
-        var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = full, Error = errors, Time = new PatientClock() };
+        var cli = new CommandLine((_, _) => Task.FromResult(0)) { Output = full, Error = errors, Time = new LenientClock() };
         Assert.Equal(1, await cli.RunAsync(["pull", "--batch", "it's", "--node", node.Address]));
         Assert.Contains("No space left", errors.ToString(), StringComparison.Ordinal);
         Match advice = Advice().Match(errors.ToString());

@@ -54,7 +54,7 @@ public sealed class MachineFactAttribute : FactAttribute
 {
     public MachineFactAttribute()
     {
-        Skip = BinaryFactAttribute.Obstacle;
+        Skip = BinaryFactAttribute.SkipReason;
         if (Skip is null && Shell.TryAsync("unshare --mount --net --pid --fork true && command -v systemctl").Result.Code != 0)
         {
             Skip = "This needs root, Linux namespaces and systemd.";

@@ -271,7 +271,7 @@ public sealed class JobStateMachineTests
         var random = new Random(seed);
         var commands = new RandomCommands(seed);
         int maxJobs = seed % 3 == 0 ? 10 : 1_000;
-        var model = new PlainJobs(maxJobs);
+        var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);
         var unfinished = new HashSet<JobId>();
         var cursor = new PendingCursor();
@@ -343,7 +343,7 @@ public sealed class JobStateMachineTests
     }
 
     private static void AssertSame(
-        PlainJobs model, JobTables tables, HashSet<JobId> unfinished, Random random, string where)
+        ReferenceModel model, JobTables tables, HashSet<JobId> unfinished, Random random, string where)
     {
         Job[] jobs = [.. model.All];
         Assert.True(jobs.SequenceEqual(ListAll(tables).Select(job => job.ToJob())), where);

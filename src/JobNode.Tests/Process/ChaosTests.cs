@@ -144,7 +144,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
     {
         public ChaosFactAttribute()
         {
-            string reason = BinaryFactAttribute.Obstacle
+            string reason = BinaryFactAttribute.SkipReason
                 ?? RunAsync("scripts/chaos.sh obstacle").GetAwaiter().GetResult().Output.Trim();
             Skip = reason.Length == 0 ? null : reason;
         }

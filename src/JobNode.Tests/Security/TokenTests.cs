@@ -332,7 +332,7 @@ public sealed class TokenTests : IDisposable
     public void A_file_that_cannot_be_read_is_named_with_the_remedy()
     {
         Assert.Contains("/nowhere does not exist", Assert.Throws<IOException>(() => new TokenFile("/nowhere", false)).Message);
-        Assert.Contains("name a file in it", Assert.Throws<IOException>(() => new TokenFile("/tmp", false)).Message);
+        Assert.Contains("specify a file in it", Assert.Throws<IOException>(() => new TokenFile("/tmp", false)).Message);
     }
 
     [Fact]

@@ -26,7 +26,7 @@ public sealed class Avx512FactAttribute : FactAttribute
 public sealed class RootBinaryFactAttribute : FactAttribute
 {
     public RootBinaryFactAttribute() =>
-        Skip = BinaryFactAttribute.Obstacle ?? (Environment.IsPrivilegedProcess ? null : "This needs root.");
+        Skip = BinaryFactAttribute.SkipReason ?? (Environment.IsPrivilegedProcess ? null : "This needs root.");
 }
 
 /// <summary>A test that needs these programs on the PATH.</summary>

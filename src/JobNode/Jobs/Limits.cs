@@ -34,9 +34,6 @@ internal static class Limits
     /// <summary>The maximum length of a job or batch name in UTF-8 bytes, chosen to fit any file name.</summary>
     public const int MaxNameBytes = ShortText.MaxBytes;
 
-    /// <summary>Longer names crash nodes that speak protocol 1 or older.</summary>
-    public const int MaxLegacyNameBytes = ShortText.InlineBytes;
-
     /// <summary>12 hours.</summary>
     public const int MaxLeaseMs = 12 * 60 * 60 * 1000;
 

@@ -117,7 +117,7 @@ internal static class Query
     }
 
     /// <summary>Cuts a name after a whole character, with its accents.</summary>
-    public static string Truncate(string name, int maxBytes)
+    private static string Truncate(string name, int maxBytes)
     {
         if (Encoding.UTF8.GetByteCount(name) <= maxBytes)
         {

@@ -4,7 +4,7 @@ namespace JobNode.Tests.Support;
 /// For tests that are not about time. Short retry delays run ten times faster. Timeouts and long delays take twenty times as
 /// long, so that a busy machine does not trigger them.
 /// </summary>
-internal sealed class PatientClock : TimeProvider
+internal sealed class LenientClock : TimeProvider
 {
     private static readonly TimeSpan MaxShortDelay = TimeSpan.FromSeconds(1);
 

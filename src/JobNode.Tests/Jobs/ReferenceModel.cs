@@ -7,7 +7,7 @@ namespace JobNode.Tests.Jobs;
 /// <summary>
 /// A slow but obviously correct reference model for <see cref="JobStateMachine"/>, built on dictionaries and lists.
 /// </summary>
-internal sealed class PlainJobs(int maxJobs)
+internal sealed class ReferenceModel(int maxJobs)
 {
     private readonly Dictionary<ByteString, Job> _jobs = [];
     private readonly Dictionary<ByteString, Job> _firstByKey = [];
