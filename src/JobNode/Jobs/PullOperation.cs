@@ -36,7 +36,6 @@ internal enum PullStep
 /// <summary>
 /// The command sequence of one <c>POST /pullCompleted</c> request. After an empty response a client moves on to a new key, so
 /// any results dequeued by a delayed duplicate of its request would be lost. Fencing prevents this using log order alone:
-/// delayed copy of its call took would be lost. Only the order of the log prevents that:
 /// <list type="bullet">
 /// <item>Each empty pull is logged with a new ID. A later pull with that key takes results only if it cites the latest.</item>
 /// <item>A request may cite its own empty pull or, with a reusable key, the one that it found on its first attempt.</item>
