@@ -1,7 +1,13 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Forwarding;
+using JobNode.Health;
+using JobNode.Membership;
+using JobNode.Raft;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Health;
 
@@ -46,10 +52,24 @@ public sealed class StallTests
     }
 
     [Fact]
+    public async Task Followers_see_the_commits_of_others_so_they_need_not_probe_themselves()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        int leader = await cluster.WaitForLeaderAsync();
+        await cluster.EnqueueAsync(leader);
+        long committed = cluster.Get<RaftLog>(leader).CommitIndex;
+
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Get<ClusterMonitor>((leader + 1) % 3).Report is { } report
+                && Watchdog.LeaderIndexIn(report) >= committed,
+            "a follower has seen the commit");
+    }
+
+    [Fact]
     public async Task A_node_whose_own_commands_get_lost_is_not_ready_although_the_cluster_commits()
     {
         await using var cluster = new ClusterUnderTest(3);
-        cluster.Network.RefusesPlainConnections = true;
         cluster.Network.BrokenPath = "/jobnode.Nodes/Propose";
         await cluster.StartAsync();
         int follower = (await cluster.WaitForLeaderAsync() + 1) % 3;

@@ -26,7 +26,7 @@ internal sealed class CommitProbe
     {
         bool hasReply = now.Replies != _last.Replies;
         _sinceReply = hasReply ? TimeSpan.Zero : _sinceReply + elapsed;
-        _sinceCommit = now.Applied != _last.Applied ? TimeSpan.Zero : _sinceCommit + elapsed;
+        _sinceCommit = now.LeaderIndex != _last.LeaderIndex ? TimeSpan.Zero : _sinceCommit + elapsed;
         Stall = !hasReply && (now.Pending > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
         _last = now;
 
@@ -39,8 +39,8 @@ internal sealed class CommitProbe
 
     /// <param name="Pending">See <see cref="StallTracker.PendingCommands"/>.</param>
     /// <param name="Replies">See <see cref="StallTracker.Replies"/>.</param>
-    /// <param name="Applied">The leader's applied index, as far as this node knows.</param>
+    /// <param name="LeaderIndex">An index of the leader's log that advances with each commit.</param>
     /// <param name="IsLeader">Whether this node leads.</param>
     /// <param name="Nodes">Number of nodes in the cluster.</param>
-    internal readonly record struct Sample(int Pending, long Replies, long Applied, bool IsLeader, int Nodes);
+    internal readonly record struct Sample(int Pending, long Replies, long LeaderIndex, bool IsLeader, int Nodes);
 }

@@ -34,6 +34,10 @@ internal sealed partial class Watchdog(
     private long _applied;
     private TimeSpan _applyStall;
 
+    /// <summary>The leader's last log index. It stops advancing when commits do, since the leader replicates one entry at a time.
+    /// </summary>
+    internal static long LeaderIndexIn(Report report) => report.Members.FirstOrDefault(member => member.IsLeader)?.LogIndex ?? 0;
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using var ticks = new PeriodicTimer(TickInterval, time);
@@ -82,10 +86,9 @@ internal sealed partial class Watchdog(
         }
 
         bool isLeader = discovery.IsSelf;
-        long applied = isLeader ? log.AppliedIndex
-            : report.Members.Where(member => member.IsLeader).SelectMany(member => member.StateDigests.Keys).DefaultIfEmpty().Max();
+        long leaderIndex = isLeader ? log.AppliedIndex : LeaderIndexIn(report);
         int nodes = (int?)report.Totals?.Alive ?? report.Members.Count;
-        bool isDue = _probe.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, applied, isLeader, nodes));
+        bool isDue = _probe.Advance(TickInterval, new(stalls.PendingCommands, stalls.Replies, leaderIndex, isLeader, nodes));
         stalls.CommitStall = _probe.Stall;
         if (isDue && _probing.IsCompleted)
         {
