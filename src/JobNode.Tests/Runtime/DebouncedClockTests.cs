@@ -29,7 +29,7 @@ public sealed class DebouncedClockTests
     [Theory]
     [InlineData(365)]
     [InlineData(-365)]
-    public void A_jump_that_lasts_counts(int days)
+    public void A_jump_that_persists_takes_effect(int days)
     {
         _system.Jump = TimeSpan.FromDays(days);
         _clock.GetUtcNow();
@@ -38,7 +38,7 @@ public sealed class DebouncedClockTests
     }
 
     [Fact]
-    public void A_node_that_started_with_a_wrong_clock_believes_the_correction_if_the_cluster_agrees()
+    public void A_jump_toward_cluster_time_takes_effect_immediately()
     {
         _clock.ObserveClusterTime(Start.AddHours(-2));
         _system.Jump = TimeSpan.FromHours(-2);
@@ -49,7 +49,7 @@ public sealed class DebouncedClockTests
     }
 
     [Fact]
-    public void Small_corrections_count_at_once()
+    public void Small_corrections_take_effect_immediately()
     {
         _system.Jump = TimeSpan.FromSeconds(-30);
         Assert.Equal(Start.AddSeconds(-30), _clock.GetUtcNow());

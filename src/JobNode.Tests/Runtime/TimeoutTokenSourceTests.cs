@@ -10,15 +10,15 @@ public sealed class TimeoutTokenSourceTests
     private readonly FakeTimeProvider _time = new();
 
     [Fact]
-    public void It_expires_by_its_clock_also_after_a_restart()
+    public void It_expires_on_its_time_provider_and_a_restart_resets_the_timer()
     {
-        using var limit = new TimeoutTokenSource(Hour, _time, default);
+        using var timeout = new TimeoutTokenSource(Hour, _time, default);
         _time.Advance(Hour / 2);
-        limit.Restart(Hour);
+        timeout.Restart(Hour);
         _time.Advance(Hour / 2);
-        Assert.False(limit.IsCancellationRequested);
+        Assert.False(timeout.IsCancellationRequested);
         _time.Advance(Hour / 2);
-        Assert.True(limit.IsCancellationRequested);
+        Assert.True(timeout.IsCancellationRequested);
     }
 
     [Theory]
@@ -29,10 +29,10 @@ public sealed class TimeoutTokenSourceTests
         using var source = new CancellationTokenSource();
         (CancellationToken first, CancellationToken second) =
             isFirst ? (source.Token, CancellationToken.None) : (CancellationToken.None, source.Token);
-        using var limit = new TimeoutTokenSource(Hour, _time, first, second);
+        using var timeout = new TimeoutTokenSource(Hour, _time, first, second);
         var disposed = new TimeoutTokenSource(Hour, _time, first, second);
         disposed.Dispose();
         source.Cancel();
-        Assert.Equal((true, false), (limit.IsCancellationRequested, disposed.IsCancellationRequested));
+        Assert.Equal((true, false), (timeout.IsCancellationRequested, disposed.IsCancellationRequested));
     }
 }

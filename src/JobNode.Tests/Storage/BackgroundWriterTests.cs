@@ -5,7 +5,7 @@ namespace JobNode.Tests.Storage;
 public sealed class BackgroundWriterTests
 {
     [Fact]
-    public async Task A_write_that_hangs_blocks_neither_its_caller_nor_the_pool_and_only_the_newest_follows()
+    public async Task A_hung_write_blocks_neither_its_caller_nor_the_pool_and_later_writes_are_coalesced()
     {
         var writer = new BackgroundWriter();
         var isOnPool = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -4,39 +4,41 @@ using JobNode.Storage;
 
 namespace JobNode.Tests.Storage;
 
-/// <summary>Something that writes to a disk, and what must be true of that disk after a power failure.</summary>
+/// <summary>A sequence of disk writes, and the invariants that must hold after a power failure at any point in it.</summary>
 internal abstract class DiskWorkload
 {
-    /// <summary>What <see cref="CheckAsync"/> demands by now. With the same files, it has the same result.</summary>
+    /// <summary>
+    /// Describes what <see cref="CheckAsync"/> currently requires. Together with the files, it determines the check's result.
+    /// </summary>
     public abstract string Acknowledged { get; }
 
-    /// <summary>Whether it has <see cref="RestartAsync"/>.</summary>
+    /// <summary>Whether the workload implements <see cref="RestartAsync"/>.</summary>
     public virtual bool Restarts => false;
 
-    /// <summary>Writes what is on the disk at first.</summary>
+    /// <summary>Writes the initial disk contents.</summary>
     public virtual Task PrepareAsync(string root) => Task.CompletedTask;
 
-    /// <summary>Does the work and notes what was acknowledged, until the power fails.</summary>
+    /// <summary>Runs until done or until the power fails, recording what was acknowledged.</summary>
     public abstract Task RunAsync(string root, SimulatedDisk disk);
 
-    /// <summary>Goes on after the process was killed, while the page cache still has what it did not sync.</summary>
+    /// <summary>Resumes after a process crash, with unsynced data still in the page cache.</summary>
     public virtual Task RestartAsync(string root, SimulatedDisk disk) => Task.CompletedTask;
 
-    /// <summary>Throws unless what the power failure has left is usable, and has all that was acknowledged.</summary>
+    /// <summary>Throws unless the surviving data is usable and includes everything that was acknowledged.</summary>
     public abstract Task CheckAsync(string root);
 }
 
-/// <summary>Cuts the power at each sync of a workload in turn, and after the last one, and checks what may be left.</summary>
+/// <summary>Cuts the power at each of a workload's syncs in turn, and after the last, and checks the possible outcomes.</summary>
 /// <param name="create">Creates the workload for each run.</param>
-/// <param name="skips">The syncs that have no effect, or null.</param>
+/// <param name="skips">Selects syncs to turn into no-ops; may be null.</param>
 internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncRequest>? skips = null)
 {
-    /// <summary>How many random choices of unsynced changes are tried at each point.</summary>
+    /// <summary>The number of random subsets of unsynced changes to try at each crash point.</summary>
     private const int Samples = 12;
 
     private readonly HashSet<UInt128> _checked = [];
 
-    /// <summary>Describes the first loss. Returns null if there is none.</summary>
+    /// <summary>Returns a description of the first data loss, or null if there is none.</summary>
     public async Task<string?> FindLossAsync()
     {
         for (int syncs = 0; ; syncs++)
@@ -44,7 +46,7 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
             string scratch = Directory.CreateTempSubdirectory("jobnode").FullName;
             try
             {
-                // It only keeps the syncs of preparations and checks from the real disk.
+                // Only keeps the syncs of the setup and the checks off the real disk.
                 using var outer = new SimulatedDisk(scratch) { Skips = _ => true };
                 (string? loss, bool isFinished) = await TryAsync(scratch, syncs);
                 if (loss is not null || isFinished)
@@ -59,13 +61,13 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
         }
     }
 
-    private static UInt128 HashOf(string folder, string acknowledged)
+    private static UInt128 HashOf(string directory, string acknowledged)
     {
         var hash = new XxHash128();
         hash.Append(Encoding.UTF8.GetBytes(acknowledged));
-        foreach (string path in Directory.GetFileSystemEntries(folder, "*", SearchOption.AllDirectories).Order())
+        foreach (string path in Directory.GetFileSystemEntries(directory, "*", SearchOption.AllDirectories).Order())
         {
-            hash.Append(Encoding.UTF8.GetBytes(path[folder.Length..]));
+            hash.Append(Encoding.UTF8.GetBytes(path[directory.Length..]));
             hash.Append(File.Exists(path) ? File.ReadAllBytes(path) : []);
         }
 
@@ -85,7 +87,7 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
         }
         catch (IOException) when (!disk.HasPower)
         {
-            // This is where the workload ends.
+            // Expected: the power failure ends the workload.
         }
 
         bool isFinished = disk.HasPower;
@@ -101,17 +103,17 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
 
         async Task<string?> CheckAsync(string when)
         {
-            string left = Path.Combine(scratch, "left");
+            string survivors = Path.Combine(scratch, "left");
             for (int sample = 0; sample <= Samples; sample++)
             {
-                disk.CopySurvivors(left, sample == 0 ? null : new Random((syncs * Samples) + sample));
-                if (_checked.Add(HashOf(left, workload.Acknowledged))
-                    && await Record.ExceptionAsync(() => workload.CheckAsync(left)) is { } error)
+                disk.CopySurvivors(survivors, sample == 0 ? null : new Random((syncs * Samples) + sample));
+                if (_checked.Add(HashOf(survivors, workload.Acknowledged))
+                    && await Record.ExceptionAsync(() => workload.CheckAsync(survivors)) is { } error)
                 {
                     return $"{when} (sample {sample}; acknowledged: {workload.Acknowledged}): {error}";
                 }
 
-                Directory.Delete(left, recursive: true);
+                Directory.Delete(survivors, recursive: true);
             }
 
             return null;

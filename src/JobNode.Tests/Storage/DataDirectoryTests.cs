@@ -9,66 +9,66 @@ namespace JobNode.Tests.Storage;
 public sealed class DataDirectoryTests
 {
     [Fact]
-    public void A_pipe_in_place_of_a_file_is_refused_without_blocking()
+    public void A_pipe_in_place_of_a_file_is_rejected_without_blocking()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        string pipe = Path.Combine(folder, "node-id");
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string pipe = Path.Combine(directory, "node-id");
         using (var make = System.Diagnostics.Process.Start(new ProcessStartInfo("mkfifo", [pipe]))!)
         {
             make.WaitForExit();
         }
 
-        Assert.Contains(pipe, Assert.Throws<IOException>(() => new DataDirectory(folder)).Message, StringComparison.Ordinal);
-        Directory.Delete(folder, recursive: true);
+        Assert.Contains(pipe, Assert.Throws<IOException>(() => new DataDirectory(directory)).Message, StringComparison.Ordinal);
+        Directory.Delete(directory, recursive: true);
     }
 
     [Theory]
     [InlineData("is in use by another jobnode", "")]
     [InlineData("cannot be used: ", "/lock/data")]
-    public void A_directory_that_cannot_be_used_says_why_and_which_flag_names_another(string reason, string path)
+    public void The_error_for_an_unusable_directory_gives_the_reason_and_the_flag(string reason, string path)
     {
-        using var folder = new DataDirectory(Directory.CreateTempSubdirectory("jobnode").FullName);
-        string message = Assert.Throws<IOException>(() => new DataDirectory(folder.Root + path)).Message;
-        Directory.Delete(folder.Root, recursive: true);
-        Assert.Contains($"{folder.Root}{path} {reason}", message, StringComparison.Ordinal);
+        using var directory = new DataDirectory(Directory.CreateTempSubdirectory("jobnode").FullName);
+        string message = Assert.Throws<IOException>(() => new DataDirectory(directory.Root + path)).Message;
+        Directory.Delete(directory.Root, recursive: true);
+        Assert.Contains($"{directory.Root}{path} {reason}", message, StringComparison.Ordinal);
         Assert.Contains("--data-dir", message, StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task Root_leaves_files_that_the_owner_of_the_directory_can_use()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         string backup = Path.GetTempFileName();
         DurableFile.Write(backup, new JobSnapshot(new JobStateMachine().Tables).Write);
-        new UnixFile(User: 65534, Group: 65534, Mode: 0).ChownTree(folder);
-        uint owner = UnixFile.Of(folder).User;
+        new UnixFile(User: 65534, Group: 65534, Mode: 0).ChownTree(directory);
+        uint owner = UnixFile.Of(directory).User;
 
-        string data = $"{folder}/new/data";
+        string data = $"{directory}/new/data";
         foreach (string command in (string[])
             [$"restore {backup} --data-dir {data}", $"recover --yes --data-dir {data}", $"check {data}"])
         {
             CliRun run = await CliRun.OfAsync(command);
             Assert.Equal((0, ""), (run.Code, run.Errors));
             Assert.All(
-                Directory.EnumerateFileSystemEntries(folder, "*", SearchOption.AllDirectories),
+                Directory.EnumerateFileSystemEntries(directory, "*", SearchOption.AllDirectories),
                 path => Assert.Equal((path, owner), (path, UnixFile.Of(path).User)));
         }
 
-        // Whatever else root names by mistake must stay as it is.
+        // If root names some other directory by mistake, its ownership must not change.
         File.Delete($"{data}/node-id");
         await File.WriteAllTextAsync($"{data}/of-another-user", "");
         uint other = UnixFile.Of($"{data}/of-another-user").User;
         Assert.Equal(1, (await CliRun.OfAsync($"check {data}")).Code);
         Assert.Equal(other, UnixFile.Of($"{data}/of-another-user").User);
 
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(directory, recursive: true);
         File.Delete(backup);
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(85)]
-    public async Task A_founder_whose_power_failed_while_it_wrote_the_voters_is_still_a_voter(int bytes)
+    public async Task A_bootstrap_member_that_lost_power_while_writing_the_voters_is_still_a_voter(int bytes)
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();

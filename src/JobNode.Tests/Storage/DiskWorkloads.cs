@@ -16,29 +16,29 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Storage;
 
-/// <summary>All that the product does with a disk, for <see cref="CrashPoints"/>.</summary>
+/// <summary>Every way in which the product writes to disk, as workloads for <see cref="CrashPoints"/>.</summary>
 internal static class DiskWorkloads
 {
     public static IReadOnlyDictionary<string, Func<DiskWorkload>> All { get; } = new Dictionary<string, Func<DiskWorkload>>
     {
         ["votes and entries"] = () => new VotesAndEntries(),
-        ["own snapshot"] = () => new OwnSnapshot(),
+        ["local snapshot"] = () => new LocalSnapshot(),
         ["received snapshot"] = () => new ReceivedSnapshot(),
         ["small files"] = () => new SmallFiles(),
-        ["set aside"] = () => new SetAside(),
+        ["archive"] = () => new Archive(),
         ["recover"] = () => new Recover(),
         ["restore"] = () => new Restore(),
         ["backup"] = () => new Backup(),
-        ["log of 0.2"] = () => new OldLogConversion(),
+        ["log of 0.2"] = () => new LegacyLogConversion(),
     };
 
     private static string NodeIn(string root) => Path.Combine(root, "lib", "node");
 
-    /// <summary>Returns what 'jobnode check' says about the jobs.</summary>
+    /// <summary>Returns the job counts that 'jobnode check' prints.</summary>
     private static async Task<string> DescribeAsync(string root) =>
         (await OfflineData.CheckAsync(NodeIn(root), default)).Split("is intact: ")[1].Split("),")[0];
 
-    /// <summary>A voter must keep its id, its vote and every entry that it has acknowledged.</summary>
+    /// <summary>A voter must keep its ID, its vote and every entry that it has acknowledged.</summary>
     private abstract class Voter : DiskWorkload
     {
         private string? _id;
@@ -49,7 +49,7 @@ internal static class DiskWorkloads
 
         public override bool Restarts => true;
 
-        protected virtual long BytesPerFile => 300;
+        protected virtual long SegmentBytes => 300;
 
         protected virtual int EntriesPerSnapshot => int.MaxValue;
 
@@ -59,11 +59,13 @@ internal static class DiskWorkloads
             await RunAsync(log, disk);
         }
 
-        /// <summary>Whatever it finds, it would acknowledge to a leader without writing it again.</summary>
+        /// <summary>
+        /// A restarted voter would acknowledge any entry that it finds without rewriting it, so all must be durable.
+        /// </summary>
         public override async Task RestartAsync(string root, SimulatedDisk disk)
         {
             await using LogUnderTest log = await OpenAsync(root);
-            Stored(log.Log.LastIndex, TermOf(log, log.Log.LastIndex));
+            RecordEntry(log.Log.LastIndex, TermOf(log, log.Log.LastIndex));
             disk.CutPower();
         }
 
@@ -80,59 +82,62 @@ internal static class DiskWorkloads
 
         protected abstract Task RunAsync(LogUnderTest log, SimulatedDisk disk);
 
-        protected void Voted(long term) => _votedTerm = term;
+        protected void RecordVote(long term) => _votedTerm = term;
 
-        protected void Stored(long index, long term) => _last = (index, term);
+        protected void RecordEntry(long index, long term) => _last = (index, term);
 
         protected async Task AppendAsync(LogUnderTest log, long index, long term)
         {
             await log.AppendAsync(index, term);
-            Stored(index, term);
+            RecordEntry(index, term);
         }
 
-        /// <summary>Returns the term of an entry, or of the snapshot that has it.</summary>
+        /// <summary>Returns the term of an entry, or of the snapshot that covers it.</summary>
         private static long TermOf(LogUnderTest log, long index) =>
             log.Log.Read(index, index) is [var entry] ? entry.Term : log.Jobs.Snapshot?.Term ?? 0;
 
         private async Task<LogUnderTest> OpenAsync(string root)
         {
-            LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), BytesPerFile, EntriesPerSnapshot);
+            LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), SegmentBytes, EntriesPerSnapshot);
             _id = log.Folder.NodeId;
             return log;
         }
     }
 
-    /// <summary>A new node votes, gets entries on both paths, is elected, and commits one.</summary>
+    /// <summary>A new node votes, receives entries over both replication paths, is elected, and commits an entry.</summary>
     private sealed class VotesAndEntries : Voter
     {
-        protected override long BytesPerFile => 600;
+        protected override long SegmentBytes => 600;
 
-        /// <summary>If it is killed before it has synced the names above its directory, it leaves them to the system.</summary>
+        /// <summary>
+        /// Creates the directory up front: a node killed before syncing the parent entries leaves them to the kernel.
+        /// </summary>
         public override Task PrepareAsync(string root) => Task.FromResult(Directory.CreateDirectory(NodeIn(root)));
 
         protected override async Task RunAsync(LogUnderTest log, SimulatedDisk disk)
         {
             await log.Raft.UpdateTermAsync(1, resetLastVote: true);
             await log.Raft.UpdateVotedForAsync(LogUnderTest.Node(1));
-            Voted(1);
+            RecordVote(1);
             await AppendAsync(log, 1, 1);
 
             byte[] content = LogUnderTest.EntryOf(1, size: 1_500).Content.ToArray();
-            Stored(log.Log.HandleAppend(new AppendRequest { Term = 1, First = 2, Entries = { ByteString.CopyFrom(content) } }), 1);
+            var append = new AppendRequest { Term = 1, First = 2, Entries = { ByteString.CopyFrom(content) } };
+            RecordEntry(log.Log.HandleAppend(append), 1);
 
-            Voted(await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
+            RecordVote(await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
             long index = log.Log.AppendFirst(2, content);
             log.Log.AdvanceCommitIndex(index);
             await ClusterUnderTest.UntilAsync(() => log.Log.CommitIndex == index || !disk.HasPower, "the entry is committed");
             if (log.Log.CommitIndex == index)
             {
-                Stored(index, 2);
+                RecordEntry(index, 2);
             }
         }
     }
 
-    /// <summary>A snapshot makes the first files of the journal unnecessary.</summary>
-    private sealed class OwnSnapshot : Voter
+    /// <summary>A snapshot makes the journal's first segments obsolete.</summary>
+    private sealed class LocalSnapshot : Voter
     {
         private const int Entries = 6;
 
@@ -140,7 +145,7 @@ internal static class DiskWorkloads
 
         public override async Task PrepareAsync(string root)
         {
-            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), BytesPerFile);
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root), SegmentBytes);
             for (int index = 1; index <= Entries; index++)
             {
                 await AppendAsync(log, index, 1);
@@ -159,7 +164,7 @@ internal static class DiskWorkloads
     /// <summary>A leader's snapshot replaces entries of an earlier term.</summary>
     private sealed class ReceivedSnapshot : Voter
     {
-        protected override long BytesPerFile => 64 << 20;
+        protected override long SegmentBytes => 64 << 20;
 
         public override async Task PrepareAsync(string root)
         {
@@ -172,12 +177,12 @@ internal static class DiskWorkloads
         {
             string outside = Path.GetFullPath(Path.Combine(log.Folder.Root, "../../.."));
             await log.Raft.AppendAsync(SnapshotFile.FindNewest(outside)!.RecordChecksum(), 2);
-            Stored(2, 2);
+            RecordEntry(2, 2);
             await AppendAsync(log, 3, 2);
         }
     }
 
-    /// <summary>Each file of a new data directory is missing, or has all of what was last written.</summary>
+    /// <summary>Each file of a new data directory is either missing or holds its last write in full.</summary>
     private sealed class SmallFiles : DiskWorkload
     {
         private static readonly Uri s_address = new("http://10.0.0.1:5001/");
@@ -188,50 +193,52 @@ internal static class DiskWorkloads
 
         public override Task RunAsync(string root, SimulatedDisk disk)
         {
-            using var folder = new DataDirectory(NodeIn(root));
-            Note("node-id");
-            folder.BootstrapIds = [folder.NodeId];
-            Note("founders");
-            folder.KnownVoters = ["node-0123456789abcdef 10.0.0.2:5001"];
-            Note("known-voters");
-            folder.WriteLogMarker();
-            Note("log");
+            using var directory = new DataDirectory(NodeIn(root));
+            Remember("node-id");
+            directory.BootstrapIds = [directory.NodeId];
+            Remember("founders");
+            directory.KnownVoters = ["node-0123456789abcdef 10.0.0.2:5001"];
+            Remember("known-voters");
+            directory.WriteLogMarker();
+            Remember("log");
 
-            folder.WriteVoters(Encoding.UTF8.GetBytes($"the only voter is {VoterName.Of(folder.NodeId)}"));
-            Note("voters");
+            directory.WriteVoters(Encoding.UTF8.GetBytes($"the only voter is {VoterName.Of(directory.NodeId)}"));
+            Remember("voters");
 
-            var history = new EventHistory(folder, TimeProvider.System, NullLogger<EventHistory>.Instance);
+            var history = new EventHistory(directory, TimeProvider.System, NullLogger<EventHistory>.Instance);
             history.Add(new EventHistoryData { Events = { new HistoryEvent { TimeMs = 60_000, Text = "started" } } });
             history.Save();
             if (disk.HasPower)
             {
-                Note("logbook");
+                Remember("logbook");
             }
 
-            // DotNext has begun to overwrite its list.
-            File.WriteAllText(VoterStorage.CreateWorkingCopy(folder), "");
+            // Simulate DotNext starting to overwrite its voter list.
+            File.WriteAllText(VoterStorage.CreateWorkingCopy(directory), "");
             return Task.CompletedTask;
 
-            void Note(string name) => _files[name] = File.ReadAllBytes(Path.Combine(folder.Root, name));
+            void Remember(string name) => _files[name] = File.ReadAllBytes(Path.Combine(directory.Root, name));
         }
 
         public override Task CheckAsync(string root)
         {
-            using var folder = new DataDirectory(NodeIn(root));
-            folder.ResolveVoterName(s_address);
-            folder.VerifyVoters();
-            Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(folder.Root, file.Key))));
+            using var directory = new DataDirectory(NodeIn(root));
+            directory.ResolveVoterName(s_address);
+            directory.VerifyVoters();
+            Assert.All(_files, file => Assert.Equal(file.Value, File.ReadAllBytes(Path.Combine(directory.Root, file.Key))));
             if (_files.ContainsKey("voters"))
             {
-                Assert.Equal($"the only voter is {VoterName.Of(folder.NodeId)}", File.ReadAllText(VoterStorage.CreateWorkingCopy(folder)));
+                Assert.Equal(
+                    $"the only voter is {VoterName.Of(directory.NodeId)}",
+                    File.ReadAllText(VoterStorage.CreateWorkingCopy(directory)));
             }
 
             return Task.CompletedTask;
         }
     }
 
-    /// <summary>The node is the old one with all its files, or a new one with none of them beside the old one.</summary>
-    private class SetAside : DiskWorkload
+    /// <summary>Archiving is atomic: either the old node keeps all its files, or all of them are in the archive.</summary>
+    private class Archive : DiskWorkload
     {
         private string _oldId = "";
         private string _oldJobs = "";
@@ -271,13 +278,13 @@ internal static class DiskWorkloads
 
         protected virtual Task ChangeAsync(string node)
         {
-            using var folder = new DataDirectory(node);
-            return Task.FromResult(folder.Archive());
+            using var directory = new DataDirectory(node);
+            return Task.FromResult(directory.Archive());
         }
     }
 
-    /// <summary>Wherever it is interrupted, the directory has all jobs.</summary>
-    private sealed class Recover : SetAside
+    /// <summary>No matter where recovery is interrupted, the directory keeps all jobs.</summary>
+    private sealed class Recover : Archive
     {
         protected override bool KeepsJobs => true;
 
@@ -300,7 +307,7 @@ internal static class DiskWorkloads
             Assert.Equal(_jobs, _jobs is null ? null : await DescribeAsync(root));
     }
 
-    /// <summary>The file is the old backup or the new one.</summary>
+    /// <summary>The file holds either the old backup or the new one.</summary>
     private sealed class Backup : DiskWorkload
     {
         private bool _isSaved;
@@ -320,10 +327,10 @@ internal static class DiskWorkloads
             await File.ReadAllTextAsync($"{root}/jobs.backup"), (string[])["the new one", _isSaved ? "the new one" : "old"]);
     }
 
-    /// <summary>Version 0.2 lost power while it replaced its last entry. Its log is checked, and then converted.</summary>
-    private sealed class OldLogConversion : DiskWorkload
+    /// <summary>Version 0.2 lost power while overwriting its last entry. Its log is checked and then converted.</summary>
+    private sealed class LegacyLogConversion : DiskWorkload
     {
-        private const string Note = "log/overwriting-from";
+        private const string Marker = "log/overwriting-from";
 
         private bool _isChecked;
 
@@ -337,7 +344,7 @@ internal static class DiskWorkloads
             await ((IPersistentState)old).AppendAsync(
                 new LogEntryProducer<BinaryLogEntry>([.. Enumerable.Repeat(LogUnderTest.EntryOf(1), 3)]), 1, skipCommitted: true);
             await old.FlushAsync();
-            await File.WriteAllTextAsync(Path.Combine(data.Root, Note), "3");
+            await File.WriteAllTextAsync(Path.Combine(data.Root, Marker), "3");
         }
 
         public override async Task RunAsync(string root, SimulatedDisk disk)
@@ -349,8 +356,9 @@ internal static class DiskWorkloads
 
         public override async Task CheckAsync(string root)
         {
-            // Version 0.2 may have gone on after the check. The note would then cut off entries that it has acknowledged.
-            Assert.False(_isChecked && File.Exists(Path.Combine(NodeIn(root), Note)), "the note is back");
+            // Version 0.2 may have run again after the check. A resurrected marker would then truncate entries that it has
+            // acknowledged.
+            Assert.False(_isChecked && File.Exists(Path.Combine(NodeIn(root), Marker)), "the marker is back");
             await using LogUnderTest log = await LogUnderTest.OpenAsync(NodeIn(root));
             Assert.Equal(2, log.Log.LastIndex);
         }

@@ -7,11 +7,12 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Storage;
 
-/// <summary>Tests that the product's syncs are enough, and that each of them is needed.</summary>
+/// <summary>Tests that the product's syncs are sufficient, and that each one is necessary.</summary>
 public sealed partial class DurabilityTests
 {
-    /// <summary>Each sync by its method and kind, a part of the path if it has several uses, and the workload that needs
-    /// it.</summary>
+    /// <summary>
+    /// Every sync call site: its method and kind, a path pattern if it serves several files, and the workload that depends on it.
+    /// </summary>
     public static TheoryData<string, string, string> Syncs => new()
     {
         { "JournalSegment.Write Data", "", "votes and entries" },
@@ -23,11 +24,11 @@ public sealed partial class DurabilityTests
         { "SnapshotFile.Adopt Directory", "", "received snapshot" },
         { "DataDirectory.Sync Directory", "/node$", "votes and entries" },
         { "DataDirectory.Sync Directory", "/snapshots$", "received snapshot" },
-        { "DataDirectory.FinishArchive Directory", "", "set aside" },
+        { "DataDirectory.FinishArchive Directory", "", "archive" },
         { "DataDirectory.SyncBeforeNewNode Directory", "", "recover" },
         { "DurableFile.CreateDirectory Directory", "/lib$", "restore" },
-        { "DurableFile.CreateDirectory Directory", "/node$", "set aside" },
-        { "DurableFile.Write File", "/snapshot-", "own snapshot" },
+        { "DurableFile.CreateDirectory Directory", "/node$", "archive" },
+        { "DurableFile.Write File", "/snapshot-", "local snapshot" },
         { "DurableFile.Write File", "/node-id", "small files" },
         { "DurableFile.Write File", "/founders", "small files" },
         { "DurableFile.Write File", "/known-voters", "small files" },
@@ -35,12 +36,12 @@ public sealed partial class DurabilityTests
         { "DurableFile.Write File", "/voters", "small files" },
         { "DurableFile.Write File", "/logbook", "small files" },
         { "DurableFile.Write Directory", "/node$", "small files" },
-        { "DurableFile.Write Directory", "/snapshots$", "own snapshot" },
+        { "DurableFile.Write Directory", "/snapshots$", "local snapshot" },
         { "DataVerbs.SaveAsync File", "", "backup" },
         { "DataVerbs.SaveAsync Directory", "", "backup" },
         { "LegacyLog.ConvertAsync Directory", "", "log of 0.2" },
-        { "LegacyLog.ForgetOverwritten File", "", "log of 0.2" },
-        { "LegacyLog.ForgetOverwritten Directory", "", "log of 0.2" },
+        { "LegacyLog.TruncateOverwritten File", "", "log of 0.2" },
+        { "LegacyLog.TruncateOverwritten Directory", "", "log of 0.2" },
     };
 
     public static TheoryData<string> Workloads => [.. DiskWorkloads.All.Keys];
@@ -79,27 +80,27 @@ public sealed partial class DurabilityTests
 
         await cluster.CrashAsync([.. cluster.Running]);
 
-        await using LogUnderTest left = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory);
-        Assert.Equal(voters, await File.ReadAllBytesAsync(VoterStorage.CreateWorkingCopy(left.Folder)));
+        await using LogUnderTest recovered = await LogUnderTest.OpenAsync(cluster.OptionsOf(leader).DataDirectory);
+        Assert.Equal(voters, await File.ReadAllBytesAsync(VoterStorage.CreateWorkingCopy(recovered.Folder)));
     }
 
     [Fact]
     public async Task A_leader_commits_no_entry_before_its_own_disk_has_it()
     {
-        string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        using (var disk = new SimulatedDisk(folder))
+        string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+        using (var disk = new SimulatedDisk(directory))
         {
-            await using LogUnderTest log = await LogUnderTest.OpenAsync(folder);
+            await using LogUnderTest log = await LogUnderTest.OpenAsync(directory);
             disk.Hang();
             log.Log.AdvanceCommitIndex(log.Log.AppendFirst(log.Log.Term, []));
-            long meanwhile = log.Log.CommitIndex;
+            long commitIndexWhileHung = log.Log.CommitIndex;
             disk.Release();
 
             await log.Raft.WaitForApplyAsync(1);
-            Assert.Equal(0, meanwhile);
+            Assert.Equal(0, commitIndexWhileHung);
         }
 
-        Directory.Delete(folder, recursive: true);
+        Directory.Delete(directory, recursive: true);
     }
 
     [Fact]
@@ -127,6 +128,6 @@ public sealed partial class DurabilityTests
     [GeneratedRegex(@"^    (public|internal|private) [^=]*?(?<name>\w+)\(", RegexOptions.ExplicitCapture, 60_000)]
     private static partial Regex Declaration();
 
-    [GeneratedRegex(@"^[^/]*?(?<type>DurableFile\.)?\bSync(?<kind>Content|Folder)?\(", RegexOptions.ExplicitCapture, 60_000)]
+    [GeneratedRegex(@"^[^/]*?(?<type>DurableFile\.)?\bSync(?<kind>Data|Directory)?\(", RegexOptions.ExplicitCapture, 60_000)]
     private static partial Regex Call();
 }

@@ -7,20 +7,20 @@ namespace JobNode.Tests.Storage;
 
 public sealed class JournalTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("jobnode").FullName;
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
 
     [Fact]
-    public async Task What_was_synced_is_read_again_whatever_was_replaced_and_however_many_files_there_are()
+    public async Task Synced_entries_are_replayed_across_overwrites_and_segments()
     {
         for (int seed = 0; seed < 20; seed++)
         {
             var random = new Random(seed);
-            string folder = Path.Combine(_folder, $"{seed}");
+            string directory = Path.Combine(_directory, $"{seed}");
             var expected = new List<(long Term, byte[] Content)>();
-            for (int lifetime = 0; lifetime < 3; lifetime++)
+            for (int run = 0; run < 3; run++)
             {
                 var found = new LogTail(maxCachedBytes: 2_000);
-                using var journal = new Journal(folder, found.Add, segmentBytes: 5_000);
+                using var journal = new Journal(directory, found.Add, segmentBytes: 5_000);
                 Assert.Equal(expected, ContentsOf(found), SameEntry);
                 for (int i = 0; i < 50; i++)
                 {
@@ -36,20 +36,20 @@ public sealed class JournalTests : IDisposable
                     }
                 }
 
-                await journal.SyncAsync(journal.AddVote(lifetime, new byte[lifetime]));
+                await journal.SyncAsync(journal.AddVote(run, new byte[run]));
             }
 
             var last = new LogTail();
-            Journal.Read(folder, last.Add, mayBeNew: false);
+            Journal.Read(directory, last.Add, mayBeNew: false);
             Assert.Equal(expected, ContentsOf(last), SameEntry);
         }
     }
 
     [Fact]
-    public async Task How_far_the_log_is_committed_is_written_soon_although_its_thread_slept_while_another_one_wrote_entries()
+    public async Task The_commit_index_is_persisted_even_if_entries_bypass_the_writer_thread()
     {
         var time = new FakeTimeProvider();
-        using var journal = new Journal(Path.Combine(_folder, "journal"), _ => { }, time: time);
+        using var journal = new Journal(Path.Combine(_directory, "journal"), _ => { }, time: time);
         for (int index = 1; index <= 2; index++)
         {
             var entry = new JournalEntry(index, 1, isConfiguration: false, new byte[100]);
@@ -64,14 +64,14 @@ public sealed class JournalTests : IDisposable
                 },
                 $"entry {index} is committed on disk");
 
-            // Lets the thread write all that is due, and fall asleep.
+            // Let the writer thread finish what is due and go back to sleep.
             time.Advance(TimeSpan.FromSeconds(1));
         }
 
         long ReadCommitted()
         {
-            string copy = Directory.CreateDirectory(Path.Combine(_folder, "copy")).FullName;
-            foreach (string file in Directory.GetFiles(Path.Combine(_folder, "journal")))
+            string copy = Directory.CreateDirectory(Path.Combine(_directory, "copy")).FullName;
+            foreach (string file in Directory.GetFiles(Path.Combine(_directory, "journal")))
             {
                 File.Copy(file, Path.Combine(copy, Path.GetFileName(file)), overwrite: true);
             }
@@ -83,13 +83,13 @@ public sealed class JournalTests : IDisposable
 
     [Theory]
     [InlineData("a vote")]
-    [InlineData("a new file")]
+    [InlineData("a new segment")]
     [InlineData("a snapshot")]
-    public async Task A_write_that_hangs_counts_in_the_write_time(string cause)
+    public async Task A_hung_write_counts_toward_the_write_latency(string cause)
     {
         var time = new FakeTimeProvider();
-        using var disk = new SimulatedDisk(_folder);
-        using var journal = new Journal(_folder, _ => { }, segmentBytes: cause == "a new file" ? 1 : 1 << 20, time: time);
+        using var disk = new SimulatedDisk(_directory);
+        using var journal = new Journal(_directory, _ => { }, segmentBytes: cause == "a new segment" ? 1 : 1 << 20, time: time);
         time.Advance(TimeSpan.FromMilliseconds(500));
         Assert.Equal(TimeSpan.Zero, journal.WriteLatency);
 
@@ -97,33 +97,33 @@ public sealed class JournalTests : IDisposable
         Task write = cause == "a snapshot" ? Task.Run(() => journal.Clear(7)) : journal.SyncAsync(journal.AddVote(1, default));
         await ClusterUnderTest.UntilAsync(() => disk.HungSyncs == 1, "the write hangs");
         time.Advance(TimeSpan.FromMilliseconds(400));
-        TimeSpan meanwhile = journal.WriteLatency;
+        TimeSpan latencyWhileHung = journal.WriteLatency;
         disk.Release();
         await write;
 
-        Assert.Equal(TimeSpan.FromMilliseconds(400), meanwhile);
+        Assert.Equal(TimeSpan.FromMilliseconds(400), latencyWhileHung);
     }
 
     [Theory]
     [InlineData("")]
     [InlineData("0123456789abcdef")]
-    public async Task Its_node_and_its_cluster_are_known_after_a_power_failure(string history)
+    public async Task The_node_ID_and_cluster_ID_survive_a_power_failure(string clusterId)
     {
-        using var disk = new SimulatedDisk(Path.Combine(_folder, "node"));
-        using var folder = new DataDirectory(Path.Combine(_folder, "node"));
-        using var journal = new Journal(folder.Journal, _ => { }, time: new FakeTimeProvider());
-        await journal.ClaimAsync(folder);
-        journal.SetClusterId(history);
+        using var disk = new SimulatedDisk(Path.Combine(_directory, "node"));
+        using var directory = new DataDirectory(Path.Combine(_directory, "node"));
+        using var journal = new Journal(directory.Journal, _ => { }, time: new FakeTimeProvider());
+        await journal.ClaimAsync(directory);
+        journal.SetClusterId(clusterId);
 
-        disk.CopySurvivors(Path.Combine(_folder, "left"));
-        using var left = new Journal(Path.Combine(_folder, "left", "journal"), _ => { });
-        Assert.Equal((folder.NodeId, history), (left.Owner.Node, left.Owner.ClusterId));
+        disk.CopySurvivors(Path.Combine(_directory, "left"));
+        using var recovered = new Journal(Path.Combine(_directory, "left", "journal"), _ => { });
+        Assert.Equal((directory.NodeId, clusterId), (recovered.Owner.Node, recovered.Owner.ClusterId));
     }
 
     [Fact]
-    public async Task A_torn_end_is_dropped_and_damage_before_it_is_reported()
+    public async Task A_torn_tail_is_dropped_and_corruption_before_it_is_reported()
     {
-        using (var journal = new Journal(_folder, _ => { }))
+        using (var journal = new Journal(_directory, _ => { }))
         {
             for (int index = 1; index <= 10; index++)
             {
@@ -133,7 +133,7 @@ public sealed class JournalTests : IDisposable
             }
         }
 
-        string file = Directory.GetFiles(_folder).Single();
+        string file = Directory.GetFiles(_directory).Single();
         byte[] intact = await File.ReadAllBytesAsync(file);
         int end = FindLastWrite(intact);
         for (int length = end - 140; length < end; length += 7)
@@ -145,24 +145,24 @@ public sealed class JournalTests : IDisposable
 
         intact[end - 400] ^= 1;
         await File.WriteAllBytesAsync(file, intact);
-        var damage = Assert.Throws<IntegrityException>(Open);
-        Assert.Contains("damaged at byte", damage.Message, StringComparison.Ordinal);
+        var error = Assert.Throws<IntegrityException>(Open);
+        Assert.Contains("corrupt block at byte", error.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Records_of_newer_builds_are_ignored_if_they_may_be_and_refused_otherwise()
+    public void Unknown_records_are_skipped_if_optional_and_rejected_otherwise()
     {
-        File.WriteAllBytes(Path.Combine(_folder, "0000000001.journal"), BlockWith(RecordKind.FirstOptional));
+        File.WriteAllBytes(Path.Combine(_directory, "0000000001.journal"), BlockWith(RecordKind.FirstOptional));
         Assert.Equal(1, Open().LastIndex);
-        Directory.Delete(_folder, recursive: true);
-        Directory.CreateDirectory(_folder);
-        File.WriteAllBytes(Path.Combine(_folder, "0000000001.journal"), BlockWith(RecordKind.Owner + 1));
+        Directory.Delete(_directory, recursive: true);
+        Directory.CreateDirectory(_directory);
+        File.WriteAllBytes(Path.Combine(_directory, "0000000001.journal"), BlockWith(RecordKind.Owner + 1));
         Assert.Contains("newer jobnode", Assert.Throws<IntegrityException>(Open).Message, StringComparison.Ordinal);
     }
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
 
-    /// <summary>Returns where the last write ends. The blocks after it only say what is committed.</summary>
+    /// <summary>Returns the end of the last data block. Any blocks after it hold only the commit index.</summary>
     internal static int FindLastWrite(byte[] journal)
     {
         int committed = JournalBlock.Of(RecordKind.CommitIndex, new byte[8]).Seal(1, 0).Length;
@@ -192,7 +192,7 @@ public sealed class JournalTests : IDisposable
     private LogTail Open()
     {
         var entries = new LogTail();
-        using var journal = new Journal(_folder, entries.Add);
+        using var journal = new Journal(_directory, entries.Add);
         return entries;
     }
 }

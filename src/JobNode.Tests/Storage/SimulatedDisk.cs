@@ -6,12 +6,14 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Tests.Storage;
 
 /// <summary>
-/// A disk that forgets what was not synced, and that can hang. The real directory plays the page cache, and this class keeps
-/// what a power failure would leave: the content of each file and the names in each directory, as of their last sync. Whatever
-/// is in the directory at first counts as synced. No sync reaches the real disk, so its speed does not matter.
+/// A disk that loses unsynced data and can hang. The real directory acts as the page cache, while this class tracks what would
+/// survive a power failure: each file's content and each directory's entries as of their last sync. The initial contents count as
+/// synced. No sync reaches the real disk, so its speed is irrelevant.
 /// </summary>
-/// <remarks>It promises no more than POSIX: syncing a file does not save its name, and changes reach the disk in any order. Only
-/// a rename is atomic.</remarks>
+/// <remarks>
+/// It guarantees no more than POSIX: syncing a file does not persist its directory entry, and changes reach the disk in any
+/// order. Only a rename is atomic.
+/// </remarks>
 internal sealed partial class SimulatedDisk : IDisposable
 {
     private const int Sector = 512;
@@ -51,12 +53,12 @@ internal sealed partial class SimulatedDisk : IDisposable
         s_mounted[_path] = this;
     }
 
-    /// <summary>Syncs for which this is true have no effect, as if the product lacked them.</summary>
+    /// <summary>Selects syncs to turn into no-ops, as if the product omitted them.</summary>
     public Predicate<SyncRequest>? Skips { get; set; }
 
     public bool HasPower => Volatile.Read(ref _syncsLeft) >= 0;
 
-    /// <summary>How many syncs are waiting for <see cref="Release"/>.</summary>
+    /// <summary>The number of syncs waiting for <see cref="Release"/>.</summary>
     public int HungSyncs => Volatile.Read(ref _hungSyncs);
 
     /// <summary>From now on, every sync blocks its thread until <see cref="Release"/>.</summary>
@@ -64,32 +66,32 @@ internal sealed partial class SimulatedDisk : IDisposable
 
     public void Release() => Change(() => _isHung = false);
 
-    /// <summary>Lets all syncs fail from now on, so that nothing more is acknowledged.</summary>
+    /// <summary>Fails all syncs from now on, so that nothing more is acknowledged.</summary>
     public void CutPower() => Change(() => _syncsLeft = -1);
 
-    /// <summary>Cuts the power during the sync that follows this many others.</summary>
+    /// <summary>Lets this many syncs succeed, and cuts the power during the next.</summary>
     public void CutPowerAfter(int syncs) => Change(() => _syncsLeft = syncs);
 
-    /// <summary>Lets syncs work again with the same page cache, as if only the process had been killed.</summary>
+    /// <summary>Restores the power with the page cache intact, as if only the process had crashed.</summary>
     public void Resume() => Change(() => _syncsLeft = long.MaxValue);
 
-    /// <summary>Writes what a power failure would leave to a new directory.</summary>
-    /// <param name="to">That directory.</param>
-    /// <param name="luck">Chooses the unsynced sectors, sizes and names that survive. If it is null, none do.</param>
-    public void CopySurvivors(string to, Random? luck = null)
+    /// <summary>Copies what would survive a power failure to a new directory.</summary>
+    /// <param name="to">The destination directory.</param>
+    /// <param name="random">Picks the unsynced sectors, sizes and directory entries that survive. If null, none do.</param>
+    public void CopySurvivors(string to, Random? random = null)
     {
         lock (_lock)
         {
             var moved = new Dictionary<Inode, bool>();
-            bool IsLucky() => luck?.Next(2) == 0;
-            bool HasMoved(Inode inode) => moved.TryGetValue(inode, out bool has) ? has : moved[inode] = IsLucky();
+            bool Survives() => random?.Next(2) == 0;
+            bool HasMoved(Inode inode) => moved.TryGetValue(inode, out bool has) ? has : moved[inode] = Survives();
             Copy(_root, to);
 
             void Copy(Inode inode, string path)
             {
-                if (!inode.IsFolder)
+                if (!inode.IsDirectory)
                 {
-                    WriteSparse(path, luck is null ? inode.Content.ToArray() : Mix(inode, IsLucky));
+                    WriteSparse(path, random is null ? inode.Content.ToArray() : Mix(inode, Survives));
                     return;
                 }
 
@@ -133,17 +135,17 @@ internal sealed partial class SimulatedDisk : IDisposable
         RandomAccess.SetLength(file, content.Length);
     }
 
-    /// <summary>Returns a file of which some sectors are as they were synced, and the others as they are in the cache.</summary>
-    private static byte[] Mix(Inode file, Func<bool> isLucky)
+    /// <summary>Returns a torn file: each sector has either its synced or its cached content.</summary>
+    private static byte[] Mix(Inode file, Func<bool> survives)
     {
         byte[] synced = file.Content.ToArray();
         byte[] cached = new byte[RandomAccess.GetLength(file.Handle)];
         RandomAccess.Read(file.Handle, cached, 0);
-        Array.Resize(ref synced, isLucky() ? cached.Length : synced.Length);
+        Array.Resize(ref synced, survives() ? cached.Length : synced.Length);
         for (int at = 0, end = Math.Min(synced.Length, cached.Length); at < end; at += Sector)
         {
             Span<byte> sector = cached.AsSpan(at, Math.Min(Sector, end - at));
-            if (!synced.AsSpan(at).StartsWith(sector) && isLucky())
+            if (!synced.AsSpan(at).StartsWith(sector) && survives())
             {
                 sector.CopyTo(synced.AsSpan(at));
             }
@@ -152,7 +154,7 @@ internal sealed partial class SimulatedDisk : IDisposable
         return synced;
     }
 
-    /// <summary>Keeps the content of a file from this position on.</summary>
+    /// <summary>Marks a file's content as durable from the given position on.</summary>
     private static void SaveContent(Inode file, int from = 0)
     {
         file.Content.SetLength(RandomAccess.GetLength(file.Handle));
@@ -195,13 +197,13 @@ internal sealed partial class SimulatedDisk : IDisposable
             }
 
             Inode inode = Find(PathOf(request.File))!;
-            if (inode.IsFolder)
+            if (inode.IsDirectory)
             {
                 SaveNames(inode);
             }
             else
             {
-                // The journal only writes at its end, and reading all of it each time would take too long.
+                // The journal only appends, and rereading all of it on every sync would be too slow.
                 SaveContent(inode, request.Kind == SyncKind.Data ? Math.Max(0, inode.End - Sector) : 0);
             }
         }
@@ -209,7 +211,7 @@ internal sealed partial class SimulatedDisk : IDisposable
 
     private void SaveAll(Inode inode)
     {
-        if (inode.IsFolder)
+        if (inode.IsDirectory)
         {
             SaveNames(inode);
             inode.Names.Values.ToList().ForEach(SaveAll);
@@ -220,22 +222,22 @@ internal sealed partial class SimulatedDisk : IDisposable
         }
     }
 
-    private void SaveNames(Inode folder)
+    private void SaveNames(Inode directory)
     {
-        folder.Names = List(folder);
-        foreach ((string name, Inode inode) in folder.Names)
+        directory.Names = List(directory);
+        foreach ((string name, Inode inode) in directory.Names)
         {
-            if (inode.Place is { } old && old.Folder != folder && old.Folder.Names.GetValueOrDefault(old.Name) == inode)
+            if (inode.Link is { } old && old.Parent != directory && old.Parent.Names.GetValueOrDefault(old.Name) == inode)
             {
-                old.Folder.Names.Remove(old.Name);
+                old.Parent.Names.Remove(old.Name);
             }
 
-            inode.Place = (folder, name);
+            inode.Link = (directory, name);
         }
     }
 
-    /// <summary>Returns what a directory has in the page cache.</summary>
-    private Dictionary<string, Inode> List(Inode folder) => Directory.GetFileSystemEntries(PathOf(folder.Handle))
+    /// <summary>Returns a directory's entries as seen in the page cache.</summary>
+    private Dictionary<string, Inode> List(Inode directory) => Directory.GetFileSystemEntries(PathOf(directory.Handle))
         .Select(path => (Name: Path.GetFileName(path), Inode: Find(path)))
         .Where(entry => entry.Inode is not null)
         .ToDictionary(entry => entry.Name, entry => entry.Inode!);
@@ -243,7 +245,7 @@ internal sealed partial class SimulatedDisk : IDisposable
     /// <summary>Returns null if the file has just been deleted or renamed.</summary>
     private Inode? Find(string path)
     {
-        // .NET opens no directories, and would lock the file.
+        // .NET cannot open directories, and would lock a file.
         const int ReadOnlyAndCloseOnExec = 0x80000;
         int descriptor = Open(path, ReadOnlyAndCloseOnExec);
         if (descriptor < 0)
@@ -262,21 +264,21 @@ internal sealed partial class SimulatedDisk : IDisposable
         return _inodes[number] = new Inode(handle, Directory.Exists(PathOf(handle)));
     }
 
-    /// <summary>What is on the disk of a file or directory. It stays open, so that no other one gets its number.</summary>
-    private sealed class Inode(SafeFileHandle handle, bool isFolder)
+    /// <summary>The durable state of a file or directory. The handle stays open so that the inode number is not reused.</summary>
+    private sealed class Inode(SafeFileHandle handle, bool isDirectory)
     {
         public SafeFileHandle Handle => handle;
 
-        public bool IsFolder => isFolder;
+        public bool IsDirectory => isDirectory;
 
         public MemoryStream Content { get; } = new();
 
-        /// <summary>Where the zeros at the end of the content begin.</summary>
+        /// <summary>The offset at which the trailing zeros begin.</summary>
         public int End { get; set; }
 
         public Dictionary<string, Inode> Names { get; set; } = [];
 
-        /// <summary>Its last synced name.</summary>
-        public (Inode Folder, string Name)? Place { get; set; }
+        /// <summary>The last synced directory entry for this inode.</summary>
+        public (Inode Parent, string Name)? Link { get; set; }
     }
 }

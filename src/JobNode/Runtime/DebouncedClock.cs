@@ -1,9 +1,9 @@
 namespace JobNode.Runtime;
 
 /// <summary>
-/// The system's clock, except that a jump counts only once it has lasted for some time, or brings it closer to the time of the
-/// cluster. A wrong answer of a time server that is soon corrected must neither give jobs wrong times nor make the cluster forget
-/// results. But many machines start with a wrong clock, and correct it a moment later.
+/// The system clock, with jumps debounced: a jump takes effect only once it has persisted, or if it moves the clock closer to
+/// cluster time. A bad NTP response that is soon corrected must neither misdate jobs nor expire results. The second rule is for
+/// the many machines that boot with a wrong clock and correct it moments later.
 /// </summary>
 internal sealed class DebouncedClock(TimeProvider system) : TimeProvider
 {
@@ -13,13 +13,13 @@ internal sealed class DebouncedClock(TimeProvider system) : TimeProvider
     private readonly Lock _lock = new();
     private readonly long _start = system.GetTimestamp();
 
-    /// <summary>The time of <see cref="_start"/>, according to the clock.</summary>
+    /// <summary>The wall-clock time at <see cref="_start"/>, as of the last accepted reading.</summary>
     private DateTimeOffset _startTime = system.GetUtcNow();
 
-    /// <summary>How long after <see cref="_start"/> the clock jumped; null if it has not, or is back.</summary>
+    /// <summary>When the pending jump was first seen, relative to <see cref="_start"/>; null if there is none.</summary>
     private TimeSpan? _jumpedAt;
 
-    /// <summary>The time of <see cref="_start"/>, according to the cluster; null if unknown.</summary>
+    /// <summary>The cluster time at <see cref="_start"/>; null if unknown.</summary>
     private DateTimeOffset? _clusterStartTime;
 
     public override TimeZoneInfo LocalTimeZone => system.LocalTimeZone;
@@ -31,7 +31,6 @@ internal sealed class DebouncedClock(TimeProvider system) : TimeProvider
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
         system.CreateTimer(callback, state, dueTime, period);
 
-    /// <summary>Notes the time of the cluster.</summary>
     public void ObserveClusterTime(DateTimeOffset now)
     {
         lock (_lock)

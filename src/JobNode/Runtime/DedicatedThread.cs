@@ -1,6 +1,6 @@
 namespace JobNode.Runtime;
 
-/// <summary>Runs blocking I/O off the thread pool. The pool has one thread per core, and also sends the heartbeats.</summary>
+/// <summary>Runs blocking I/O off the thread pool, which has only one thread per core and also sends the heartbeats.</summary>
 internal static class DedicatedThread
 {
     public static Task RunAsync(Action work) =>

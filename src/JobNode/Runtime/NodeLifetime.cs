@@ -1,9 +1,9 @@
 namespace JobNode.Runtime;
 
-/// <summary>Ends the current run of the node, to exit or to start over in the same process.</summary>
+/// <summary>Ends the current run of the node, either to exit or to restart in process.</summary>
 internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisposable
 {
-    /// <summary>Beginnings of reasons to start over, which <see cref="Failure"/> then has.</summary>
+    /// <summary>Prefix of a restart reason in <see cref="Failure"/>.</summary>
     public const string LogFailed = "the log failed";
 
     /// <inheritdoc cref="LogFailed"/>
@@ -11,28 +11,27 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
 
     private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>Cancelled when this run should end gracefully.</summary>
+    /// <summary>Canceled when this run should shut down gracefully.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
-    /// <summary>Whether the node should start again after this run.</summary>
     public bool WillRestart { get; private set; }
 
-    /// <summary>Whether it should then start as a new node, with its log set aside.</summary>
+    /// <summary>Whether the restart archives the log, so that the node comes back as a new one.</summary>
     public bool WillArchiveLog { get; private set; }
 
-    /// <summary>Why the node had to start over moments ago, or null. A failure that persists is logged only once.</summary>
+    /// <summary>The cause of a recent restart, or null. A persistent failure is logged only once.</summary>
     public string? Failure { get; set; }
 
-    /// <summary>Whether this node is handing over its work before it stops.</summary>
+    /// <summary>Whether this node is handing off its work before shutdown.</summary>
     public bool IsDraining { get; set; }
 
-    /// <summary>Whether this node asks to be removed from the voters.</summary>
+    /// <summary>Whether this node is asking to be removed from the voters.</summary>
     public bool IsLeaving { get; set; }
 
-    /// <summary>Why this node must not run, or null.</summary>
+    /// <summary>The error with which the process exits, or null.</summary>
     public string? FatalError { get; private set; }
 
-    /// <param name="reason">Who or what ends it.</param>
+    /// <param name="reason">Who or what requested the shutdown.</param>
     public void Stop(string reason)
     {
         if (!Stopping.IsCancellationRequested)
@@ -42,13 +41,13 @@ internal sealed partial class NodeLifetime(ILogger<NodeLifetime> logger) : IDisp
         }
     }
 
-    /// <summary>Ends the process with an error, because another node runs with the same data.</summary>
+    /// <summary>Exits with an error because another node is running on a copy of this node's data.</summary>
     public void FailAsDuplicate(string duplicate) => Fail(
-        $"A node with the same data is running at {duplicate}. Two such nodes would lose jobs. Stop that one first, or start this one "
-        + "with another --data-dir instead of a copy.");
+        $"A node with the same data is running at {duplicate}. Running both would lose jobs. Stop that one first, or start this "
+        + "one with another --data-dir instead of a copy.");
 
-    /// <summary>Ends the process with an error.</summary>
-    /// <param name="reason">Why this node must not run, and what to do.</param>
+    /// <summary>Exits the process with an error.</summary>
+    /// <param name="reason">Why this node must not run, and the remedy.</param>
     public void Fail(string reason)
     {
         FatalError = reason;

@@ -1,8 +1,10 @@
 namespace JobNode.Runtime;
 
-/// <summary>A linked token source with a timeout. Unlike that of
-/// <see cref="CancellationTokenSource.CreateLinkedTokenSource(CancellationToken)"/>, its timer runs on a
-/// <see cref="TimeProvider"/>.</summary>
+/// <summary>
+/// A linked token source with a timeout. Unlike a source from
+/// <see cref="CancellationTokenSource.CreateLinkedTokenSource(CancellationToken)"/>, it runs its timer on a
+/// <see cref="TimeProvider"/>.
+/// </summary>
 internal sealed class TimeoutTokenSource : CancellationTokenSource
 {
     private readonly CancellationTokenRegistration _first;
@@ -15,7 +17,7 @@ internal sealed class TimeoutTokenSource : CancellationTokenSource
         _second = second.UnsafeRegister(static self => ((TimeoutTokenSource)self!).Cancel(), this);
     }
 
-    /// <summary>Sets a new timeout from now on, unless the token is cancelled already.</summary>
+    /// <summary>Restarts the timer with a new timeout. Has no effect once the token is canceled.</summary>
     public void Restart(TimeSpan timeout) => CancelAfter(timeout);
 
     protected override void Dispose(bool disposing)

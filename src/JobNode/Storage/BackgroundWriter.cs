@@ -2,8 +2,10 @@ using JobNode.Runtime;
 
 namespace JobNode.Storage;
 
-/// <summary>Writes files that nobody waits for, on a thread of its own: a sync on a hung disk would block a pool thread for good.
-/// Of several waiting writes of a file, only the last one runs.</summary>
+/// <summary>
+/// Runs fire-and-forget file writes on a dedicated thread, because an fsync on a hung disk would block a pool thread
+/// indefinitely. Pending writes to the same file are coalesced: only the latest runs.
+/// </summary>
 internal sealed class BackgroundWriter : IAsyncDisposable
 {
     /// <summary>Guards the fields below. No write runs under it.</summary>
@@ -13,7 +15,7 @@ internal sealed class BackgroundWriter : IAsyncDisposable
     private bool _isDisposed;
 
     /// <param name="owner">Identifies the file.</param>
-    /// <param name="write">Handles its own I/O errors.</param>
+    /// <param name="write">Must handle its own I/O errors.</param>
     public void Post(object owner, Action write)
     {
         lock (_lock)
@@ -27,7 +29,7 @@ internal sealed class BackgroundWriter : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits for all writes.</summary>
+    /// <summary>Waits for the pending writes to finish.</summary>
     public ValueTask DisposeAsync()
     {
         lock (_lock)

@@ -5,7 +5,7 @@ using JobNode.Storage.Legacy;
 namespace JobNode.Storage;
 
 /// <summary>
-/// The data directory of a node: its identity, log, snapshots and list of voters. Only one process can use it at a time.
+/// A node's data directory: its identity, log, snapshots and voter list. A lock file keeps other processes out.
 /// </summary>
 internal sealed class DataDirectory : IDisposable
 {
@@ -14,13 +14,13 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>While this directory exists, the log is being moved into it.</summary>
     private const string PendingArchive = "set-aside.new";
 
-    /// <summary>The snapshots of the new node, until the log is set aside.</summary>
+    /// <summary>Holds the new node's snapshots until the old log has been archived.</summary>
     private const string NextSnapshots = "snapshots.new";
     private const int ChecksumBytes = 4 + sizeof(ulong);
 
     private readonly FileStream _lock;
 
-    /// <exception cref="IOException">The directory is in use by another process, or this one may not use it.</exception>
+    /// <exception cref="IOException">The directory is locked by another process, or is inaccessible.</exception>
     public DataDirectory(string path, bool allowLegacy = false)
     {
         if (!allowLegacy)
@@ -55,7 +55,8 @@ internal sealed class DataDirectory : IDisposable
         {
             UnixFile.RequireUsable(path);
 
-            // Up to version 0.9, the first list was written in place. If the power failed meanwhile, this node was no voter yet.
+            // Up to version 0.9, the first voter list was written in place. If a power failure left it empty or zeroed, this node
+            // had not become a voter yet.
             if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
             {
                 File.Delete(SavedVoters);
@@ -73,26 +74,26 @@ internal sealed class DataDirectory : IDisposable
 
     public string Root { get; }
 
-    /// <summary>16 hex digits, created with the directory. So a wiped node is a new node.</summary>
+    /// <summary>16 hex digits, generated with the directory, so a wiped node comes back as a new node.</summary>
     public string NodeId { get; private set; }
 
     public string Journal => PathOf("journal");
 
-    /// <summary>A file that says that there was a journal.</summary>
+    /// <summary>A marker file that records that a journal was created.</summary>
     public string LogMarker => PathOf("log");
 
-    /// <summary>Whether there was a journal. If there is none now, the data is damaged.</summary>
+    /// <summary>Whether a journal was ever created here. If so, a missing journal means corruption.</summary>
     public bool HasLog => File.Exists(LogMarker);
 
     public string Snapshots => PathOf("snapshots");
 
-    /// <summary>What happened to the cluster.</summary>
+    /// <summary>The file with the cluster's event history.</summary>
     public string EventHistory => PathOf("logbook");
 
-    /// <summary>The list of voters in DotNext's format.</summary>
+    /// <summary>The file with the voter list, in DotNext's format.</summary>
     public string SavedVoters => PathOf("voters");
 
-    /// <summary>Ids of the nodes that formed the cluster, including this one.</summary>
+    /// <summary>The IDs of the cluster's bootstrap members, including this node.</summary>
     public IReadOnlyList<string> BootstrapIds
     {
         get => ReadLines("founders");
@@ -106,29 +107,30 @@ internal sealed class DataDirectory : IDisposable
         set => WriteLines("known-voters", value);
     }
 
-    /// <summary>This node's name if it votes, which never changes. Null until <see cref="ResolveVoterName"/> is called.</summary>
+    /// <summary>This node's permanent name as a voter. Null until <see cref="ResolveVoterName"/> is called.</summary>
     public Uri? VoterName { get; private set; }
 
     private static ReadOnlySpan<byte> ChecksumMarker => "sum:"u8;
 
-    /// <summary>The list of voters with its checksum, or null if it has none, because an older build wrote it.</summary>
+    /// <summary>The voter list including its checksum; null if it is missing or an older build wrote it without one.</summary>
     private byte[]? VotersWithChecksum => ReadBytes(SavedVoters) is { Length: > ChecksumBytes } list
         && list.AsSpan(^ChecksumBytes..).StartsWith(ChecksumMarker) ? list : null;
 
     private IEnumerable<string> LogPaths =>
-        new[] { Journal, LogMarker, Snapshots, SavedVoters, PathOf("founders"), PathOf("node-id"), PathOf("voter-name") }.Where(Path.Exists);
+        new[] { Journal, LogMarker, Snapshots, SavedVoters, PathOf("founders"), PathOf("node-id"), PathOf("voter-name") }
+            .Where(Path.Exists);
 
-    /// <summary>Whether this is the data directory of a node.</summary>
+    /// <summary>Whether <paramref name="path"/> is a node's data directory.</summary>
     public static bool Exists(string path) =>
         new[] { "node-id", PendingArchive, NextSnapshots }.Any(name => Path.Exists(Path.Combine(path, name)))
         && !LegacyDirectory.HasLegacyId(path);
 
     /// <summary>
-    /// Sets the log aside, so that this node starts as a new one. Keeps the latest such log, in case it has the only copy of
-    /// something. If this is interrupted, the node is the old one or the new one when the directory is opened again.
+    /// Archives the log, so that this node starts as a new one. The latest archive is kept in case it holds the only copy of some
+    /// data. Crash-safe: after an interruption, the directory reopens as either the old node or the new one.
     /// </summary>
-    /// <param name="writeSnapshot">Writes the state of the new node into the directory that it is given.</param>
-    /// <returns>The directory with the old log.</returns>
+    /// <param name="writeSnapshot">Writes the new node's state into the given directory.</param>
+    /// <returns>The archive directory.</returns>
     public string Archive(Action<string>? writeSnapshot = null)
     {
         if (writeSnapshot is not null)
@@ -137,7 +139,7 @@ internal sealed class DataDirectory : IDisposable
             writeSnapshot(PathOf(NextSnapshots));
         }
 
-        // If there is nothing, the disk was full the last time, and the log is already there.
+        // If there is nothing to move, the previous attempt archived the log and then ran out of disk space.
         if (LogPaths.Any())
         {
             Array.ForEach(Directory.GetDirectories(Root, ArchivePrefix + "*"), old => Directory.Delete(old, recursive: true));
@@ -149,8 +151,8 @@ internal sealed class DataDirectory : IDisposable
         return archive;
     }
 
-    /// <summary>Determines this node's name among the voters.</summary>
-    /// <param name="address">Its current address, as a URI.</param>
+    /// <summary>Sets <see cref="VoterName"/>.</summary>
+    /// <param name="address">This node's current address, as a URI.</param>
     public void ResolveVoterName(Uri address)
     {
         const string NameFile = "voter-name";
@@ -160,12 +162,14 @@ internal sealed class DataDirectory : IDisposable
             WriteLines(NameFile, [name]);
         }
 
-        // If the disk has changed the name, this node finds out that it is not one of the voters, and rejoins.
+        // If the name is corrupt, this node discovers that it is not a voter, and rejoins.
         VoterName = Uri.TryCreate(name, UriKind.Absolute, out Uri? known) ? known : Storage.VoterName.Of(NodeId);
     }
 
-    /// <summary>Notes that there is a journal. Version 0.2 had its log in this place, and does not start with a file there. It
-    /// would otherwise use these jobs without a memory of the votes that this node has given.</summary>
+    /// <summary>
+    /// Records that a journal exists. Version 0.2 kept its log at the marker's path and cannot start with a file there. That
+    /// blocks a downgrade, which would serve these jobs with no record of the votes that this node has cast.
+    /// </summary>
     public void WriteLogMarker()
     {
         if (!HasLog)
@@ -174,8 +178,9 @@ internal sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Syncs what this node has found or created at its start. The last run may have ended between a change and its
-    /// sync.</summary>
+    /// <summary>
+    /// Syncs the directory entries found or created at startup. The previous run may have crashed between a change and its sync.
+    /// </summary>
     public void Sync()
     {
         foreach (string directory in new[] { Snapshots, Root }.Where(Directory.Exists))
@@ -184,20 +189,21 @@ internal sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Returns the voters in DotNext's format, or null if this node has none.</summary>
-    public byte[]? ReadVoters() => File.Exists(SavedVoters) ? VotersWithChecksum?[..^ChecksumBytes] ?? ReadBytes(SavedVoters) : null;
+    /// <summary>Returns the voter list in DotNext's format, or null if this node has none.</summary>
+    public byte[]? ReadVoters() =>
+        File.Exists(SavedVoters) ? VotersWithChecksum?[..^ChecksumBytes] ?? ReadBytes(SavedVoters) : null;
 
-    /// <summary>Saves the voters with a checksum, which DotNext ignores.</summary>
+    /// <summary>Saves the voter list with a trailing checksum, which DotNext ignores.</summary>
     public void WriteVoters(byte[] list) =>
         DurableFile.Write(SavedVoters, stream => stream.Write([.. list, .. ChecksumMarker, .. XxHash3.Hash(list)]));
 
-    /// <exception cref="IntegrityException">The list of voters is damaged.</exception>
+    /// <exception cref="IntegrityException">The voter list is corrupt.</exception>
     public void VerifyVoters()
     {
         if (VotersWithChecksum is { } list
             && !list.AsSpan(^sizeof(ulong)..).SequenceEqual(XxHash3.Hash(list[..^ChecksumBytes])))
         {
-            throw new IntegrityException($"{SavedVoters} has changed on the disk");
+            throw new IntegrityException($"{SavedVoters} has a checksum mismatch");
         }
     }
 
@@ -207,9 +213,11 @@ internal sealed class DataDirectory : IDisposable
 
     private string PathOf(string name) => Path.Combine(Root, name);
 
-    /// <summary>Does what is left of <see cref="Archive"/>, if anything. With half of its files, a node could vote without a
-    /// memory of its votes.</summary>
-    /// <returns>The directory with the old log.</returns>
+    /// <summary>
+    /// Completes or rolls back a pending <see cref="Archive"/>, if any. With only some of its files, a node could vote with no
+    /// record of its earlier votes.
+    /// </summary>
+    /// <returns>The archive directory.</returns>
     private string FinishArchive()
     {
         string archive = PathOf(ArchivePrefix + DateTime.UtcNow.ToString("yyyyMMdd'T'HHmmss"));
@@ -228,7 +236,7 @@ internal sealed class DataDirectory : IDisposable
 
         if (Directory.Exists(PathOf(NextSnapshots)) && LogPaths.Any())
         {
-            // It was interrupted before anything was set aside.
+            // Interrupted before anything was archived: roll back.
             Directory.Delete(PathOf(NextSnapshots), recursive: true);
         }
         else if (Directory.Exists(PathOf(NextSnapshots)))
@@ -240,7 +248,7 @@ internal sealed class DataDirectory : IDisposable
         return archive;
     }
 
-    /// <summary>No file of the new node may reach the disk before the last step has.</summary>
+    /// <summary>Write barrier: the preceding rename must be durable before any file of the new node is.</summary>
     private void SyncBeforeNewNode() => DurableFile.SyncDirectory(Root);
 
     private string[] ReadLines(string name) =>
@@ -251,7 +259,7 @@ internal sealed class DataDirectory : IDisposable
 
     private string ReadOrCreateId()
     {
-        // If the disk has changed it, the journal is of another node, and counts as damaged.
+        // A corrupt ID is replaced. The journal then belongs to another node and is treated as corrupt.
         if (ReadLines("node-id") is [{ Length: 16 } known] && known.All(char.IsAsciiHexDigitLower))
         {
             return known;

@@ -4,15 +4,15 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Storage;
 
-/// <summary>Writes files atomically, even if the power fails.</summary>
+/// <summary>Atomic, crash-safe file writes, and the fsync calls behind them.</summary>
 internal static partial class DurableFile
 {
     private const string TempSuffix = ".new";
 
-    /// <summary>Null, except in tests, where a simulated disk may take over a sync. Returns whether one did.</summary>
+    /// <summary>Test hook that lets a simulated disk intercept a sync. Returns true if it handled the request.</summary>
     public static Func<SyncRequest, bool>? Simulator { get; set; }
 
-    /// <summary>Writes and syncs a new file, then renames it.</summary>
+    /// <summary>Replaces a file atomically: writes a temporary file, syncs it, renames it and syncs the directory.</summary>
     public static void Write(string path, Action<Stream> write)
     {
         string tempPath = path + TempSuffix;
@@ -37,13 +37,13 @@ internal static partial class DurableFile
 
             // This is how .NET reports EFBIG.
             throw new IOException(
-                $"{path} would become larger than its file system or the limit on the size of files allows ('ulimit -f', or "
-                + "LimitFSIZE= of systemd).",
+                $"{path} would exceed the maximum file size of its file system or of this process ('ulimit -f', or LimitFSIZE= "
+                + "in systemd).",
                 error);
         }
     }
 
-    /// <summary>Creates or overwrites a file. Only its owner can read a new one.</summary>
+    /// <summary>Creates or truncates a file. A new file gets mode 0600.</summary>
     public static FileStream Create(string path) => new(path, new FileStreamOptions
     {
         Mode = FileMode.Create,
@@ -52,7 +52,9 @@ internal static partial class DurableFile
         UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
     });
 
-    /// <summary>Creates a directory that only its owner can use, and any missing parents, and syncs their names.</summary>
+    /// <summary>
+    /// Creates a directory with mode 0700, along with any missing parents, and syncs the new directory entries.
+    /// </summary>
     public static void CreateDirectory(string path)
     {
         path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
@@ -72,8 +74,8 @@ internal static partial class DurableFile
     public static void WriteText(string path, string text) =>
         Write(path, stream => stream.Write(System.Text.Encoding.UTF8.GetBytes(text)));
 
-    /// <summary>Sets the umask, so that only the owner can read files created by this process. (.NET cannot do this.)</summary>
-    public static void RestrictUmask() => _ = SetMask(Convert.ToUInt32("077", 8));
+    /// <summary>Sets the umask to 077, so that new files are private to their owner. .NET has no API for this.</summary>
+    public static void RestrictUmask() => _ = Umask(Convert.ToUInt32("077", 8));
 
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void Sync(FileStream file, [CallerMemberName] string caller = "")
@@ -82,21 +84,23 @@ internal static partial class DurableFile
         Sync(file.SafeFileHandle, file.Name, caller);
     }
 
-    /// <summary>
-    /// Waits until everything written to a file is on disk. Everything must use this, because .NET 10 ignores it if that fails.
-    /// </summary>
-    /// <exception cref="SyncFailedException">It failed. Linux may never write this data, although it can still be read, and the
-    /// next sync succeeds. So write it again before you trust it.</exception>
+    /// <summary>Calls fsync. Always use this instead of the framework's flush to disk: .NET 10 ignores fsync errors.</summary>
+    /// <exception cref="SyncFailedException">
+    /// The sync failed. Linux may never write the dirty pages, although they remain readable and the next sync succeeds. Rewrite
+    /// the data before trusting it.
+    /// </exception>
     public static void Sync(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
         Sync(new SyncRequest(SyncKind.File, file, path, caller));
 
-    /// <summary>Waits only for the content and the size of a file. The time of its last change would cost another write, or a
-    /// whole transaction of the file system.</summary>
+    /// <summary>
+    /// Calls fdatasync, which persists only content and size. Persisting the mtime as well would cost another write, or a whole
+    /// file system transaction.
+    /// </summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void SyncData(SafeFileHandle file, string path, [CallerMemberName] string caller = "") =>
         Sync(new SyncRequest(SyncKind.Data, file, path, caller));
 
-    /// <summary>Syncs a directory, so that new file names survive a power failure. (.NET cannot do this.)</summary>
+    /// <summary>Syncs a directory, so that its entries survive a power failure. .NET has no API for this.</summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void SyncDirectory(string directory, [CallerMemberName] string caller = "")
     {
@@ -114,7 +118,7 @@ internal static partial class DurableFile
         }
         catch (SyncFailedException error) when (error.IsUnsupported)
         {
-            // Some network file systems cannot sync directories, and need not.
+            // Some network file systems neither support nor need directory syncs.
         }
     }
 
@@ -146,7 +150,7 @@ internal static partial class DurableFile
     private static partial int FDataSync(SafeFileHandle file);
 
     [LibraryImport("libc", EntryPoint = "umask")]
-    private static partial uint SetMask(uint mask);
+    private static partial uint Umask(uint mask);
 }
 
 internal enum SyncKind
@@ -156,13 +160,13 @@ internal enum SyncKind
     Directory,
 }
 
-/// <summary>A sync, and the name of the method that asks for it.</summary>
+/// <summary>A sync operation, with the name of the calling method.</summary>
 internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, string Path, string Caller);
 
-/// <summary>Data may not be on disk, although writing it succeeded.</summary>
+/// <summary>A sync failed: data may not be durable even though the write succeeded.</summary>
 internal sealed class SyncFailedException(string path, int error) : IOException(
     $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.")
 {
-    /// <summary>Whether the file system has no such operation (EINVAL).</summary>
+    /// <summary>Whether the file system does not support the operation (EINVAL).</summary>
     public bool IsUnsupported => error == 22;
 }

@@ -6,16 +6,16 @@ using JobNode.Protocol;
 namespace JobNode.Storage;
 
 /// <summary>
-/// An append-only record of log entries and votes, in files of limited size. Everything that is waiting is written as one block,
-/// with a single sync. An entry replaces all earlier ones with the same or a higher index.
+/// The write-ahead log: an append-only sequence of log entries and votes, split into segment files. Pending records are
+/// group-committed as one block with a single sync. An entry supersedes all earlier ones with the same or a higher index.
 /// </summary>
 /// <remarks>Lock order: <see cref="_diskLock"/>, then <see cref="_lock"/>.</remarks>
 internal sealed class Journal : IDisposable
 {
-    /// <summary>The number of writes in <see cref="WriteLatency"/>, roughly.</summary>
+    /// <summary>The approximate window of the moving average in <see cref="WriteLatency"/>.</summary>
     private const int WritesAveraged = 8;
 
-    /// <summary>How long after a write the index up to which the log is committed is written.</summary>
+    /// <summary>The minimum interval between synced writes of the commit index.</summary>
     private static readonly TimeSpan CommitIndexInterval = TimeSpan.FromSeconds(1);
 
     private const long NotWriting = long.MinValue;
@@ -23,7 +23,7 @@ internal sealed class Journal : IDisposable
     private readonly long _segmentBytes;
     private readonly TimeProvider _time;
 
-    /// <summary>Guards the files. Held during a write, which may take seconds.</summary>
+    /// <summary>Guards the segments. Held for the duration of a write, which may take seconds.</summary>
     private readonly Lock _diskLock = new();
     private readonly JournalSegments _segments;
     private JournalBlock _writing = new();
@@ -32,7 +32,7 @@ internal sealed class Journal : IDisposable
     private volatile bool _isCommitIndexWritten;
     private readonly JournalBlock _commitIndexBlock = new();
 
-    /// <summary>Guards what is waiting to be written, and who is waiting for that.</summary>
+    /// <summary>Guards the pending block, the offsets and the waiters.</summary>
     private readonly Lock _lock = new();
     private readonly LogWaiters _waiters = new();
     private JournalBlock _filling = new();
@@ -45,8 +45,8 @@ internal sealed class Journal : IDisposable
     private long _writeStartedAt = NotWriting;
     private int _writes;
 
-    /// <summary>Opens a journal, or creates it if it may be new.</summary>
-    /// <exception cref="IntegrityException">It is damaged or missing.</exception>
+    /// <summary>Opens and replays a journal. Creates a missing one if <paramref name="mayBeNew"/> is set.</summary>
+    /// <exception cref="IntegrityException">The journal is corrupt or missing.</exception>
     public Journal(
         string directory,
         Action<JournalEntry> onEntry,
@@ -82,23 +82,25 @@ internal sealed class Journal : IDisposable
             CommitIndexInterval,
             Timeout.InfiniteTimeSpan);
 
-        // Syncs may take seconds. On a thread of the pool, which has few, they would delay heartbeats.
+        // A sync may take seconds. On one of the few pool threads, it would delay heartbeats.
         new Thread(WriteLoop) { IsBackground = true, Name = "journal" }.Start();
     }
 
-    /// <summary>A disk with a higher write latency counts as slow.</summary>
+    /// <summary>The write latency above which a disk is considered slow.</summary>
     public static TimeSpan SlowWriteLatency { get; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Called after each write. It must be quick, because it delays the next one.</summary>
+    /// <summary>Invoked after each write. Must return quickly, because it delays the next write.</summary>
     public Action? OnWritten { get; set; }
 
-    /// <summary>The last term, and the vote in it.</summary>
+    /// <summary>The current term and the vote cast in it.</summary>
     public (long Term, ReadOnlyMemory<byte> Vote) Vote { get; private set; }
 
     public JournalOwner Owner { get; private set; } = new();
 
-    /// <summary>The entries up to this index will never be replaced. It is written down soon, so that after a restart, this node
-    /// knows its jobs before there is a leader.</summary>
+    /// <summary>
+    /// Entries up to this index are never replaced. It is persisted lazily, so that a restarted node can restore its jobs before
+    /// a leader is elected.
+    /// </summary>
     public long CommitIndex
     {
         get => Volatile.Read(ref _commitIndex);
@@ -113,24 +115,26 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Everything up to this place is on disk.</summary>
+    /// <summary>Everything up to this offset is durable.</summary>
     public long SyncedOffset => Volatile.Read(ref _syncedOffset);
 
-    /// <summary>How long a write takes, on average over the last ones, or how long the running one has taken if that is
-    /// longer: it may never end.</summary>
+    /// <summary>
+    /// The moving average of recent write times, or the age of the write in flight if that is greater, since it may never
+    /// complete.
+    /// </summary>
     public TimeSpan WriteLatency => new(Math.Max(
         Volatile.Read(ref _writeStartedAt) is not NotWriting and var startedAt ? _time.GetElapsedTime(startedAt).Ticks : 0,
         Volatile.Read(ref _writeTicks)));
 
-    /// <summary>Why nothing can be written any more, or null.</summary>
+    /// <summary>The error that has made the journal unwritable, or null.</summary>
     public Exception? Failure { get; private set; }
 
-    /// <summary>Reads the log entries of a journal without changing it.</summary>
+    /// <summary>Replays a journal's log entries without modifying it.</summary>
     /// <inheritdoc cref="Journal(string, Action{JournalEntry}, long, bool, TimeProvider)"/>
     public static void Read(string directory, Action<JournalEntry> onEntry, bool mayBeNew) =>
         new JournalSegments(directory, FileAccess.Read).Read(onEntry, _ => { }, mayBeNew);
 
-    /// <summary>Adds a log entry to the next block, and sets its place.</summary>
+    /// <summary>Adds a log entry to the pending block and assigns its offset.</summary>
     public void Add(JournalEntry entry)
     {
         lock (_lock)
@@ -140,12 +144,14 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Adds the term and the vote in it.</summary>
-    /// <returns>The place of this record.</returns>
+    /// <summary>Adds the term and its vote to the pending block.</summary>
+    /// <returns>The offset to sync to.</returns>
     public long AddVote(long term, ReadOnlyMemory<byte> vote) => AddMetadata(new(RecordKind.Vote, 0, term, vote, 0));
 
-    /// <summary>Notes whose journal it is, once the rest of the directory is on disk: new entries will depend on it.</summary>
-    /// <exception cref="IntegrityException">It belongs to another node.</exception>
+    /// <summary>
+    /// Records this node as the journal's owner. Syncs the rest of the directory first, because new entries will depend on it.
+    /// </summary>
+    /// <exception cref="IntegrityException">The journal belongs to another node.</exception>
     public async Task ClaimAsync(DataDirectory directory)
     {
         directory.Sync();
@@ -160,8 +166,10 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Notes to which cluster the data belongs, if that is unknown. Waits for the disk: a node that has saved
-    /// a list of voters is never told again, and would accept the messages of any cluster.</summary>
+    /// <summary>
+    /// Records the cluster ID unless one is set. Blocks until it is durable: a node that has saved a voter list is never sent the
+    /// ID again, and without it would accept messages from any cluster.
+    /// </summary>
     public void SetClusterId(string clusterId)
     {
         if (Owner.ClusterId.Length == 0 && clusterId.Length > 0)
@@ -170,11 +178,11 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Starts to write everything that was added, without waiting for it.</summary>
+    /// <summary>Starts writing the pending block without waiting for it.</summary>
     public void BeginSync() => _wake.Set();
 
-    /// <summary>Writes everything up to this place on the calling thread, which saves a change of threads.</summary>
-    /// <exception cref="LogFailedException">It cannot be written.</exception>
+    /// <summary>Makes everything up to an offset durable. Writes on the calling thread, which saves a context switch.</summary>
+    /// <exception cref="LogFailedException">The write failed.</exception>
     public void Sync(long offset)
     {
         lock (_diskLock)
@@ -183,7 +191,7 @@ internal sealed class Journal : IDisposable
             {
                 if (_isCommitIndexWritten)
                 {
-                    // The thread that writes how far the log is committed sleeps until there is something new.
+                    // The writer thread, which persists the commit index, sleeps until there is something new.
                     _wake.Set();
                 }
 
@@ -194,8 +202,8 @@ internal sealed class Journal : IDisposable
         OnWritten?.Invoke();
     }
 
-    /// <summary>Waits until everything up to this place is on disk.</summary>
-    /// <exception cref="LogFailedException">It cannot be written.</exception>
+    /// <summary>Waits until everything up to an offset is durable.</summary>
+    /// <exception cref="LogFailedException">The write failed.</exception>
     public Task SyncAsync(long offset)
     {
         var synced = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -218,8 +226,8 @@ internal sealed class Journal : IDisposable
         return synced.Task;
     }
 
-    /// <summary>Deletes old files that have only entries before this index.</summary>
-    /// <returns>The first index that is left.</returns>
+    /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
+    /// <returns>The first remaining index.</returns>
     public long DeleteBefore(long index)
     {
         lock (_diskLock)
@@ -228,8 +236,8 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Deletes all entries, because a snapshot replaces them.</summary>
-    /// <param name="snapshotIndex">The last entry in that snapshot.</param>
+    /// <summary>Deletes all entries, because a snapshot supersedes them.</summary>
+    /// <param name="snapshotIndex">The last index that the snapshot covers.</param>
     public void Clear(long snapshotIndex)
     {
         lock (_diskLock)
@@ -240,8 +248,8 @@ internal sealed class Journal : IDisposable
                 Owner = new JournalOwner(Owner) { SnapshotIndex = snapshotIndex };
             }
 
-            // Entries that are left if this is interrupted are in the snapshot.
-            using WriteScope running = new(this);
+            // If this is interrupted, the snapshot covers any entries left behind.
+            using WriteScope scope = new(this);
             _segments.Roll(HeaderBlock());
             _segments.DeleteOlder();
         }
@@ -257,7 +265,7 @@ internal sealed class Journal : IDisposable
             }
             catch (LogFailedException)
             {
-                // Everybody who waits has been told.
+                // The waiters have already been failed.
             }
 
             Fail(new ObjectDisposedException(nameof(Journal)));
@@ -279,7 +287,7 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Remembers a record that is not a log entry.</summary>
+    /// <summary>Updates the in-memory state from a record other than a log entry.</summary>
     private void ApplyMetadata(JournalRecord record)
     {
         if (record.Kind == RecordKind.Vote)
@@ -312,13 +320,13 @@ internal sealed class Journal : IDisposable
             }
             catch (LogFailedException)
             {
-                // Everybody who waits has been told.
+                // The waiters have already been failed.
             }
         }
     }
 
-    /// <summary>Writes and syncs the waiting block. The caller holds the lock of the files.</summary>
-    /// <param name="withCommitIndex">Whether to write <see cref="CommitIndex"/>, too, if anything has changed.</param>
+    /// <summary>Writes and syncs the pending block. The caller holds <see cref="_diskLock"/>.</summary>
+    /// <param name="withCommitIndex">Whether to also write <see cref="CommitIndex"/> if anything has changed.</param>
     private void Write(bool withCommitIndex = false)
     {
         if (Failure is not null)
@@ -339,7 +347,7 @@ internal sealed class Journal : IDisposable
             {
                 if (_segments.Last.Size > _segmentBytes)
                 {
-                    using WriteScope running = new(this);
+                    using WriteScope scope = new(this);
                     _segments.Roll(HeaderBlock());
                 }
 
@@ -367,37 +375,40 @@ internal sealed class Journal : IDisposable
         }
         catch (Exception error)
         {
-            // Nobody knows how much of it is on disk, so the journal must be opened again.
+            // It is unknown how much reached the disk, so the journal must be reopened.
             Fail(error);
             throw new LogFailedException(error);
         }
     }
 
-    /// <summary>Writes a small block after the last one, even if the next is waiting: that may never be written. If the power
-    /// does not fail, it is there when the journal is opened again. On a slow disk, every entry would wait for it.</summary>
+    /// <summary>
+    /// Writes an unsynced trailer after the last block, so that corruption of that block is not mistaken for a torn write. It
+    /// does so even if another block is pending, which may never be written. The trailer survives anything but a power failure.
+    /// Skipped on a slow disk, where it would delay every entry.
+    /// </summary>
     private void ConfirmLastBlock()
     {
         if (_writeTicks < SlowWriteLatency.Ticks)
         {
-            using WriteScope running = new(this);
+            using WriteScope scope = new(this);
             _segments.Last.WriteTrailer(CommitIndexBlock());
         }
     }
 
-    /// <summary>Returns the first block of a new file, with the current owner and vote.</summary>
+    /// <summary>Returns the first block of a new segment, with the current owner and vote.</summary>
     private JournalBlock HeaderBlock()
     {
-        var head = new JournalBlock();
+        var header = new JournalBlock();
         lock (_lock)
         {
-            head.Add(RecordKind.Owner, 0, 0, Owner.ToByteArray());
-            head.Add(RecordKind.Vote, 0, Vote.Term, Vote.Vote.Span);
+            header.Add(RecordKind.Owner, 0, 0, Owner.ToByteArray());
+            header.Add(RecordKind.Vote, 0, Vote.Term, Vote.Vote.Span);
         }
 
-        return head;
+        return header;
     }
 
-    /// <summary>Returns a block that only says how far the log is committed.</summary>
+    /// <summary>Returns a block that holds only the commit index.</summary>
     private JournalBlock CommitIndexBlock()
     {
         _commitIndexBlock.Clear();
@@ -407,12 +418,13 @@ internal sealed class Journal : IDisposable
 
     private void Write(JournalBlock block)
     {
-        using WriteScope running = new(this);
+        using WriteScope scope = new(this);
         _segments.Last.Write(block);
         TimeSpan time = _time.GetElapsedTime(_writeStartedAt);
         _writes = Math.Min(_writes + 1, WritesAveraged);
 
-        // A single write that hung must not lengthen the election timeouts for minutes. A disk that stays slow doubles the mean.
+        // Clamp the sample, so that one hung write cannot inflate the election timeouts for minutes. On a disk that stays slow,
+        // the average still nearly doubles with each write.
         long ticks = _writes == 1 ? time.Ticks
             : Math.Min(time.Ticks, WritesAveraged * Math.Max(_writeTicks, SlowWriteLatency.Ticks / 2));
         Volatile.Write(ref _writeTicks, _writeTicks + ((ticks - _writeTicks) / _writes));
@@ -430,7 +442,9 @@ internal sealed class Journal : IDisposable
         }
     }
 
-    /// <summary>Counts in <see cref="WriteLatency"/> until it is disposed of. The caller holds the lock of the files.</summary>
+    /// <summary>
+    /// Marks a write as in flight for <see cref="WriteLatency"/> until disposed. The caller holds <see cref="_diskLock"/>.
+    /// </summary>
     private readonly ref struct WriteScope
     {
         private readonly Journal _journal;
@@ -445,5 +459,5 @@ internal sealed class Journal : IDisposable
     }
 }
 
-/// <summary>The log could not be written, or an entry could not be applied. The node must start over.</summary>
+/// <summary>The log could not be written, or an entry could not be applied. The node must restart.</summary>
 internal sealed class LogFailedException(Exception cause) : IOException(cause.Message, cause);

@@ -6,7 +6,7 @@ using DotNext.IO.Log;
 
 namespace JobNode.Storage;
 
-/// <summary>What a record of the journal contains. The numbers are part of the format.</summary>
+/// <summary>The type of a journal record. The values are part of the on-disk format.</summary>
 internal enum RecordKind : byte
 {
     Entry = 1,
@@ -15,30 +15,35 @@ internal enum RecordKind : byte
     /// <summary>The term and the vote.</summary>
     Vote = 3,
 
-    /// <summary>Whose journal it is (<see cref="Protocol.JournalOwner"/>).</summary>
+    /// <summary>The node and cluster that own the journal (<see cref="Protocol.JournalOwner"/>).</summary>
     Owner = 4,
 
-    /// <summary>From here on, a build ignores records that it does not know. It refuses a journal with any other unknown
-    /// record.</summary>
+    /// <summary>Readers skip unknown kinds from this value up. An unknown kind below it makes them reject the journal.</summary>
     FirstOptional = 128,
 
-    /// <summary>The index up to which the log is committed. Always in a block of its own, which also confirms the one before it:
-    /// if that is invalid, it is damaged, and not just incomplete.</summary>
+    /// <summary>
+    /// The commit index. Always in a block of its own, which also confirms the preceding block: if that one is invalid, it is
+    /// corrupt rather than torn.
+    /// </summary>
     CommitIndex = 129,
 
-    /// <summary>The journal goes on in the next file.</summary>
+    /// <summary>The journal continues in the next segment.</summary>
     Continuation = 130,
 }
 
-/// <summary>A record whose content is in the buffer that was read, and at this position of the file. Only log entries have an
-/// index.</summary>
+/// <summary>
+/// A decoded record. Its content is a slice of the read buffer and starts at the given position in the segment. Only log entries
+/// have a nonzero index.
+/// </summary>
 internal readonly record struct JournalRecord(
     RecordKind Kind, long Index, long Term, ReadOnlyMemory<byte> Content, int Position);
 
-/// <summary>Records that are written to the journal together. This class knows their format. Numbers are little-endian.</summary>
+/// <summary>
+/// A group of records that is written to the journal at once. Defines the on-disk format; integers are little-endian.
+/// </summary>
 /// <remarks>
-/// A block starts with a checksum of the rest (8 bytes), the size of its records (4), the format (4), the number of the file (8)
-/// and the block's position in it (8). A record starts with the size of its content (4), its kind (1), index (8) and term (8).
+/// Block header, in bytes: checksum of the rest (8), size of the records (4), format (4), segment number (8), position in the
+/// segment (8). Record header: content size (4), kind (1), index (8), term (8).
 /// </remarks>
 internal sealed class JournalBlock
 {
@@ -49,7 +54,7 @@ internal sealed class JournalBlock
 
     private ArrayBufferWriter<byte> _bytes = new();
 
-    /// <summary>Its log entries, and where the content of each is in the block.</summary>
+    /// <summary>The block's log entries, each with the offset of its content within the block.</summary>
     public List<(JournalEntry Entry, int Offset)> Entries { get; } = [];
 
     public bool IsEmpty => _bytes.WrittenCount == 0;
@@ -89,7 +94,7 @@ internal sealed class JournalBlock
         return size;
     }
 
-    /// <summary>Returns the block as it must be written at this position of a file.</summary>
+    /// <summary>Fills in the header for a position in a segment, and returns the bytes to write there.</summary>
     public ReadOnlySpan<byte> Seal(long segment, long position)
     {
         Span<byte> bytes = MemoryMarshal.AsMemory(_bytes.WrittenMemory).Span;
@@ -112,8 +117,8 @@ internal sealed class JournalBlock
         _bytes.ResetWrittenCount();
     }
 
-    /// <summary>Returns the size of the complete block at this position of a file, or 0 if there is none.</summary>
-    /// <exception cref="IntegrityException">It has a newer format.</exception>
+    /// <summary>Returns the size of the valid block at a position in a segment, or 0 if there is none.</summary>
+    /// <exception cref="IntegrityException">The block has a newer format.</exception>
     public static int SizeAt(ReadOnlySpan<byte> bytes, int position, long segment)
     {
         ReadOnlySpan<byte> block = bytes[position..];
@@ -134,8 +139,8 @@ internal sealed class JournalBlock
         return (int)size;
     }
 
-    /// <summary>Reads the records of a complete block.</summary>
-    /// <exception cref="IntegrityException">It has a newer format.</exception>
+    /// <summary>Decodes the records of a valid block.</summary>
+    /// <exception cref="IntegrityException">The block has a newer format.</exception>
     public static IEnumerable<JournalRecord> Read(ReadOnlyMemory<byte> bytes, int position, int size)
     {
         for (int at = position + HeaderSize; at < position + size;)
@@ -156,7 +161,7 @@ internal sealed class JournalBlock
     {
         if (!isKnown)
         {
-            throw new IntegrityException("it was written by a newer jobnode, so this one must be updated");
+            throw new IntegrityException("it was written by a newer jobnode, so this node must be upgraded");
         }
     }
 }

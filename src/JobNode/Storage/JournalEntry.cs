@@ -7,11 +7,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Storage;
 
-/// <summary>An entry of the log. At first, its content is in memory, and later only on disk.</summary>
+/// <summary>A log entry. Its content is cached in memory until evicted, and is read from the journal after that.</summary>
 internal sealed class JournalEntry(long index, long term, bool isConfiguration, byte[] content) : IRaftLogEntry
 {
     private volatile byte[]? _content = content;
-    private volatile SafeFileHandle? _file; // set after the position, because other threads read both
+    private volatile SafeFileHandle? _file; // Written after _position, to publish it to other threads.
     private long _position;
     private ulong _checksum;
 
@@ -23,16 +23,18 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
 
     public int Length { get; } = content.Length;
 
-    /// <summary>Its place in the journal. See <see cref="Journal.SyncAsync"/>.</summary>
+    /// <summary>The journal offset at which this entry ends. See <see cref="Journal.SyncAsync"/>.</summary>
     public long Offset { get; set; }
 
-    /// <summary>What its proposer waits for, on the node that led when it was written. Null once it was applied, because the
-    /// outcomes may be much larger than the entry.</summary>
+    /// <summary>
+    /// The proposer's completion, set only on the leader that appended the entry. Cleared once the entry is applied, because the
+    /// outcomes may be much larger than the entry.
+    /// </summary>
     public ProposedEntry? Proposed { get; set; }
 
     public ReadOnlyMemory<byte> Content => _content ?? ReadContent();
 
-    /// <summary>The commands in it. A change of the voters has none.</summary>
+    /// <summary>The decoded commands. A configuration entry has none.</summary>
     public Entry Commands => isConfiguration ? new() : Entry.Parser.ParseFrom(Content.Span);
 
     long? IDataTransferObject.Length => Length;
@@ -50,13 +52,13 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
     ValueTask IDataTransferObject.WriteToAsync<TWriter>(TWriter writer, CancellationToken token) =>
         writer.Invoke(Content, token);
 
-    /// <summary>Returns the same entry with its content in memory.</summary>
-    /// <exception cref="IntegrityException">The disk has changed it.</exception>
+    /// <summary>Returns a copy of this entry with its content in memory.</summary>
+    /// <exception cref="IntegrityException">The content on disk is corrupt.</exception>
     public JournalEntry Load() => new(index, term, isConfiguration, _content ?? ReadContent());
 
     public void SetLocation(SafeFileHandle file, long position) => (_position, _file) = (position, file);
 
-    /// <summary>Keeps the content only on disk, if it is already there.</summary>
+    /// <summary>Drops the cached content. Returns false if the entry has not been written yet.</summary>
     public bool TryEvict()
     {
         if (_file is null)
@@ -64,9 +66,9 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
             return false;
         }
 
-        if (_content is { } known)
+        if (_content is { } cached)
         {
-            _checksum = XxHash3.HashToUInt64(known);
+            _checksum = XxHash3.HashToUInt64(cached);
             _content = null;
         }
 
@@ -78,10 +80,12 @@ internal sealed class JournalEntry(long index, long term, bool isConfiguration, 
         byte[] bytes = new byte[Length];
         return RandomAccess.Read(_file!, bytes, _position) == Length && XxHash3.HashToUInt64(bytes) == _checksum
             ? bytes
-            : throw new IntegrityException($"log entry {index} has changed on the disk");
+            : throw new IntegrityException($"log entry {index} has a checksum mismatch");
     }
 }
 
-/// <summary>Gets the outcomes of an entry that this node wrote as the leader, once they are known. The thread that applies the
-/// entry then proposes the next one.</summary>
+/// <summary>
+/// Completes with the outcomes of an entry that this node appended as leader. Continuations run synchronously, so the thread that
+/// applies the entry goes on to propose the next one.
+/// </summary>
 internal sealed class ProposedEntry : TaskCompletionSource<Outcome[]>;

@@ -5,18 +5,20 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Storage;
 
 /// <summary>
-/// A file of the journal: a series of blocks. Each is written and synced before the next one, so only the last block can be
-/// incomplete, and a valid block after an invalid one means that the file is damaged.
+/// One file of the journal: a sequence of blocks. Each block is synced before the next is written, so only the last one can be
+/// torn, and a valid block after an invalid one means corruption.
 /// </summary>
 internal sealed class JournalSegment : IDisposable
 {
     private const string Extension = ".journal";
 
-    /// <summary>Zeros are written this far ahead, because overwriting is faster than appending: the file system need not store a
-    /// new size at each sync.</summary>
+    /// <summary>
+    /// How far ahead the file is filled with zeros. Overwriting is faster than appending, because a sync then need not persist a
+    /// new file size.
+    /// </summary>
     private const int PreallocationBytes = 1 << 18;
 
-    /// <summary>There is always room for a block of this size after the last one.</summary>
+    /// <summary>The space that is always preallocated after the last block, for a trailer.</summary>
     private const int MaxTrailerBytes = 64;
 
     private static readonly byte[] s_zeros = new byte[PreallocationBytes];
@@ -35,26 +37,26 @@ internal sealed class JournalSegment : IDisposable
         _length = RandomAccess.GetLength(_handle);
     }
 
-    /// <summary>The size of all blocks.</summary>
+    /// <summary>The total size of the blocks, excluding preallocated space.</summary>
     public long Size { get; private set; }
 
-    /// <summary>Whether there is a file after it.</summary>
+    /// <summary>Whether a continuation record says that another segment follows.</summary>
     public bool IsContinued { get; private set; }
 
-    /// <summary>The lowest index of its log entries.</summary>
+    /// <summary>The lowest log index in this segment.</summary>
     public long FirstIndex { get; private set; } = long.MaxValue;
 
-    /// <summary>Opens all files of a journal, in order. There are none if the directory is missing.</summary>
+    /// <summary>Opens all segments of a journal, in order. Returns none if the directory is missing.</summary>
     public static IReadOnlyList<JournalSegment> OpenAll(string directory, FileAccess access) => !Directory.Exists(directory) ? []
         : [.. Directory.GetFiles(directory, "*" + Extension).Order(StringComparer.Ordinal)
             .Select(path => new JournalSegment(path, FileMode.Open, access))];
 
-    /// <summary>Creates the file after the last one, or the first one.</summary>
+    /// <summary>Creates the segment after <paramref name="last"/>, or the first segment.</summary>
     public static JournalSegment Create(string directory, JournalSegment? last) => new(
         Path.Combine(directory, $"{(last?._number ?? 0) + 1:D10}{Extension}"), FileMode.CreateNew, FileAccess.ReadWrite);
 
-    /// <summary>Reads all records, or those before the first damage.</summary>
-    /// <exception cref="IntegrityException">It is damaged.</exception>
+    /// <summary>Replays the records up to the first invalid block.</summary>
+    /// <exception cref="IntegrityException">The segment is corrupt.</exception>
     public void Read(Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {
         byte[] bytes = File.ReadAllBytes(_path);
@@ -74,7 +76,7 @@ internal sealed class JournalSegment : IDisposable
             if (bytes.AsSpan(end).ContainsAnyExcept((byte)0)
                 && Enumerable.Range(end, bytes.Length - end).Any(at => JournalBlock.SizeAt(bytes, at, _number) > 0))
             {
-                throw new IntegrityException($"it is damaged at byte {end}");
+                throw new IntegrityException($"corrupt block at byte {end}");
             }
         }
         catch (IntegrityException error)
@@ -86,16 +88,16 @@ internal sealed class JournalSegment : IDisposable
     }
 
     /// <summary>
-    /// Writes the last block again. If its sync failed, it can be read, but may never get to the disk (<see
-    /// cref="SyncFailedException"/>). Also overwrites the rest of an incomplete block. Does not shorten the
-    /// file, because a node whose disk is full can still vote with the space that it has.
+    /// Rewrites the last block: if its sync failed, it is readable but may never reach the disk (see
+    /// <see cref="SyncFailedException"/>). Also zeroes the remains of a torn block. Does not truncate the file, so that a node
+    /// with a full disk can still vote using the preallocated space.
     /// </summary>
     public void RewriteTail()
     {
         byte[] last = new byte[Size - _lastBlock];
         if (RandomAccess.Read(_handle, last, _lastBlock) != last.Length)
         {
-            throw new IntegrityException($"{_path} became shorter while it was read");
+            throw new IntegrityException($"{_path} was truncated while it was being read");
         }
 
         RandomAccess.Write(_handle, last, _lastBlock);
@@ -129,10 +131,10 @@ internal sealed class JournalSegment : IDisposable
         }
     }
 
-    /// <summary>Writes a small block after the last one, without a sync. The next block will overwrite it.</summary>
+    /// <summary>Writes a small, unsynced block after the last one. The next block overwrites it.</summary>
     public void WriteTrailer(JournalBlock block) => RandomAccess.Write(_handle, block.Seal(_number, Size), Size);
 
-    /// <summary>Deletes the file. Entries that were read from it still know their content.</summary>
+    /// <summary>Unlinks the file. The handle stays open, so entries can still read their content.</summary>
     public void Delete() => File.Delete(_path);
 
     public void Dispose() => _handle.Dispose();

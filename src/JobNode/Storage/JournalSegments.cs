@@ -2,31 +2,31 @@ using DotNext.IO.Log;
 
 namespace JobNode.Storage;
 
-/// <summary>The files of a journal, in order. New blocks go into the last one.</summary>
-/// <param name="directory">Their directory. If it is missing, there are none.</param>
-/// <param name="access">Whether they will be written.</param>
+/// <summary>The ordered segments of a journal. New blocks are appended to the last one.</summary>
+/// <param name="directory">The journal directory. If it is missing, there are no segments.</param>
+/// <param name="access">Whether to open the segments for writing.</param>
 internal sealed class JournalSegments(string directory, FileAccess access) : IDisposable
 {
-    /// <summary>A follower that is only moments behind can still get single entries, instead of a whole snapshot.</summary>
+    /// <summary>Retained so that a slightly lagging follower can catch up from the log instead of a snapshot.</summary>
     private const int MinSegments = 2;
 
     private readonly List<JournalSegment> _segments = [.. JournalSegment.OpenAll(directory, access)];
 
     public JournalSegment Last => _segments[^1];
 
-    /// <summary>Reads all records. There may be none if the journal may be new.</summary>
-    /// <exception cref="IntegrityException">A file is damaged or missing.</exception>
+    /// <summary>Replays all records. An empty journal is valid only if <paramref name="mayBeNew"/> is set.</summary>
+    /// <exception cref="IntegrityException">A segment is corrupt or missing.</exception>
     public void Read(Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata, bool mayBeNew)
     {
         _segments.ForEach(segment => segment.Read(onEntry, onMetadata));
         if (_segments.LastOrDefault(segment => segment.Size > 0) is { } last ? last.IsContinued : !mayBeNew)
         {
-            throw new IntegrityException($"{directory} is missing, or lacks its newest file");
+            throw new IntegrityException($"{directory} or its newest segment is missing");
         }
     }
 
-    /// <summary>Makes sure that the last file can be written, after all were read.</summary>
-    /// <param name="header">The first block, if a new file is needed.</param>
+    /// <summary>Makes the last segment ready for appends. Call after <see cref="Read"/>.</summary>
+    /// <param name="header">The first block, in case a new segment is needed.</param>
     public void PrepareForAppend(JournalBlock header)
     {
         if (_segments is [.., { Size: 0 } unfinished])
@@ -40,12 +40,12 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
             Roll(header);
         }
 
-        // The last run may have ended between a change and its sync.
+        // The previous run may have crashed between a change and its sync.
         Last.RewriteTail();
         DurableFile.SyncDirectory(directory);
     }
 
-    /// <summary>Begins a new file with this block.</summary>
+    /// <summary>Starts a new segment with the given header block.</summary>
     public void Roll(JournalBlock header)
     {
         JournalSegment? previous = _segments.LastOrDefault();
@@ -53,12 +53,13 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         Last.Write(header);
         DurableFile.SyncDirectory(directory);
 
-        // As long as the block that it overwrites, because earlier builds take remains in an older file for damage.
+        // Padded to the size of the trailer that it overwrites: older builds treat leftover bytes in any segment but the last as
+        // corruption.
         previous?.Write(JournalBlock.Of(RecordKind.Continuation, new byte[sizeof(long)]));
     }
 
-    /// <summary>Deletes old files that have only entries before this index.</summary>
-    /// <returns>The first index that is left.</returns>
+    /// <summary>Deletes old segments whose entries all precede <paramref name="index"/>.</summary>
+    /// <returns>The first remaining index.</returns>
     public long DeleteBefore(long index)
     {
         while (_segments.Count > MinSegments && _segments[1].FirstIndex <= index)
@@ -70,7 +71,9 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         return _segments[0].FirstIndex;
     }
 
-    /// <summary>Deletes all files but the last one. If this is interrupted, the oldest ones are left.</summary>
+    /// <summary>
+    /// Deletes all segments but the last. Goes from newest to oldest, so an interruption leaves the oldest ones.
+    /// </summary>
     public void DeleteOlder()
     {
         for (int i = _segments.Count - 2; i >= 0; i--)
@@ -82,6 +85,6 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
         DurableFile.SyncDirectory(directory);
     }
 
-    /// <summary>Closes the files. Entries whose content is only there can no longer be read.</summary>
+    /// <summary>Closes the segments. Evicted entries can no longer be read.</summary>
     public void Dispose() => _segments.ForEach(segment => segment.Dispose());
 }

@@ -4,12 +4,12 @@ using DotNext.IO.Log;
 namespace JobNode.Storage;
 
 /// <summary>
-/// The log entries that are still in the journal. The content of the older ones is only on disk. Not synchronized.
+/// The log entries that the journal still holds. Only the newest have their content cached in memory. Not thread-safe.
 /// </summary>
-/// <param name="maxCachedBytes">How much content to keep in memory.</param>
+/// <param name="maxCachedBytes">The size limit of the content cache.</param>
 internal sealed class LogTail(long maxCachedBytes = 8 << 20)
 {
-    /// <summary>A message has at most this many bytes of entries, because it is held in memory.</summary>
+    /// <summary>Caps the entries in one replication message, which is buffered in memory.</summary>
     private const long MaxMessageBytes = 8 << 20;
 
     private readonly List<JournalEntry> _entries = [];
@@ -18,10 +18,10 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
 
     public bool IsEmpty => _entries.Count == 0;
 
-    /// <summary>The index of the first entry, or of the next one if there is none.</summary>
+    /// <summary>The index of the first entry, or <see cref="LastIndex"/> + 1 if there is none.</summary>
     public long FirstIndex => IsEmpty ? LastIndex + 1 : _entries[0].Index;
 
-    /// <summary>The index of the last entry of the log, which may only be in the snapshot.</summary>
+    /// <summary>The last index of the log. That entry may exist only in the snapshot.</summary>
     public long LastIndex { get; private set; }
 
     public JournalEntry? Find(long index) =>
@@ -30,9 +30,9 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
     public JournalEntry[] Slice(long firstIndex, long lastIndex) =>
         [.. CollectionsMarshal.AsSpan(_entries)[(int)(firstIndex - FirstIndex)..(int)(lastIndex - FirstIndex + 1)]];
 
-    /// <summary>Returns the next entries for a message: at least the first one, and no more than fit.</summary>
-    /// <param name="first">The index of the first one.</param>
-    /// <param name="include">Where it is false, the message ends.</param>
+    /// <summary>Returns the entries for one replication message. The first entry is exempt from the size limit.</summary>
+    /// <param name="first">The index to start at.</param>
+    /// <param name="include">The message ends before the first entry that fails this test.</param>
     public JournalEntry[] TakeMessage(long first, Predicate<JournalEntry> include)
     {
         long end = first;
@@ -48,11 +48,11 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
         return end == first ? [] : Slice(first, end - 1);
     }
 
-    /// <summary>Returns the last change of the voters up to an index, or null.</summary>
+    /// <summary>Returns the last configuration entry at or before an index, or null.</summary>
     public JournalEntry? FindConfiguration(long lastIndex) =>
         _entries.FindLast(entry => entry.IsConfiguration && entry.Index <= lastIndex);
 
-    /// <summary>Adds an entry, which replaces all from its index on. After a gap, the earlier ones are useless.</summary>
+    /// <summary>Appends an entry, truncating the log from its index on. An entry after a gap discards all earlier ones.</summary>
     public void Add(JournalEntry entry)
     {
         if (entry.Index > LastIndex + 1)
@@ -67,8 +67,10 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
         Evict(maxCachedBytes);
     }
 
-    /// <summary>Keeps only so many bytes in memory, and the rest on disk.</summary>
-    /// <returns>How many there are now.</returns>
+    /// <summary>
+    /// Evicts cached content, oldest first, down to <paramref name="maxBytes"/>. Unwritten entries stay cached.
+    /// </summary>
+    /// <returns>The number of bytes still cached.</returns>
     public long Evict(long maxBytes)
     {
         while (_cachedBytes > maxBytes && _evicted < _entries.Count && _entries[_evicted].TryEvict())
@@ -79,19 +81,19 @@ internal sealed class LogTail(long maxCachedBytes = 8 << 20)
         return _cachedBytes;
     }
 
-    /// <summary>Removes all entries. The next one comes after this index.</summary>
+    /// <summary>Removes all entries. The log continues at <paramref name="lastIndex"/> + 1.</summary>
     public void Clear(long lastIndex)
     {
         RemoveRange(0, _entries.Count);
         LastIndex = lastIndex;
     }
 
-    /// <exception cref="IntegrityException">An entry between the snapshot and the first one is missing.</exception>
+    /// <exception cref="IntegrityException">There is a gap between the snapshot and the first entry.</exception>
     public void RequireAllAfter(long snapshotIndex)
     {
         if (!IsEmpty && FirstIndex > snapshotIndex + 1)
         {
-            throw new IntegrityException($"the log lacks the entries from {snapshotIndex + 1} to {FirstIndex - 1}");
+            throw new IntegrityException($"log entries {snapshotIndex + 1} to {FirstIndex - 1} are missing");
         }
     }
 

@@ -1,16 +1,16 @@
 namespace JobNode.Storage;
 
-/// <summary>Those who wait until the log has come to a place. Not synchronized.</summary>
+/// <summary>Tasks awaiting a log position. Not thread-safe.</summary>
 internal sealed class LogWaiters
 {
     private readonly List<(long Position, TaskCompletionSource Reached)> _waiters = [];
 
     public void Add(long position, TaskCompletionSource reached) => _waiters.Add((position, reached));
 
-    /// <summary>Lets all go on who wait for this place or an earlier one, in their order.</summary>
+    /// <summary>Completes the waiters at or before a position, in the order they were added.</summary>
     public void Release(long position)
     {
-        int left = 0;
+        int kept = 0;
         for (int i = 0; i < _waiters.Count; i++)
         {
             if (_waiters[i].Position <= position)
@@ -19,11 +19,11 @@ internal sealed class LogWaiters
             }
             else
             {
-                _waiters[left++] = _waiters[i];
+                _waiters[kept++] = _waiters[i];
             }
         }
 
-        _waiters.RemoveRange(left, _waiters.Count - left);
+        _waiters.RemoveRange(kept, _waiters.Count - kept);
     }
 
     public void Fail(Exception error)

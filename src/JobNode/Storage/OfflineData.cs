@@ -14,10 +14,12 @@ internal static class OfflineData
     /// <summary>The log index of a restored state. The new log starts after it.</summary>
     private const long FirstIndex = 1;
 
-    /// <summary>Reads and checks the whole log and the snapshot. If asked to mend, gives a directory that still has the jobs of
-    /// version 0.1 back to that version.</summary>
-    /// <exception cref="InvalidDataException">The data is damaged.</exception>
-    public static async Task<string> CheckAsync(string directory, CancellationToken cancellation, bool repair = false)
+    /// <summary>
+    /// Verifies the whole log and the snapshot. With <paramref name="repair"/>, reverts a directory that still holds version 0.1
+    /// jobs to that version.
+    /// </summary>
+    /// <exception cref="InvalidDataException">The data is corrupt.</exception>
+    public static async Task<string> CheckAsync(string directory, CancellationToken token, bool repair = false)
     {
         string? warning = LegacyDirectory.FindWarning(directory);
         if (repair && warning is not null)
@@ -26,14 +28,14 @@ internal static class OfflineData
         }
 
         using DataDirectory data = Open(directory);
-        (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, cancellation);
+        (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, token);
         return $"{directory} is intact: {Describe(tables)}, {lastIndex} log entries.{(warning is null ? "" : "\n")}{warning}";
     }
 
-    /// <summary>Creates the data directory for a new cluster of one from a backup.</summary>
+    /// <summary>Creates the data directory of a new single-node cluster from a backup.</summary>
     public static async Task<string> RestoreAsync(string backupFile, string directory)
     {
-        // A new file system has a lost+found.
+        // A freshly formatted file system contains lost+found.
         if (Directory.Exists(directory)
             && Directory.EnumerateFileSystemEntries(directory).Any(path => Path.GetFileName(path) != "lost+found"))
         {
@@ -42,7 +44,7 @@ internal static class OfflineData
 
         if (Directory.Exists(backupFile))
         {
-            throw new IOException($"{backupFile} is a directory. Name a file that 'jobnode backup' has made.");
+            throw new IOException($"{backupFile} is a directory. Specify a file created by 'jobnode backup'.");
         }
 
         JobTables tables;
@@ -55,26 +57,27 @@ internal static class OfflineData
         {
             throw new InvalidDataException(
                 $"{backupFile} cannot be restored: {error.Message.TrimEnd('.')}. Use another copy, or another backup. If it is "
-                + "encrypted, or packed by anything but gzip, unpack it first.",
+                + "encrypted, or compressed with anything but gzip, decode it first.",
                 error);
         }
 
         using var data = new DataDirectory(directory);
         DurableFile.CreateDirectory(data.Snapshots);
         SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
-        return $"{directory} now holds {tables.Jobs.Count} jobs. Its node founds a new cluster, which nodes with empty data "
-            + $"directories can join. Start it with its usual flags: jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
+        return $"{directory} now holds {tables.Jobs.Count} jobs. Its node bootstraps a new cluster, which nodes with empty data "
+            + "directories can join. Start it with its usual flags: "
+            + $"jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
     }
 
     /// <summary>
-    /// Turns the survivor of a lost majority, or what is left of damaged data, into a new cluster of one. Includes entries that
-    /// it does not know to be committed, because clients may have got an acknowledgement for them. Unless told to do it, only
-    /// explains what would be done.
+    /// Turns the survivor of a lost quorum, or whatever is readable of corrupt data, into a new single-node cluster. Includes
+    /// entries not known to be committed, because clients may have received acknowledgments for them. Without
+    /// <paramref name="apply"/>, this is a dry run.
     /// </summary>
-    public static async Task<string> RecoverAsync(string directory, bool apply, CancellationToken cancellation)
+    public static async Task<string> RecoverAsync(string directory, bool apply, CancellationToken token)
     {
         using DataDirectory data = Open(directory);
-        (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, cancellation);
+        (JobTables tables, _, string? corruption) = await ReadAsync(data, salvage: true, token);
         string jobs = Describe(tables) + (corruption is null ? "" : $", which may not be all, because {corruption}");
         if (!apply)
         {
@@ -89,30 +92,32 @@ internal static class OfflineData
             + $"directories. The old log is in {archive}.";
     }
 
-    /// <summary>Reads a backup of any version, packed by gzip or not.</summary>
+    /// <summary>Reads a backup of any version, optionally gzip-compressed.</summary>
     private static async Task<JobTables> ReadBackupAsync(Stream file)
     {
         PipeReader reader = PipeReader.Create(file, new StreamPipeReaderOptions(bufferSize: 1 << 16));
         ReadResult start = await reader.ReadAtLeastAsync(LegacyBackup.Magic.Length);
         byte[] magic = start.Buffer.Slice(0, Math.Min(LegacyBackup.Magic.Length, start.Buffer.Length)).ToArray();
         reader.AdvanceTo(start.Buffer.Start);
-        Stream whole = reader.AsStream();
-        return magic is [0x1f, 0x8b, ..] ? await ReadBackupAsync(new GZipStream(whole, CompressionMode.Decompress))
-            : LegacyBackup.Magic.SequenceEqual(magic) ? LegacyBackup.Read(whole)
-            : JobSnapshot.Read(whole);
+        Stream stream = reader.AsStream();
+        return magic is [0x1f, 0x8b, ..] ? await ReadBackupAsync(new GZipStream(stream, CompressionMode.Decompress))
+            : LegacyBackup.Magic.SequenceEqual(magic) ? LegacyBackup.Read(stream)
+            : JobSnapshot.Read(stream);
     }
 
     private static DataDirectory Open(string directory) => DataDirectory.Exists(directory) || LegacyDirectory.Is(directory)
         ? new DataDirectory(directory)
-        : throw new IOException($"{directory} is not a data directory of jobnode. Use the node's --data-dir.");
+        : throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
 
     private static string Describe(JobTables tables) =>
         $"{tables.Jobs.Count} jobs ({tables.Pending.Count} to do, {tables.Completed.Count} to pull)";
 
-    /// <summary>Reads the state with all log entries, even those that may not be committed. Changes nothing. If it takes the rest
-    /// of damaged data, it also returns the damage.</summary>
+    /// <summary>
+    /// Rebuilds the state from the snapshot and all log entries, committed or not, without modifying the data. With
+    /// <paramref name="salvage"/>, reads what it can of corrupt data and also returns the first error.
+    /// </summary>
     private static async Task<(JobTables Tables, long LastIndex, string? Corruption)> ReadAsync(
-        DataDirectory data, bool salvage, CancellationToken cancellation)
+        DataDirectory data, bool salvage, CancellationToken token)
     {
         string converted = Path.Combine(data.Root, "converted");
         string? corruption = null;
@@ -121,7 +126,7 @@ internal static class OfflineData
             string journal = data.Journal;
             if (LegacyLog.IsIn(data))
             {
-                await LegacyLog.CopyAsync(data, journal = converted, cancellation);
+                await LegacyLog.CopyAsync(data, journal = converted, token);
             }
 
             var machine = new JobStateMachine();
@@ -137,7 +142,7 @@ internal static class OfflineData
             Check(() => entries.RequireAllAfter(index));
             for (index = Math.Max(index, entries.FirstIndex - 1); entries.Find(index + 1) is { } entry; index++)
             {
-                cancellation.ThrowIfCancellationRequested();
+                token.ThrowIfCancellationRequested();
                 machine.Apply(entry.Commands);
             }
 
@@ -145,7 +150,7 @@ internal static class OfflineData
         }
         catch (IntegrityException error)
         {
-            throw new InvalidDataException($"the log of {data.Root} is damaged: {error.Message}", error);
+            throw new InvalidDataException($"the log in {data.Root} is corrupt: {error.Message}", error);
         }
         finally
         {

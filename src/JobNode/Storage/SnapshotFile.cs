@@ -8,7 +8,7 @@ using JobNode.Runtime;
 
 namespace JobNode.Storage;
 
-/// <summary>A snapshot on disk. Its name contains the index and term of the last entry in it.</summary>
+/// <summary>A snapshot on disk. The file name holds the index and term of the last entry that it covers.</summary>
 internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnapshot
 {
     private const int ChunkBytes = 1 << 20;
@@ -22,7 +22,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
 
     public long Term => term;
 
-    /// <summary>Whether it has changed since it was checked. Another node would refuse it.</summary>
+    /// <summary>Whether the file no longer matches its recorded checksum. A receiver would reject it.</summary>
     public bool IsCorrupt { get; private set; }
 
     long? IDataTransferObject.Length => file.Length;
@@ -36,7 +36,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         return new SnapshotFile(new FileInfo(path), index, term).RecordChecksum();
     }
 
-    /// <summary>Makes a complete and synced file in the directory a snapshot.</summary>
+    /// <summary>Renames a complete, synced file in the directory to a snapshot.</summary>
     public static SnapshotFile Adopt(string file, string directory, long index, long term)
     {
         string path = Path.Combine(directory, $"{Prefix}{index}-{term}");
@@ -55,7 +55,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         }
     }
 
-    /// <summary>Writes a snapshot from the leader to a file, and syncs it.</summary>
+    /// <summary>Streams a snapshot from the leader into a file, and syncs it.</summary>
     public static async Task ReceiveAsync(IDataTransferObject snapshot, string path, CancellationToken token)
     {
         var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: ChunkBytes, resumeWriterThreshold: ChunkBytes / 2));
@@ -84,11 +84,11 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
             await pipe.Writer.CompleteAsync(error);
         }
 
-        // Throws the error of either side.
+        // Rethrows a failure from either end of the pipe.
         await writing;
     }
 
-    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
+    /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
     public static JobTables Load(string path, TransferProgress? progress = null)
     {
         using FileStream stream = new ProgressStream(path, progress);
@@ -98,11 +98,13 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         }
         catch (InvalidDataException error)
         {
-            throw new InvalidDataException($"{path} is damaged: {error.Message}", error);
+            throw new InvalidDataException($"{path} is corrupt: {error.Message}", error);
         }
     }
 
-    /// <summary>Remembers the content, which was just checked.</summary>
+    /// <summary>
+    /// Records the checksum of a file that was just verified, so that later corruption is detected when sending.
+    /// </summary>
     public SnapshotFile RecordChecksum()
     {
         using FileStream stream = file.OpenRead();
@@ -124,11 +126,11 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
             checksum.Append(bytes.AsSpan(0, count));
             left -= count;
 
-            // Without the last part, the receiver does not give up its state for a damaged one.
+            // Withhold the last chunk, so that the receiver does not replace its state with a corrupt snapshot.
             if (count == 0 || (left <= 0 && checksum.GetCurrentHashAsUInt64() != _checksum))
             {
                 IsCorrupt = true;
-                throw new IntegrityException($"{file} has changed on the disk");
+                throw new IntegrityException($"{file} has a checksum mismatch");
             }
 
             await writer.Invoke(bytes.AsMemory(0, count), token);
@@ -150,9 +152,10 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
         return found;
     }
 
-    private sealed class ProgressStream(string path, TransferProgress? progress) : FileStream(path, FileMode.Open, FileAccess.Read)
+    private sealed class ProgressStream(string path, TransferProgress? progress)
+        : FileStream(path, FileMode.Open, FileAccess.Read)
     {
-        /// <summary>In a derived class, the other synchronous overload ends here, too.</summary>
+        /// <summary>In a class derived from <see cref="FileStream"/>, the span overload also calls this one.</summary>
         public override int Read(byte[] buffer, int offset, int count)
         {
             progress?.Step();

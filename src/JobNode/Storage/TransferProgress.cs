@@ -1,17 +1,17 @@
 namespace JobNode.Storage;
 
 /// <summary>
-/// Counts the steps in which this voter receives and loads long messages. Their sender polls the count, because buffers on the
-/// way hide from it whether a transfer is slow or has stalled.
+/// A counter that advances while this voter receives and loads large messages. The sender polls it, because buffering along the
+/// path makes a slow transfer indistinguishable from a stalled one.
 /// </summary>
 internal sealed class TransferProgress
 {
-    /// <summary>A message up to this size needs no more time than a heartbeat.</summary>
+    /// <summary>A message up to this size takes no longer than a heartbeat.</summary>
     public const int SmallMessageBytes = 4 << 10;
 
     public const string Path = "/cluster-consensus/progress";
 
-    /// <summary>The response header with the count. Version 0.9 and older answer without it.</summary>
+    /// <summary>The response header that carries the counter. Versions up to 0.9 omit it.</summary>
     public const string Header = "X-Jobnode-Progress";
 
     private long _steps;

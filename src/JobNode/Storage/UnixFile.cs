@@ -3,22 +3,22 @@ using JobNode.Settings;
 
 namespace JobNode.Storage;
 
-/// <summary>The owner and kind of a file, which .NET can neither read nor change.</summary>
+/// <summary>A file's owner and type, which .NET can neither read nor change.</summary>
 internal readonly partial record struct UnixFile(uint User, uint Group, ushort Mode)
 {
-    /// <summary>Everything in a directory, without following links.</summary>
+    /// <summary>Enumerates a whole tree without following symlinks.</summary>
     private static readonly EnumerationOptions Recursive = new()
     {
         RecurseSubdirectories = true,
         AttributesToSkip = FileAttributes.ReparsePoint,
     };
 
-    /// <summary>Whether this is a regular file, and not a directory, pipe or device.</summary>
+    /// <summary>Whether this is a regular file rather than a directory, pipe or device.</summary>
     public bool IsRegular => (Mode & 0xF000) == 0x8000;
 
     private bool IsDirectory => (Mode & 0xF000) == 0x4000;
 
-    /// <summary>The name of the owner, or its number if it has none.</summary>
+    /// <summary>The owner's user name, or the UID if there is none.</summary>
     private string UserName
     {
         get
@@ -29,19 +29,21 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
         }
     }
 
-    /// <summary>Follows links.</summary>
+    /// <summary>Follows symlinks.</summary>
     public static UnixFile Of(string path) => Stat(path) is { } stat
         ? new(BitConverter.ToUInt32(stat, 20), BitConverter.ToUInt32(stat, 24), BitConverter.ToUInt16(stat, 28))
-        : throw new IOException($"cannot read who owns {path} (error {Marshal.GetLastPInvokeError()})");
+        : throw new IOException($"cannot determine the owner of {path} (error {Marshal.GetLastPInvokeError()})");
 
-    /// <summary>Returns a text that differs once a file was changed or replaced, even if it has the same time as before. Follows
-    /// links, because Kubernetes and Nix replace those.</summary>
+    /// <summary>
+    /// Returns a string that changes whenever a file is modified or replaced, even if its mtime is preserved. Follows symlinks,
+    /// because Kubernetes and Nix update files by swapping them.
+    /// </summary>
     public static string FingerprintOf(string path) => Stat(path) is { } stat
         ? Convert.ToHexString([.. stat[32..48], .. stat[96..128], .. stat[136..144]]) // inode, size, ctime, mtime, device
         : "";
 
     /// <summary>Checks that this process can use a data directory and everything in it.</summary>
-    /// <exception cref="IOException">It cannot. The message says how to mend that.</exception>
+    /// <exception cref="IOException">It cannot. The message gives the remedy.</exception>
     public static void RequireUsable(string directory)
     {
         RequireAccess(directory);
@@ -55,7 +57,7 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
         }
     }
 
-    /// <exception cref="IOException">This process may not use the directory, or a file in it.</exception>
+    /// <exception cref="IOException">This process lacks read or write permission.</exception>
     public static void RequireAccess(string directory, string? file = null)
     {
         string path = file ?? directory;
@@ -69,12 +71,12 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
         string owner = Of(path).UserName;
         string self = Of("/proc/self").UserName;
         throw new IOException(owner == self
-            ? $"{self}, who runs jobnode, may not read and write {path}. Run: chmod -R u+rwX {InputParser.ShellQuote(directory)}"
+            ? $"jobnode runs as {self}, who cannot read and write {path}. Run: chmod -R u+rwX {InputParser.ShellQuote(directory)}"
             : $"{path} belongs to {owner}, but jobnode is running as {self}. Run it as {owner} or, if {self} is the right user, "
-                + $"give it the files: chown -R {self} {InputParser.ShellQuote(directory)}");
+                + $"change the owner: chown -R {self} {InputParser.ShellQuote(directory)}");
     }
 
-    /// <summary>Gives a data directory, and what root has written there, to the owner of this file.</summary>
+    /// <summary>Transfers the root-owned entries of a data directory, and the directory itself, to this file's owner.</summary>
     public void ChownTree(string directory)
     {
         foreach (string path in EnumerateEntries(directory).Prepend(directory).Where(path => Of(path).User == 0))
@@ -83,11 +85,11 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
         }
     }
 
-    /// <summary>Leaves out a directory of ext4 that only root can read.</summary>
+    /// <summary>Skips ext4's lost+found, which only root can read.</summary>
     private static IEnumerable<string> EnumerateEntries(string directory) =>
         Directory.EnumerateFileSystemEntries(directory, "*", Recursive).Where(path => Path.GetFileName(path) != "lost+found");
 
-    /// <summary>Returns <c>struct statx</c>, which is the same on every processor, or null if there is no such file.</summary>
+    /// <summary>Returns <c>struct statx</c>, which has the same layout on every architecture, or null on failure.</summary>
     private static byte[]? Stat(string path)
     {
         const int AtFdCwd = -100;

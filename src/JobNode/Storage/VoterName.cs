@@ -3,21 +3,21 @@ using JobNode.Protocol;
 namespace JobNode.Storage;
 
 /// <summary>
-/// Raft knows the voters by names, which look like URIs. A name contains the id of the node, so it stays the same when the
-/// address changes, and never passes on to another node. Up to version 0.3, the address was the name. Those voters keep it.
+/// Raft identifies voters by names in URI form. A name contains the node ID, so it survives address changes and is never reused
+/// by another node. Up to version 0.3, the address was the name; voters from that time keep it.
 /// </summary>
 internal static class VoterName
 {
-    /// <param name="node">The node's id.</param>
+    /// <param name="node">The node ID.</param>
     public static Uri Of(string node) => new($"http://node-{node}/");
 
-    /// <summary>Whether this name contains an id, not an address.</summary>
+    /// <summary>Whether the name contains a node ID rather than an address.</summary>
     public static bool HasId(Uri name) => name.IsDefaultPort && name.Host.StartsWith("node-", StringComparison.Ordinal);
 
-    /// <summary>Returns the name that a node has, or would have as a voter.</summary>
+    /// <summary>Returns a node's voter name, whether or not it is a voter yet.</summary>
     public static string Of(Member node) => Of(node.VoterName, node.Address);
 
-    /// <param name="name">What the node says: a URI, or nothing up to version 0.3.</param>
-    /// <param name="address">Its address.</param>
+    /// <param name="name">The name that the node reports: a URI, or empty up to version 0.3.</param>
+    /// <param name="address">The node's cluster address.</param>
     public static string Of(string name, string address) => name.Length > 0 ? new Uri(name).Authority : address;
 }

@@ -1,5 +1,6 @@
 using System.Formats.Tar;
 using System.IO.Compression;
+using System.Security.Cryptography;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
@@ -15,14 +16,14 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Storage.Legacy;
 
 /// <summary>
-/// Opens what earlier versions have stored. <c>Formats</c> has a data directory and a backup of each, and the jobs in them as
-/// that version listed them (0.8 listed those of 0.6). If the backup is older than the directory, it has a list of its own.
+/// Opens data written by earlier versions. For each version, <c>Formats</c> holds a data directory, a backup, and the job listing
+/// that the version produced (0.8 produced the listing for 0.6). A backup that is older than its directory has its own listing.
 /// </summary>
 public sealed class FormatTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
-    private string Folder => Path.Combine(_root, "my node");
+    private string DataPath => Path.Combine(_root, "my node");
 
     [Theory]
     [InlineData("0.1")]
@@ -32,7 +33,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8")]
     public async Task A_backup_is_restored_whole(string version)
     {
-        await OfflineData.RestoreAsync(Sample($"{version}.backup"), Folder);
+        await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
         Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
@@ -44,7 +45,7 @@ public sealed class FormatTests : IDisposable
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
-        await OfflineData.RecoverAsync(Folder, apply: true, default);
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
         Assert.Equal(await File.ReadAllLinesAsync(Sample($"{version}.jobs")), ListJobs(ReadState()));
     }
 
@@ -53,13 +54,13 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8", 5, 1)]
     public async Task Leases_proofs_and_pauses_are_kept(string version, int pausedJobs, int pausedBatches)
     {
-        await OfflineData.RestoreAsync(Sample($"{version}.backup"), Folder);
+        await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
         Assert.Equal((1, 1, pausedJobs, pausedBatches), Count(ReadState()));
 
-        // The directory has the backup as its snapshot, and as much again in its journal.
-        Directory.Delete(Folder, recursive: true);
+        // The directory holds the backup as its snapshot, plus the same amount again in its journal.
+        Directory.Delete(DataPath, recursive: true);
         Unpack(version);
-        await OfflineData.RecoverAsync(Folder, apply: true, default);
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
         Assert.Equal((2, 2, 2 * pausedJobs, 2 * pausedBatches), Count(ReadState()));
 
         static (int Leases, int Proofs, int Jobs, int Batches) Count(JobTables tables) => (
@@ -72,16 +73,16 @@ public sealed class FormatTests : IDisposable
     [Theory]
     [InlineData("0.6")]
     [InlineData("0.8")]
-    public async Task A_node_goes_on_with_the_directory_of_one_that_was_killed(string version)
+    public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
-        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = Folder });
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = DataPath });
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         await cluster.CrashAsync(0);
         await cluster.StartAsync();
 
-        // Finished jobs may have been forgotten, because they are old.
+        // Finished jobs are old enough to have expired.
         static bool IsPending(string job) => job.Contains("\tpending\t", StringComparison.Ordinal);
         Assert.Equal(
             (await File.ReadAllLinesAsync(Sample($"{version}.jobs"))).Where(IsPending),
@@ -96,7 +97,7 @@ public sealed class FormatTests : IDisposable
     public void A_voter_keeps_its_name_when_it_moves(string version, string name)
     {
         Unpack(version);
-        using var data = new DataDirectory(Folder);
+        using var data = new DataDirectory(DataPath);
         data.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
         Assert.Equal(name, data.VoterName!.Authority);
     }
@@ -108,50 +109,56 @@ public sealed class FormatTests : IDisposable
         string[] before = Describe();
         foreach (string command in (string[])["check", "check --yes", "recover --data-dir", "recover --yes --data-dir"])
         {
-            CliRun run = await CliRun.OfAsync([.. command.Split(' '), Folder]);
+            CliRun run = await CliRun.OfAsync([.. command.Split(' '), DataPath]);
             Assert.Equal(1, run.Code);
-            Assert.EndsWith($"jobnode restore jobs.backup --data-dir '{Folder}-new'\n", run.Errors, StringComparison.Ordinal);
+            Assert.EndsWith($"jobnode restore jobs.backup --data-dir '{DataPath}-new'\n", run.Errors, StringComparison.Ordinal);
         }
 
-        Assert.Throws<IOException>(() => new DataDirectory(Folder));
+        Assert.Throws<IOException>(() => new DataDirectory(DataPath));
         Assert.Equal(before, Describe());
     }
 
     [Fact]
-    public async Task A_data_directory_of_version_0_1_that_a_later_one_has_changed_can_be_given_back()
+    public async Task A_data_directory_of_version_0_1_that_a_later_one_has_modified_can_be_reverted()
     {
         Unpack("0.1");
-        string id = await File.ReadAllTextAsync(Path.Combine(Folder, "node-id"));
+        string id = await File.ReadAllTextAsync(Path.Combine(DataPath, "node-id"));
         string[] before = Describe();
 
-        // What 'jobnode check' of version 0.2 did.
-        await File.WriteAllTextAsync(Path.Combine(Folder, "node-id"), "0123456789abcdef");
-        Directory.CreateDirectory(Path.Combine(Folder, "snapshots"));
-        Assert.Contains("check", Assert.Throws<IOException>(() => new DataDirectory(Folder)).Message, StringComparison.Ordinal);
+        // Reproduce what 'jobnode check' did in version 0.2.
+        await File.WriteAllTextAsync(Path.Combine(DataPath, "node-id"), "0123456789abcdef");
+        Directory.CreateDirectory(Path.Combine(DataPath, "snapshots"));
+        Assert.Contains("check", Assert.Throws<IOException>(() => new DataDirectory(DataPath)).Message, StringComparison.Ordinal);
 
         // A node that has run there since then keeps working.
-        await File.WriteAllTextAsync(Path.Combine(Folder, "known-voters"), "");
-        Assert.Contains("has jobs of jobnode 0.1", await OfflineData.CheckAsync(Folder, default), StringComparison.Ordinal);
+        await File.WriteAllTextAsync(Path.Combine(DataPath, "known-voters"), "");
+        Assert.Contains("holds jobs from jobnode 0.1", await OfflineData.CheckAsync(DataPath, default), StringComparison.Ordinal);
 
-        await OfflineData.CheckAsync(Folder, default, repair: true);
-        Assert.Equal(id, await File.ReadAllTextAsync(Path.Combine(Folder, "node-id")));
+        await OfflineData.CheckAsync(DataPath, default, repair: true);
+        Assert.Equal(id, await File.ReadAllTextAsync(Path.Combine(DataPath, "node-id")));
         Assert.Empty(before.Except(Describe()));
     }
 
     [Fact]
-    public async Task Calls_that_are_repeated_after_the_upgrade_find_their_jobs_and_results()
+    public async Task Requests_retried_after_the_upgrade_find_their_jobs_and_results()
     {
-        await OfflineData.RestoreAsync(Sample("0.1.backup"), Folder);
+        await OfflineData.RestoreAsync(Sample("0.1.backup"), DataPath);
         JobTables tables = ReadState();
         Assert.True(tables.HasLegacyKeys);
         string known = new JobId(tables.Keys[tables.Keys.Find(Query.Hash("enqueue:put-0"))].Job).ToString();
         Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
 
-        var repeated = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("put-0", "enqueue") } } };
+        var repeated = new Command
+        {
+            Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("put-0", "enqueue") } },
+        };
         LegacyKeys.ResolveKey(tables, repeated);
         Assert.Equal(Query.Hash("enqueue:put-0").ToBytes(), repeated.Enqueue.Key);
 
-        var other = new Command { Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("new", "enqueue") } } };
+        var other = new Command
+        {
+            Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("new", "enqueue") } },
+        };
         LegacyKeys.ResolveKey(tables, other);
         Assert.Equal((Key(1), true), (other.Enqueue.Key, other.Enqueue.OldKeys.Count == 0));
 
@@ -168,29 +175,30 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.1")]
     [InlineData("0.4")]
     [InlineData("0.8")]
-    public async Task A_backup_may_be_packed_but_not_cut_or_damaged(string version)
+    public async Task A_backup_may_be_compressed_but_not_truncated_or_corrupt(string version)
     {
         byte[] whole = await File.ReadAllBytesAsync(Sample($"{version}.backup"));
-        using var packed = new MemoryStream();
-        await using (var gzip = new GZipStream(packed, CompressionLevel.Fastest, leaveOpen: true))
+        using var compressed = new MemoryStream();
+        await using (var gzip = new GZipStream(compressed, CompressionLevel.Fastest, leaveOpen: true))
         {
             await gzip.WriteAsync(whole);
         }
 
         string file = Path.Combine(_root, "backup");
-        byte[] damaged = [.. whole];
-        damaged[whole.Length / 2] ^= 1;
-        foreach (byte[] bad in (byte[][])[whole[..^1], whole[..(whole.Length / 2)], whole[..5], damaged, packed.ToArray()[..^99]])
+        byte[] corrupt = [.. whole];
+        corrupt[whole.Length / 2] ^= 1;
+        byte[][] invalid = [whole[..^1], whole[..(whole.Length / 2)], whole[..5], corrupt, compressed.ToArray()[..^99]];
+        foreach (byte[] bad in invalid)
         {
             await File.WriteAllBytesAsync(file, bad);
-            CliRun run = await CliRun.OfAsync(["restore", file, "--data-dir", Folder]);
+            CliRun run = await CliRun.OfAsync(["restore", file, "--data-dir", DataPath]);
             Assert.Equal(1, run.Code);
             Assert.Contains("Use another copy", run.Errors, StringComparison.Ordinal);
-            Assert.False(Directory.Exists(Folder));
+            Assert.False(Directory.Exists(DataPath));
         }
 
-        await File.WriteAllBytesAsync(file, packed.ToArray());
-        await OfflineData.RestoreAsync(file, Folder);
+        await File.WriteAllBytesAsync(file, compressed.ToArray());
+        await OfflineData.RestoreAsync(file, DataPath);
         Assert.Equal(JobsOfBackup(version), ListJobs(ReadState()));
     }
 
@@ -198,11 +206,11 @@ public sealed class FormatTests : IDisposable
 
     internal static string Sample(string name) => Repository.PathOf($"src/JobNode.Tests/Storage/Legacy/Formats/{name}");
 
-    internal static void Unpack(string version, string folder)
+    internal static void Unpack(string version, string directory)
     {
-        using var packed = new GZipStream(File.OpenRead(Sample($"{version}.tgz")), CompressionMode.Decompress);
-        Directory.CreateDirectory(folder);
-        TarFile.ExtractToDirectory(packed, folder, overwriteFiles: false);
+        using var compressed = new GZipStream(File.OpenRead(Sample($"{version}.tgz")), CompressionMode.Decompress);
+        Directory.CreateDirectory(directory);
+        TarFile.ExtractToDirectory(compressed, directory, overwriteFiles: false);
     }
 
     private static string[] JobsOfBackup(string version) =>
@@ -234,15 +242,16 @@ public sealed class FormatTests : IDisposable
         return lines;
     }
 
-    private void Unpack(string version) => Unpack(version, Folder);
+    private void Unpack(string version) => Unpack(version, DataPath);
 
     private JobTables ReadState() =>
-        SnapshotFile.Load(SnapshotFile.FindNewest(Path.Combine(Folder, "snapshots"))!.File.FullName);
+        SnapshotFile.Load(SnapshotFile.FindNewest(Path.Combine(DataPath, "snapshots"))!.File.FullName);
 
-    /// <summary>Returns the name, time and content of each file.</summary>
+    /// <summary>Returns the path and content hash of each file.</summary>
     private string[] Describe() =>
     [
-        .. Directory.GetFiles(Folder).Where(file => Path.GetFileName(file) != "node-id" || LegacyDirectory.HasLegacyId(Folder)).Select(
-            file => $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"),
+        .. Directory.GetFiles(DataPath)
+            .Where(file => Path.GetFileName(file) != "node-id" || LegacyDirectory.HasLegacyId(DataPath))
+            .Select(file => $"{file} {Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)))}"),
     ];
 }

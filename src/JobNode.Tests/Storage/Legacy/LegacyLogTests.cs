@@ -13,54 +13,54 @@ public sealed class LegacyLogTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
-    private string Folder => Path.Combine(_root, "node");
+    private string DataPath => Path.Combine(_root, "node");
 
     [Fact]
     public async Task The_log_is_converted_with_its_vote_and_entries_that_are_not_committed()
     {
-        await WriteOldLogAsync();
-        Assert.Contains("is intact: 0 jobs", await OfflineData.CheckAsync(Folder, default), StringComparison.Ordinal);
-        Assert.True(Directory.Exists(Path.Combine(Folder, "log")), "a check changes nothing");
+        await WriteLegacyLogAsync();
+        Assert.Contains("is intact: 0 jobs", await OfflineData.CheckAsync(DataPath, default), StringComparison.Ordinal);
+        Assert.True(Directory.Exists(Path.Combine(DataPath, "log")), "a check changes nothing");
 
         await AssertConvertedAsync();
         await AssertConvertedAsync();
-        Assert.True(File.Exists(Path.Combine(Folder, "log")), "the old build cannot start with converted data");
+        Assert.True(File.Exists(Path.Combine(DataPath, "log")), "the old build cannot start with converted data");
     }
 
     [Fact]
     public async Task An_interrupted_conversion_is_completed()
     {
-        await WriteOldLogAsync();
+        await WriteLegacyLogAsync();
         string old = Path.Combine(_root, "old");
-        ClusterUnderTest.CopyFolder(Folder, old);
+        ClusterUnderTest.CopyFolder(DataPath, old);
         await AssertConvertedAsync();
         string converted = Path.Combine(_root, "converted");
-        Directory.Move(Folder, converted);
+        Directory.Move(DataPath, converted);
 
-        // While it copied the entries.
-        ClusterUnderTest.CopyFolder(old, Folder);
-        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(Folder, "journal.new"));
-        string copy = Directory.GetFiles(Path.Combine(Folder, "journal.new")).Single();
+        // Interrupted while copying the entries.
+        ClusterUnderTest.CopyFolder(old, DataPath);
+        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal.new"));
+        string copy = Directory.GetFiles(Path.Combine(DataPath, "journal.new")).Single();
         await File.WriteAllBytesAsync(copy, (await File.ReadAllBytesAsync(copy))[..200]);
         await AssertConvertedAsync();
 
-        // While it deleted the old log.
-        Directory.Delete(Folder, recursive: true);
-        ClusterUnderTest.CopyFolder(old, Folder);
-        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(Folder, "journal"));
-        File.Delete(Path.Combine(Folder, "log", "checkpoint"));
+        // Interrupted while deleting the legacy log.
+        Directory.Delete(DataPath, recursive: true);
+        ClusterUnderTest.CopyFolder(old, DataPath);
+        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal"));
+        File.Delete(Path.Combine(DataPath, "log", "checkpoint"));
         await AssertConvertedAsync();
 
-        // Before it replaced the old log.
-        File.Delete(Path.Combine(Folder, "log"));
+        // Interrupted before writing the marker file.
+        File.Delete(Path.Combine(DataPath, "log"));
         await AssertConvertedAsync();
     }
 
     [Fact]
     public async Task Entries_that_were_being_replaced_during_a_power_failure_are_dropped()
     {
-        await WriteOldLogAsync();
-        string log = Path.Combine(Folder, "log");
+        await WriteLegacyLogAsync();
+        string log = Path.Combine(DataPath, "log");
         string torn = Path.Combine(_root, "torn");
         ClusterUnderTest.CopyFolder(log, torn);
         await using (var old = new WriteAheadLog(LegacyLog.OptionsFor(log), IStateMachine.CreateNoOp()))
@@ -74,10 +74,10 @@ public sealed class LegacyLogTests : IDisposable
         ClusterUnderTest.CopyFolder(Path.Combine(log, "metadata"), Path.Combine(torn, "metadata"));
         Directory.Delete(log, recursive: true);
         ClusterUnderTest.CopyFolder(torn, log);
-        await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(Folder, default));
+        await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(DataPath, default));
 
         await File.WriteAllTextAsync(Path.Combine(log, "overwriting-from"), "8");
-        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(DataPath);
         Assert.Equal(7, afterwards.Log.LastIndex);
     }
 
@@ -89,9 +89,9 @@ public sealed class LegacyLogTests : IDisposable
             startIndex,
             skipCommitted: true);
 
-    private async Task WriteOldLogAsync()
+    private async Task WriteLegacyLogAsync()
     {
-        using var data = new DataDirectory(Folder);
+        using var data = new DataDirectory(DataPath);
         Directory.CreateDirectory(data.Snapshots);
         await using var old = new WriteAheadLog(LegacyLog.OptionsFor(data.LogMarker), IStateMachine.CreateNoOp());
         await old.InitializeAsync();
@@ -105,7 +105,7 @@ public sealed class LegacyLogTests : IDisposable
 
     private async Task AssertConvertedAsync()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         Assert.Equal([1, 1, 1, 2, 2, 2, 2, 3, 3, 3], await log.ReadTermsAsync());
         Assert.Equal(
             (4, true, false),

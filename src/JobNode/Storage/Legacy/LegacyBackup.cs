@@ -8,22 +8,22 @@ using JobNode.Protocol;
 namespace JobNode.Storage.Legacy;
 
 /// <summary>
-/// Reads a backup of jobnode 0.1: a head with the members of the cluster, blocks with the state, and a trailer. Each has a
-/// CRC-32C that continues the one before, so nothing can be missing. Numbers are little-endian.
+/// Reads a jobnode 0.1 backup: a header with the cluster's members, blocks with the state, and a trailer. Their CRC-32Cs are
+/// chained, so a missing part is detected. Integers are little-endian.
 /// </summary>
 internal sealed class LegacyBackup
 {
-    private const int BlockBytesMax = 1 << 20;
-    private const int HeadBytesMax = 1 << 19;
-    private const int ItemBytesMax = 1 << 10;
+    private const int MaxBlockBytes = 1 << 20;
+    private const int MaxHeaderBytes = 1 << 19;
+    private const int MaxItemBytes = 1 << 10;
     private const uint Trailer = uint.MaxValue;
     private const byte HasKey = 0x80;
 
     private readonly Stream _source;
 
-    /// <summary>What has been read of the state, and not used yet.</summary>
-    private readonly byte[] _state = new byte[ItemBytesMax + BlockBytesMax];
-    private int _at;
+    /// <summary>State that has been read but not yet parsed.</summary>
+    private readonly byte[] _buffer = new byte[MaxItemBytes + MaxBlockBytes];
+    private int _position;
     private int _end;
     private uint _checksum = uint.MaxValue;
 
@@ -33,30 +33,29 @@ internal sealed class LegacyBackup
         Span<byte> start = stackalloc byte[16];
         source.ReadExactly(start);
         int length = BinaryPrimitives.ReadInt32LittleEndian(start[12..]);
-        Invariant.That(start.StartsWith(Magic), "a backup has its mark");
-        Invariant.That(length is > 20 and <= HeadBytesMax, "the head is not too long");
-        byte[] head = [.. start, .. new byte[length - start.Length]];
-        source.ReadExactly(head, start.Length, length - start.Length);
-        _checksum = Continue(uint.MaxValue, head.AsSpan(..^4));
-        Invariant.That(_checksum == BinaryPrimitives.ReadUInt32LittleEndian(head.AsSpan(^4..)), "the head is intact");
-        Members = ReadMembers(head);
+        Invariant.That(start.StartsWith(Magic), "a backup starts with the magic bytes");
+        Invariant.That(length is > 20 and <= MaxHeaderBytes, "the header size is in range");
+        byte[] header = [.. start, .. new byte[length - start.Length]];
+        source.ReadExactly(header, start.Length, length - start.Length);
+        _checksum = UpdateCrc(uint.MaxValue, header.AsSpan(..^4));
+        Invariant.That(_checksum == BinaryPrimitives.ReadUInt32LittleEndian(header.AsSpan(^4..)), "the header checksum matches");
+        Members = ReadMembers(header);
     }
 
     /// <summary>The first bytes of a backup or snapshot.</summary>
     public static ReadOnlySpan<byte> Magic => "JOBNSNAP"u8;
 
-    /// <summary>The ids and addresses of the nodes.</summary>
     private List<(string Id, string Address)> Members { get; }
 
-    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    /// <exception cref="InvalidDataException">The backup is corrupt.</exception>
     public static JobTables Read(Stream source) => Read(source, backup => backup.ReadState());
 
-    /// <summary>Returns the ids and addresses of the nodes.</summary>
-    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    /// <summary>Returns the IDs and addresses of the cluster's members.</summary>
+    /// <exception cref="InvalidDataException">The backup is corrupt.</exception>
     public static List<(string Id, string Address)> ReadMembers(Stream source) => Read(source, backup => backup.Members);
 
-    /// <summary>Continues a CRC-32C, which may be unfinished.</summary>
-    public static uint Continue(uint checksum, ReadOnlySpan<byte> data)
+    /// <summary>Computes a CRC-32C from the given seed. Only the result is inverted, not the seed.</summary>
+    public static uint UpdateCrc(uint checksum, ReadOnlySpan<byte> data)
     {
         ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(data);
         foreach (ulong word in words)
@@ -80,16 +79,16 @@ internal sealed class LegacyBackup
         }
         catch (Exception error) when (error is InvariantException or EndOfStreamException)
         {
-            throw new InvalidDataException("it is of jobnode 0.1, and damaged or incomplete", error);
+            throw new InvalidDataException("it was written by jobnode 0.1 and is corrupt or incomplete", error);
         }
     }
 
-    private static List<(string Id, string Address)> ReadMembers(byte[] head)
+    private static List<(string Id, string Address)> ReadMembers(byte[] header)
     {
-        const int CountAt = 48;
-        const int ZoneAdded = 2;
-        bool hasZones = head[Magic.Length] >= ZoneAdded;
-        using var fields = new BinaryReader(new MemoryStream(head[CountAt..]));
+        const int CountOffset = 48;
+        const int FirstVersionWithZones = 2;
+        bool hasZones = header[Magic.Length] >= FirstVersionWithZones;
+        using var fields = new BinaryReader(new MemoryStream(header[CountOffset..]));
         var members = new List<(string Id, string Address)>();
         for (int left = fields.ReadInt32(); left > 0; left--)
         {
@@ -108,27 +107,27 @@ internal sealed class LegacyBackup
         var tables = new JobTables { HasLegacyKeys = true };
         if (!ReadBlock())
         {
-            // A new cluster.
+            // A new cluster has no state yet.
             return tables;
         }
 
-        // The version and the log index.
+        // Skip the version and the log index.
         _ = Next(1 + 8);
-        tables.LastTimeMs = (long)NextNumber();
-        tables.DifferentResults = NextNumber();
+        tables.LastTimeMs = (long)NextUInt64();
+        tables.DifferentResults = NextUInt64();
 
-        // The queues had the same order, but there were no clients. They are those of the first client now.
+        // Version 0.1 had the same queue order but no clients, so its queues become those of the first client.
         int[] queues = [.. Enumerable.Range(0, Limits.MaxPriority + 1), .. Enumerable.Range(PendingQueue.QueueCount, 4)];
         foreach (int queue in queues)
         {
-            (ulong first, ulong next) = (NextNumber(), NextNumber());
+            (ulong first, ulong next) = (NextUInt64(), NextUInt64());
             if (next > 0)
             {
                 (tables.QueueAt(queue) ?? tables.Pending.GetOrCreate(queue)).BeginRestore(first, next);
             }
         }
 
-        (uint jobs, uint pulls) = (NextCount(), NextCount());
+        (uint jobs, uint pulls) = (NextUInt32(), NextUInt32());
         for (; jobs > 0; jobs--)
         {
             ReadJob(tables);
@@ -141,20 +140,20 @@ internal sealed class LegacyBackup
             var pull = new PullRecord
             {
                 Key = NextId(),
-                TimeMs = (long)NextNumber(),
-                Sequence = NextNumber(),
-                FirstJob = NextNumber(),
-                JobCount = NextCount(),
+                TimeMs = (long)NextUInt64(),
+                Sequence = NextUInt64(),
+                FirstJob = NextUInt64(),
+                JobCount = NextUInt32(),
             };
-            Invariant.That(tables.Pulls.Restore(pull), "a pull has its place");
+            Invariant.That(tables.Pulls.Restore(pull), "a pull fits the restored state");
         }
 
         tables.Pulls.Records.BuildIndex();
 
-        // Nodes in quarantine follow, but they have other ids now.
+        // Skip the quarantined nodes that follow: their IDs are no longer valid.
         do
         {
-            _at = _end;
+            _position = _end;
         }
         while (ReadBlock());
         return tables;
@@ -169,47 +168,47 @@ internal sealed class LegacyBackup
             Priority = Next(1)[0],
             Id = NextId(),
             Digest = Digest512.From(Next(64)),
-            Done = NextNumber(),
-            Iterations = NextNumber(),
-            EnqueuedMs = (long)NextNumber(),
-            FinishedMs = (long)NextNumber(),
-            Sequence = NextNumber(),
+            Done = NextUInt64(),
+            Iterations = NextUInt64(),
+            EnqueuedMs = (long)NextUInt64(),
+            FinishedMs = (long)NextUInt64(),
+            Sequence = NextUInt64(),
         };
         (UInt128 key, UInt128 fingerprint) = (state & HasKey) == 0 ? default : (NextId(), NextId());
-        Invariant.That(tables.Restore(job, key, fingerprint), "a job has its place");
+        Invariant.That(tables.Restore(job, key, fingerprint), "a job fits the restored state");
     }
 
-    private uint NextCount() => BinaryPrimitives.ReadUInt32LittleEndian(Next(4));
+    private uint NextUInt32() => BinaryPrimitives.ReadUInt32LittleEndian(Next(4));
 
-    private ulong NextNumber() => BinaryPrimitives.ReadUInt64LittleEndian(Next(8));
+    private ulong NextUInt64() => BinaryPrimitives.ReadUInt64LittleEndian(Next(8));
 
     private UInt128 NextId() => BinaryPrimitives.ReadUInt128LittleEndian(Next(16));
 
     private ReadOnlySpan<byte> Next(int bytes)
     {
-        while (_end - _at < bytes)
+        while (_end - _position < bytes)
         {
             Invariant.That(ReadBlock(), "no block is missing");
         }
 
-        _at += bytes;
-        return _state.AsSpan(_at - bytes, bytes);
+        _position += bytes;
+        return _buffer.AsSpan(_position - bytes, bytes);
     }
 
-    /// <summary>Appends a block to what has not been used yet. Returns false after the last one.</summary>
+    /// <summary>Appends the next block to the unparsed data. Returns false at the trailer.</summary>
     private bool ReadBlock()
     {
         Span<byte> start = stackalloc byte[8];
         _source.ReadExactly(start);
         uint length = BinaryPrimitives.ReadUInt32LittleEndian(start);
         bool isLast = length == Trailer;
-        Invariant.That(isLast || length <= BlockBytesMax, "a block is not too long");
-        _state.AsSpan(_at.._end).CopyTo(_state);
-        (_at, _end) = (0, _end - _at);
-        Span<byte> block = _state.AsSpan(_end, isLast ? sizeof(long) : (int)length);
+        Invariant.That(isLast || length <= MaxBlockBytes, "the block size is in range");
+        _buffer.AsSpan(_position.._end).CopyTo(_buffer);
+        (_position, _end) = (0, _end - _position);
+        Span<byte> block = _buffer.AsSpan(_end, isLast ? sizeof(long) : (int)length);
         _source.ReadExactly(block);
-        _checksum = Continue(_checksum, block);
-        Invariant.That(_checksum == BinaryPrimitives.ReadUInt32LittleEndian(start[4..]), "a block is intact");
+        _checksum = UpdateCrc(_checksum, block);
+        Invariant.That(_checksum == BinaryPrimitives.ReadUInt32LittleEndian(start[4..]), "the block checksum matches");
         _end += isLast ? 0 : block.Length;
         return !isLast;
     }

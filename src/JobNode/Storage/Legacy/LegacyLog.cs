@@ -8,26 +8,26 @@ using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 
 namespace JobNode.Storage.Legacy;
 
-/// <summary>Converts the log of jobnode 0.2, which was DotNext's, to a <see cref="Journal"/>.</summary>
+/// <summary>Converts the DotNext write-ahead log that jobnode 0.2 used to a <see cref="Journal"/>.</summary>
 internal static class LegacyLog
 {
     private const int EntriesPerSync = 1_000;
 
-    /// <summary>The settings of DotNext's own log.</summary>
+    /// <summary>The options with which version 0.2 opened its log.</summary>
     public static WriteAheadLog.Options OptionsFor(string directory) => new()
     {
         Location = directory,
         ChunkSize = 1 << 20,
         HashAlgorithm = WriteAheadLog.IntegrityHashAlgorithm.Crc32,
 
-        // With mapped memory, a full disk would kill the process (SIGBUS).
+        // With memory-mapped files, a full disk would kill the process (SIGBUS).
         MemoryManagement = WriteAheadLog.MemoryManagementStrategy.PrivateMemory,
     };
 
-    /// <summary>Whether the old log is still in use. It has the place of what is now a file.</summary>
+    /// <summary>Whether the legacy log is still unconverted. Its directory occupies the path of today's marker file.</summary>
     public static bool IsIn(DataDirectory data) => !Directory.Exists(data.Journal) && Directory.Exists(data.LogMarker);
 
-    /// <summary>Converts the old log, if there is one. If this is interrupted, the next call completes it.</summary>
+    /// <summary>Converts the legacy log, if there is one. If interrupted, the next call completes the conversion.</summary>
     public static async Task ConvertAsync(DataDirectory data, CancellationToken token)
     {
         if (IsIn(data))
@@ -49,15 +49,15 @@ internal static class LegacyLog
         }
     }
 
-    /// <summary>Copies the term, the vote, and all entries after the snapshot, whether they are committed or not.</summary>
+    /// <summary>Copies the term, the vote, and all entries after the snapshot, committed or not.</summary>
     public static async Task CopyAsync(DataDirectory data, string destination, CancellationToken token)
     {
         SnapshotFile? snapshot = Directory.Exists(data.Snapshots) ? SnapshotFile.FindNewest(data.Snapshots) : null;
-        ForgetOverwritten(data.LogMarker);
-        await using var old = new WriteAheadLog(OptionsFor(data.LogMarker), new Covered(snapshot));
+        TruncateOverwritten(data.LogMarker);
+        await using var old = new WriteAheadLog(OptionsFor(data.LogMarker), new SnapshotOnlyStateMachine(snapshot));
         await old.InitializeAsync(token);
         using var journal = new Journal(destination, _ => { });
-        long place = journal.AddVote(((IPersistentState)old).Term, ReadVote(data.LogMarker));
+        long offset = journal.AddVote(((IPersistentState)old).Term, ReadVote(data.LogMarker));
         for (long index = (snapshot?.Index ?? 0) + 1; index <= old.LastEntryIndex; index++)
         {
             using WriteAheadLog.LogEntryReader reader = await old.ReadAsync(index, index, token);
@@ -66,57 +66,57 @@ internal static class LegacyLog
                 var copy = new JournalEntry(
                     index, entry.Term, entry.IsConfiguration, await entry.ToByteArrayAsync(token: token));
                 journal.Add(copy);
-                place = copy.Offset;
+                offset = copy.Offset;
             }
 
             if (index % EntriesPerSync == 0)
             {
-                await journal.SyncAsync(place);
+                await journal.SyncAsync(offset);
             }
         }
 
-        await journal.SyncAsync(place);
+        await journal.SyncAsync(offset);
     }
 
-    /// <summary>Reads DotNext's file: whether there is a vote (1 byte), the vote, the term (8 bytes).</summary>
-    private static byte[] ReadVote(string folder)
+    /// <summary>Parses DotNext's state file: a has-voted flag (1 byte), the vote, and the term (8 bytes).</summary>
+    private static byte[] ReadVote(string directory)
     {
-        byte[] state = File.ReadAllBytes(Path.Combine(folder, "state"));
+        byte[] state = File.ReadAllBytes(Path.Combine(directory, "state"));
         return state[0] == 0 ? [] : state[1..(1 + ClusterMemberId.Size)];
     }
 
     /// <summary>
-    /// If the power failed while entries were being replaced, the log seems to be damaged, because it has their new metadata but
-    /// not their content. They were never committed, so this ends the log before them.
+    /// A power failure while entries were being overwritten can leave their new metadata without their content, which looks like
+    /// corruption. Those entries were never committed, so this truncates the log before them.
     /// </summary>
-    private static void ForgetOverwritten(string folder)
+    private static void TruncateOverwritten(string directory)
     {
-        string note = Path.Combine(folder, "overwriting-from");
-        if (!File.Exists(note))
+        string marker = Path.Combine(directory, "overwriting-from");
+        if (!File.Exists(marker))
         {
             return;
         }
 
-        // DotNext's checkpoint file: four bytes for the version, then eight each for the committed and the last index.
-        const int LastIndexAt = 12;
-        long lastKept = long.Parse(File.ReadAllText(note), CultureInfo.InvariantCulture) - 1;
-        using (FileStream checkpoint = File.Open(Path.Combine(folder, "checkpoint"), FileMode.Open))
+        // DotNext's checkpoint file: version (4 bytes), commit index (8), last index (8).
+        const int LastIndexOffset = 12;
+        long lastKept = long.Parse(File.ReadAllText(marker), CultureInfo.InvariantCulture) - 1;
+        using (FileStream checkpoint = File.Open(Path.Combine(directory, "checkpoint"), FileMode.Open))
         {
-            byte[] content = new byte[LastIndexAt + sizeof(long)];
+            byte[] content = new byte[LastIndexOffset + sizeof(long)];
             checkpoint.ReadExactly(content);
-            long last = Math.Min(lastKept, BinaryPrimitives.ReadInt64LittleEndian(content.AsSpan(LastIndexAt)));
-            BinaryPrimitives.WriteInt64LittleEndian(content.AsSpan(LastIndexAt), last);
+            long last = Math.Min(lastKept, BinaryPrimitives.ReadInt64LittleEndian(content.AsSpan(LastIndexOffset)));
+            BinaryPrimitives.WriteInt64LittleEndian(content.AsSpan(LastIndexOffset), last);
             checkpoint.Position = 0;
             checkpoint.Write(content);
             DurableFile.Sync(checkpoint);
         }
 
-        File.Delete(note);
-        DurableFile.SyncDirectory(folder);
+        File.Delete(marker);
+        DurableFile.SyncDirectory(directory);
     }
 
-    /// <summary>Stands for the state, of which the newest snapshot has everything up to some entry.</summary>
-    private sealed class Covered(ISnapshot? snapshot) : IStateMachine
+    /// <summary>A stub that only tells the log which entries the newest snapshot covers.</summary>
+    private sealed class SnapshotOnlyStateMachine(ISnapshot? snapshot) : IStateMachine
     {
         public ISnapshot? Snapshot => snapshot;
 

@@ -4,11 +4,11 @@ using System.Text.RegularExpressions;
 
 namespace JobNode.Storage.Legacy;
 
-/// <summary>Finds the name of a voter whose data has none, because it was the address.</summary>
+/// <summary>Recovers a voter's name from data written when a voter was named by its address.</summary>
 internal static partial class LegacyVoters
 {
-    /// <param name="list">DotNext's list of voters.</param>
-    /// <param name="address">The node's current address. A lone voter may have had another one.</param>
+    /// <param name="list">The path of DotNext's voter list.</param>
+    /// <param name="address">The node's current address. A sole voter may have had a different one.</param>
     public static string? FindName(string list, Uri address)
     {
         Uri[] names = !File.Exists(list) ? []
