@@ -17,14 +17,14 @@ internal sealed class CertificateFolder : IDisposable
         CertificateRequest request = Request($"CN={authority}", key, isAuthority: true);
         _authority = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-100), DateTimeOffset.UtcNow.AddDays(100));
         File.WriteAllText(PathOf("ca.pem"), _authority.ExportCertificatePem());
-        using var middleKey = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        _intermediate = Sign(Request("CN=between", middleKey, isAuthority: true), _authority, endsInDays: 50)
-            .CopyWithPrivateKey(middleKey);
+        using var intermediateKey = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        _intermediate = Sign(Request("CN=between", intermediateKey, isAuthority: true), _authority, endsInDays: 50)
+            .CopyWithPrivateKey(intermediateKey);
     }
 
     public string PathOf(string name) => Path.Combine(_path, name);
 
-    /// <summary>Writes a node's certificate, and replaces an older one.</summary>
+    /// <summary>Writes a node's certificate and key, replacing any existing ones.</summary>
     /// <param name="name">The node's name.</param>
     /// <param name="endsInDays">Days until it expires; negative if it has already expired.</param>
     /// <param name="isBelowIntermediate">Whether it is signed by an intermediate CA.</param>
@@ -33,10 +33,10 @@ internal sealed class CertificateFolder : IDisposable
     {
         X509Certificate2 signer = isBelowIntermediate ? _intermediate : _authority;
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        X509Certificate2 made = Sign(Request($"CN={name}", key, isAuthority: false), signer, endsInDays, startsInDays);
+        X509Certificate2 certificate = Sign(Request($"CN={name}", key, isAuthority: false), signer, endsInDays, startsInDays);
         var files = new TlsFiles(PathOf("ca.pem"), PathOf($"{name}.pem"), PathOf($"{name}-key.pem"));
         string chain = isBelowIntermediate ? signer.ExportCertificatePem() : "";
-        File.WriteAllText(files.Certificate, $"{made.ExportCertificatePem()}\n{chain}\n");
+        File.WriteAllText(files.Certificate, $"{certificate.ExportCertificatePem()}\n{chain}\n");
         File.WriteAllText(files.Key, key.ExportPkcs8PrivateKeyPem());
         return files;
     }

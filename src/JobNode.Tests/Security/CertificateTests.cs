@@ -14,11 +14,11 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
 
-/// <summary>Real connections over loopback, with certificates of a cluster and of strangers.</summary>
+/// <summary>Tests real TLS connections over loopback, with certificates from the cluster's CA and from a foreign one.</summary>
 public sealed class CertificateTests : IDisposable
 {
     private readonly CertificateFolder _cluster = new();
-    private readonly CertificateFolder _strangers = new("another CA");
+    private readonly CertificateFolder _foreign = new("another CA");
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
@@ -31,7 +31,7 @@ public sealed class CertificateTests : IDisposable
     }
 
     [Fact]
-    public async Task Certificates_below_an_intermediate_are_accepted()
+    public async Task Certificates_issued_by_an_intermediate_CA_are_accepted()
     {
         await using WebApplication node = await StartAsync(
             Open(_cluster.Make("a", isBelowIntermediate: true)).UseOnClusterPort);
@@ -40,34 +40,34 @@ public sealed class CertificateTests : IDisposable
     }
 
     [Fact]
-    public async Task A_stranger_is_refused_and_logged_without_control_characters()
+    public async Task A_foreign_certificate_is_rejected_and_logged_without_control_characters()
     {
         await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
-        SslClientAuthenticationOptions stranger = Open(_strangers.Make("x\u001b[2J")).ClientOptions!;
-        stranger.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
-        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, stranger));
+        SslClientAuthenticationOptions foreign = Open(_foreign.Make("x\u001b[2J")).ClientOptions!;
+        foreign.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
+        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, foreign));
         Assert.Contains("(CN=x [2J, issued by CN=another CA) was not signed by the cluster's CA", Assert.Single(_log.Lines));
     }
 
     [Fact]
-    public async Task A_caller_without_a_certificate_is_refused()
+    public async Task A_client_without_a_certificate_is_rejected()
     {
         await using WebApplication node = await StartAsync(Open(_cluster.Make("a")).UseOnClusterPort);
-        var nobody = new SslClientAuthenticationOptions
+        var anonymous = new SslClientAuthenticationOptions
         {
-            RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null,
+            RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null,
         };
-        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, nobody));
-        Assert.Contains("it shows no certificate", Assert.Single(_log.Lines));
+        await Assert.ThrowsAsync<HttpRequestException>(() => CallAsync(node, anonymous));
+        Assert.Contains("it presented no certificate", Assert.Single(_log.Lines));
     }
 
     [Fact]
-    public async Task A_node_does_not_talk_to_a_stranger_that_answers_at_its_peers_address()
+    public async Task A_node_rejects_a_server_with_a_foreign_certificate()
     {
-        await using WebApplication stranger = await StartAsync(Open(_strangers.Make("x")).UseOnClusterPort);
+        await using WebApplication foreign = await StartAsync(Open(_foreign.Make("x")).UseOnClusterPort);
         await Assert.ThrowsAsync<HttpRequestException>(
-            () => CallAsync(stranger, Open(_cluster.Make("a")).ClientOptions!));
-        Assert.Contains(_log.Lines, line => line.Contains("refused a node that was called: its certificate (CN=x"));
+            () => CallAsync(foreign, Open(_cluster.Make("a")).ClientOptions!));
+        Assert.Contains(_log.Lines, line => line.Contains("Rejected an outbound peer: its certificate (CN=x"));
     }
 
     [Fact]
@@ -77,31 +77,31 @@ public sealed class CertificateTests : IDisposable
         var options = new NodeOptions { DataDirectory = "", ApiTls = files };
         var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
-        string first = await ShownAsync(node);
+        string first = await GetSerialNumberAsync(node);
 
         await File.WriteAllTextAsync(files.Certificate, "half a certifi");
         _time.Advance(TimeSpan.FromSeconds(2));
-        Assert.Equal(first, await ShownAsync(node));
+        Assert.Equal(first, await GetSerialNumberAsync(node));
         Assert.Contains("the old one stays", Assert.Single(_log.Lines));
 
         _cluster.Make("a");
         _time.Advance(TimeSpan.FromSeconds(2));
-        Assert.NotEqual(first, await ShownAsync(node));
-        Assert.Contains("now using the changed API certificate", _log.Lines.Last());
+        Assert.NotEqual(first, await GetSerialNumberAsync(node));
+        Assert.Contains("Reloaded the API certificate", _log.Lines.Last());
     }
 
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_node_with_a_certificate_also_answers_plain_HTTP_if_it_is_told_to(bool isToldTo)
+    public async Task A_node_with_a_certificate_serves_plain_HTTP_only_if_configured_to(bool allowsPlain)
     {
-        var options = new NodeOptions { DataDirectory = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = isToldTo };
+        var options = new NodeOptions { DataDirectory = "", ApiTls = _cluster.Make("a"), ApiAlsoPlain = allowsPlain };
         var certificates = new Certificates(options, _authFailures, _time, _log.For<Certificates>());
         await using WebApplication node = await StartAsync(certificates.UseOnApiPort);
-        Assert.NotEmpty(await ShownAsync(node));
+        Assert.NotEmpty(await GetSerialNumberAsync(node));
         var address = new UriBuilder(UrlOf(node)) { Scheme = "http" };
         using var client = new HttpClient();
-        if (isToldTo)
+        if (allowsPlain)
         {
             Assert.Equal("HTTP/1.1", await client.GetStringAsync(address.Uri));
         }
@@ -116,17 +116,17 @@ public sealed class CertificateTests : IDisposable
     {
         TlsFiles files = _cluster.Make("a") with { Ca = _cluster.PathOf("both.pem") };
         string own = await File.ReadAllTextAsync(_cluster.PathOf("ca.pem"));
-        await File.WriteAllTextAsync(files.Ca, $"{own}\n{await File.ReadAllTextAsync(_strangers.PathOf("ca.pem"))}\n");
+        await File.WriteAllTextAsync(files.Ca, $"{own}\n{await File.ReadAllTextAsync(_foreign.PathOf("ca.pem"))}\n");
         await using WebApplication node = await StartAsync(Open(files).UseOnClusterPort);
-        SslClientAuthenticationOptions other = Open(_strangers.Make("b")).ClientOptions!;
-        other.RemoteCertificateValidationCallback = (_, shown, _, _) => shown is not null;
+        SslClientAuthenticationOptions other = Open(_foreign.Make("b")).ClientOptions!;
+        other.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
         using HttpClient client = ClientOf(other);
-        await using Stream answer = await client.GetStreamAsync($"{UrlOf(node)}/endless");
+        await using Stream response = await client.GetStreamAsync($"{UrlOf(node)}/endless");
 
         await File.WriteAllTextAsync(files.Ca, own);
         _time.Advance(TimeSpan.FromSeconds(2));
 
-        await Assert.ThrowsAnyAsync<IOException>(() => answer.ReadAsync(new byte[1]).AsTask());
+        await Assert.ThrowsAnyAsync<IOException>(() => response.ReadAsync(new byte[1]).AsTask());
     }
 
     [Theory]
@@ -134,7 +134,7 @@ public sealed class CertificateTests : IDisposable
     [InlineData(13, "The certificate a.pem expires in 17 days, on ")]
     [InlineData(31, "The certificate a.pem expired on ")]
     [InlineData(-61, "The certificate a.pem is not valid before ")]
-    public void A_certificate_that_expires_is_reported_in_good_time(int days, string start)
+    public void An_expiring_certificate_is_reported_in_advance(int days, string start)
     {
         string warning = FindWarning(_cluster.Make("a", endsInDays: 30), days);
         Assert.StartsWith(start, warning);
@@ -149,12 +149,13 @@ public sealed class CertificateTests : IDisposable
     public void A_file_that_cannot_be_used_is_named_with_the_reason()
     {
         TlsFiles files = _cluster.Make("a");
-        AssertRefused(files with { Ca = _strangers.PathOf("ca.pem") }, "was not signed by the cluster's CA");
-        AssertRefused(files with { Key = _cluster.Make("b").Key }, "is not the key of the certificate in");
-        AssertRefused(files with { Key = _cluster.PathOf("nowhere.pem") }, "nowhere.pem");
-        AssertRefused(_cluster.Make("old", endsInDays: -3), "certificate has expired. 'jobnode certs node' makes new ones.");
-        AssertRefused(_cluster.Make("early", startsInDays: 2), "is not valid before ", ". Correct it, or ");
-        AssertRefused(_cluster.Make("old", endsInDays: -3) with { Ca = null }, "it expired on");
+        AssertRejected(files with { Ca = _foreign.PathOf("ca.pem") }, "was not signed by the cluster's CA");
+        AssertRejected(files with { Key = _cluster.Make("b").Key }, "is not the key of the certificate in");
+        AssertRejected(files with { Key = _cluster.PathOf("nowhere.pem") }, "nowhere.pem");
+        AssertRejected(
+            _cluster.Make("old", endsInDays: -3), "certificate has expired. Create a new one with 'jobnode certs node'.");
+        AssertRejected(_cluster.Make("early", startsInDays: 2), "is not valid before ", ". Correct that clock, or ");
+        AssertRejected(_cluster.Make("old", endsInDays: -3) with { Ca = null }, "it expired on");
     }
 
     [Fact]
@@ -189,18 +190,19 @@ public sealed class CertificateTests : IDisposable
     }
 
     [Fact]
-    public void A_certificate_that_a_node_cannot_use_is_refused_with_the_remedy()
+    public void An_unusable_certificate_is_rejected_with_the_remedy()
     {
         TlsFiles files = _cluster.Make("a");
         var own = X509Certificate2.CreateFromPemFile(files.Certificate, files.Key);
-        var rules = new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1000);
-        string locked = own.GetECDsaPrivateKey()!.ExportEncryptedPkcs8PrivateKeyPem("secret", rules);
-        AssertRefused(files with { Key = Save(locked) }, "odd has a passphrase, which a node cannot enter", "openssl pkey -in '");
-        AssertRefused(files with { Key = Save("") }, "odd has no private key");
-        AssertRefused(files with { Certificate = Save("hello") }, "odd has no certificate");
-        AssertRefused(files with { Ca = files.Key }, "a-key.pem has no certificate");
+        var encryption = new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1000);
+        string encrypted = own.GetECDsaPrivateKey()!.ExportEncryptedPkcs8PrivateKeyPem("secret", encryption);
+        AssertRejected(
+            files with { Key = Save(encrypted) }, "odd has a passphrase, which a node cannot enter", "openssl pkey -in '");
+        AssertRejected(files with { Key = Save("") }, "odd has no private key");
+        AssertRejected(files with { Certificate = Save("hello") }, "odd has no certificate");
+        AssertRejected(files with { Ca = files.Key }, "a-key.pem has no certificate");
         File.WriteAllBytes(_cluster.PathOf("it's odd"), own.Export(X509ContentType.Pkcs12, "secret"));
-        AssertRefused(files with { Certificate = _cluster.PathOf("it's odd") }, "has a password", "openssl pkcs12 -nodes -in '");
+        AssertRejected(files with { Certificate = _cluster.PathOf("it's odd") }, "has a password", "openssl pkcs12 -nodes -in '");
 
         string Save(string text)
         {
@@ -212,7 +214,7 @@ public sealed class CertificateTests : IDisposable
     public void Dispose()
     {
         _cluster.Dispose();
-        _strangers.Dispose();
+        _foreign.Dispose();
     }
 
     private static Task<WebApplication> StartAsync(Action<ListenOptions> secure) => LocalServer.StartAsync(app =>
@@ -236,7 +238,7 @@ public sealed class CertificateTests : IDisposable
 
     private static string UrlOf(WebApplication node) => node.Urls.Single().Replace("http:", "https:");
 
-    /// <summary>Returns the warning at a later time, with the names of the files instead of their paths.</summary>
+    /// <summary>Returns the warning as of some days from now, with file names instead of paths.</summary>
     private static string FindWarning(TlsFiles files, int inDays)
     {
         var authorities = new X509Certificate2Collection();
@@ -249,24 +251,24 @@ public sealed class CertificateTests : IDisposable
         return warning?.Replace($"{Path.GetDirectoryName(files.Ca)}/", "") ?? "";
     }
 
-    private static async Task<string> ShownAsync(WebApplication node)
+    private static async Task<string> GetSerialNumberAsync(WebApplication node)
     {
-        string shown = "";
+        string presented = "";
         await CallAsync(node, new SslClientAuthenticationOptions
         {
             RemoteCertificateValidationCallback = (_, certificate, _, _) =>
             {
-                shown = certificate!.GetSerialNumberString();
-                return shown.Length > 0;
+                presented = certificate!.GetSerialNumberString();
+                return presented.Length > 0;
             },
         });
-        return shown;
+        return presented;
     }
 
     private Certificates Open(TlsFiles cluster) =>
         new(new NodeOptions { DataDirectory = "", ClusterTls = cluster }, _authFailures, _time, _log.For<Certificates>());
 
-    private void AssertRefused(TlsFiles files, params string[] reasons)
+    private void AssertRejected(TlsFiles files, params string[] reasons)
     {
         string message = Assert.ThrowsAny<IOException>(() => Open(files)).Message;
         Assert.All(reasons, reason => Assert.Contains(reason, message));

@@ -13,42 +13,41 @@ using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Security;
 
-/// <summary>Nodes whose certificates or tokens do not match. Each call is made with one set of options to a node with the
-/// other.</summary>
+/// <summary>Tests the reasons reported when a client's and a server's certificates or tokens do not match.</summary>
 public sealed class PeerAuthFailuresTests : IDisposable
 {
     private readonly CertificateFolder _cluster = new();
-    private readonly CertificateFolder _strangers = new("another CA");
+    private readonly CertificateFolder _foreign = new("another CA");
     private readonly PeerAuthFailures _authFailures = new(TimeProvider.System);
     private readonly RecordedLog _log = new();
 
     [Fact]
-    public Task A_different_join_token() => GivesReasonAsync(
+    public Task A_different_join_token() => AssertReasonAsync(
         WithToken("the-first-of-the-tokens"), WithToken("the-second-of-the-tokens"), "it has a different join token.");
 
     [Fact]
-    public Task A_node_without_certificates_among_nodes_that_have_them() => GivesReasonAsync(
+    public Task A_node_without_certificates_among_nodes_that_have_them() => AssertReasonAsync(
         With(_cluster.Make("a")), With(null), "it has no certificate, but others have.");
 
     [Fact]
-    public Task A_node_with_a_certificate_among_nodes_that_have_none() => GivesReasonAsync(
+    public Task A_node_with_a_certificate_among_nodes_that_have_none() => AssertReasonAsync(
         With(null), With(_cluster.Make("a")), "it has a certificate, but others have none.");
 
     [Fact]
-    public Task A_certificate_of_another_cluster() => GivesReasonAsync(
-        With(_cluster.Make("a")), With(_strangers.Make("x")), "its certificate (CN=x, issued by CN=another CA) was not signed");
+    public Task A_certificate_of_another_cluster() => AssertReasonAsync(
+        With(_cluster.Make("a")), With(_foreign.Make("x")), "its certificate (CN=x, issued by CN=another CA) was not signed");
 
     [Fact]
-    public async Task A_node_that_refuses_the_certificate_of_its_caller()
+    public async Task A_node_that_rejects_the_client_certificate()
     {
         TlsFiles trusting = _cluster.Make("a") with { Ca = _cluster.PathOf("both.pem") };
-        string[] authorities = [.. new[] { _cluster, _strangers }.Select(folder => File.ReadAllText(folder.PathOf("ca.pem")))];
+        string[] authorities = [.. new[] { _cluster, _foreign }.Select(folder => File.ReadAllText(folder.PathOf("ca.pem")))];
         await File.WriteAllLinesAsync(trusting.Ca, authorities);
-        await GivesReasonAsync(With(trusting), With(_strangers.Make("x")), "it refuses the certificate of another node");
+        await AssertReasonAsync(With(trusting), With(_foreign.Make("x")), "it rejects the certificate of another node");
     }
 
     [Fact]
-    public async Task A_node_that_is_down_refuses_nobody()
+    public async Task A_node_that_is_down_is_not_an_authentication_failure()
     {
         using ClusterNetwork network = Connect(With(null));
         await Assert.ThrowsAsync<RpcException>(async () => await network.ClientOf("127.0.0.1:1").GreetAsync(new GreetRequest()));
@@ -56,7 +55,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     }
 
     [Fact]
-    public async Task A_port_that_is_asked_whether_it_is_the_API_logs_no_error()
+    public async Task Probing_a_cluster_port_for_the_API_logs_no_error()
     {
         NodeOptions options = With(_cluster.Make("a"));
         await using WebApplication node = await StartAsync(options);
@@ -68,7 +67,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     public void Dispose()
     {
         _cluster.Dispose();
-        _strangers.Dispose();
+        _foreign.Dispose();
     }
 
     private static NodeOptions With(TlsFiles? files) => new() { DataDirectory = "", ClusterTls = files };
@@ -80,17 +79,18 @@ public sealed class PeerAuthFailuresTests : IDisposable
         return new() { DataDirectory = "", JoinTokenFile = file };
     }
 
-    private async Task GivesReasonAsync(NodeOptions caller, NodeOptions called, string reason)
+    private async Task AssertReasonAsync(NodeOptions client, NodeOptions server, string reason)
     {
-        await using WebApplication node = await StartAsync(called);
+        await using WebApplication node = await StartAsync(server);
         string address = new Uri(node.Urls.Single()).Authority;
-        using ClusterNetwork network = Connect(caller);
+        using ClusterNetwork network = Connect(client);
 
-        // A closed connection may be noticed at different points, some of which say nothing.
+        // A closed connection can surface at several points, and some of them yield no reason.
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
-                await Assert.ThrowsAsync<RpcException>(async () => await network.ClientOf(address).GreetAsync(new GreetRequest()));
+                await Assert.ThrowsAsync<RpcException>(
+                    async () => await network.ClientOf(address).GreetAsync(new GreetRequest()));
                 return _authFailures.Current.Count > 0;
             },
             () => "the reason is known");
@@ -99,16 +99,16 @@ public sealed class PeerAuthFailuresTests : IDisposable
 
     private ClusterNetwork Connect(NodeOptions options)
     {
-        (Certificates certificates, JoinToken token) = KeysOf(options);
+        (Certificates certificates, JoinToken token) = CredentialsOf(options);
         var peers = new PeerAuthenticator(token, certificates, TimeProvider.System);
         return new ClusterNetwork(
-            () => _authFailures.CreateHandler(peers.CreateHandler(calls => calls)),
+            () => _authFailures.CreateHandler(peers.CreateHandler(handler => handler)),
             new NodeAddress("", "", "", []) { Scheme = options.ClusterTls is null ? "http" : "https" },
             addresses: null!,
             TimeProvider.System);
     }
 
-    private (Certificates, JoinToken) KeysOf(NodeOptions options) => (
+    private (Certificates, JoinToken) CredentialsOf(NodeOptions options) => (
         new(options, new PeerAuthFailures(TimeProvider.System), TimeProvider.System, _log.For<Certificates>()),
         new(options, new PeerAuthFailures(TimeProvider.System), TimeProvider.System, _log.For<JoinToken>()));
 
@@ -116,7 +116,7 @@ public sealed class PeerAuthFailuresTests : IDisposable
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders().AddProvider(_log).SetMinimumLevel(LogLevel.Error);
-        (Certificates certificates, JoinToken token) = KeysOf(options);
+        (Certificates certificates, JoinToken token) = CredentialsOf(options);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0, port =>
         {
             port.Protocols = HttpProtocols.Http2;

@@ -12,7 +12,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Security;
 
-/// <summary>What a node sends to another one that keeps the old join token or CA.</summary>
+/// <summary>Tests what a node sends to a peer that still has the old join token or CA.</summary>
 public sealed class PeerAuthenticatorTests : IDisposable
 {
     private const string Old = "the-old-join-token";
@@ -22,30 +22,30 @@ public sealed class PeerAuthenticatorTests : IDisposable
     private readonly FakeTimeProvider _time = new();
     private readonly RecordedLog _log = new();
 
-    /// <summary>The paths and headers of all calls that have arrived.</summary>
+    /// <summary>The path and headers of every request received.</summary>
     private readonly ConcurrentQueue<string> _received = new();
 
     [Theory]
     [InlineData(false, false)]
     [InlineData(true, false)]
     [InlineData(false, true)]
-    public async Task A_node_that_is_shut_out_loses_its_connections_and_gets_neither_calls_nor_the_new_token(
-        bool hasTls, bool isEarlier)
+    public async Task A_revoked_node_loses_its_connections_and_receives_neither_requests_nor_the_new_token(
+        bool hasTls, bool isLegacy)
     {
-        await using WebApplication other = await StartAsync(OptionsOf("b", hasTls, Old), isEarlier);
+        await using WebApplication other = await StartAsync(OptionsOf("b", hasTls, Old), isLegacy);
         NodeOptions own = OptionsOf("a", hasTls, Old);
         using HttpClient client = ClientOf(own, other);
-        await using Stream answer = await client.GetStreamAsync("/endless");
+        await using Stream response = await client.GetStreamAsync("/endless");
 
         await File.WriteAllTextAsync(own.JoinTokenFile!, New);
         _time.Advance(TimeSpan.FromSeconds(2));
-        await Assert.ThrowsAnyAsync<IOException>(() => answer.ReadAsync(new byte[1]).AsTask());
+        await Assert.ThrowsAnyAsync<IOException>(() => response.ReadAsync(new byte[1]).AsTask());
         await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync("/jobs"));
-        Assert.DoesNotContain(_received, call => call.Contains(New) || call.Contains("/jobs"));
+        Assert.DoesNotContain(_received, request => request.Contains(New) || request.Contains("/jobs"));
     }
 
     [Fact]
-    public async Task A_connection_outlasts_the_replacement_of_the_token_on_both_nodes()
+    public async Task A_connection_survives_token_rotation_on_both_nodes()
     {
         await using WebApplication other = await StartAsync(OptionsOf("b", hasTls: false, $"{Old}\n{New}"));
         NodeOptions own = OptionsOf("a", hasTls: false, Old);
@@ -61,12 +61,12 @@ public sealed class PeerAuthenticatorTests : IDisposable
     }
 
     [Fact]
-    public async Task A_proof_counts_only_for_the_certificate_that_it_was_made_for()
+    public async Task A_proof_is_valid_only_for_the_certificate_it_is_bound_to()
     {
         await using WebApplication other = await StartAsync(OptionsOf("b", hasTls: true, Old), binding: "of another node");
         using HttpClient client = ClientOf(OptionsOf("a", hasTls: true, Old), other);
         await Assert.ThrowsAsync<HttpRequestException>(() => client.GetStringAsync("/jobs"));
-        Assert.DoesNotContain(_received, call => call.Contains(Old));
+        Assert.DoesNotContain(_received, request => request.Contains(Old));
     }
 
     [Fact]
@@ -79,11 +79,11 @@ public sealed class PeerAuthenticatorTests : IDisposable
         await Task.WhenAll(File.WriteAllTextAsync(own.Ca!, both), File.WriteAllTextAsync(theirs.Ca!, both));
         await using WebApplication other = await StartAsync(new() { DataDirectory = "", ClusterTls = theirs });
         using HttpClient client = ClientOf(new() { DataDirectory = "", ClusterTls = own }, other);
-        await using Stream answer = await client.GetStreamAsync("/endless");
+        await using Stream response = await client.GetStreamAsync("/endless");
 
         await File.WriteAllTextAsync(own.Ca!, current);
         _time.Advance(TimeSpan.FromSeconds(2));
-        await Assert.ThrowsAnyAsync<IOException>(() => answer.ReadAsync(new byte[1]).AsTask());
+        await Assert.ThrowsAnyAsync<IOException>(() => response.ReadAsync(new byte[1]).AsTask());
     }
 
     public void Dispose() => _cluster.Dispose();
@@ -91,17 +91,22 @@ public sealed class PeerAuthenticatorTests : IDisposable
     private NodeOptions OptionsOf(string node, bool hasTls, string tokens)
     {
         File.WriteAllText(_cluster.PathOf(node), tokens);
-        return new() { DataDirectory = "", JoinTokenFile = _cluster.PathOf(node), ClusterTls = hasTls ? _cluster.Make(node) : null };
+        return new()
+        {
+            DataDirectory = "",
+            JoinTokenFile = _cluster.PathOf(node),
+            ClusterTls = hasTls ? _cluster.Make(node) : null,
+        };
     }
 
-    private (Certificates, JoinToken) KeysOf(NodeOptions options) => (
+    private (Certificates, JoinToken) CredentialsOf(NodeOptions options) => (
         new(options, new PeerAuthFailures(_time), _time, _log.For<Certificates>()),
         new(options, new PeerAuthFailures(_time), _time, _log.For<JoinToken>()));
 
     private HttpClient ClientOf(NodeOptions options, WebApplication other)
     {
-        (Certificates certificates, JoinToken token) = KeysOf(options);
-        return new(new PeerAuthenticator(token, certificates, _time).CreateHandler(calls => calls))
+        (Certificates certificates, JoinToken token) = CredentialsOf(options);
+        return new(new PeerAuthenticator(token, certificates, _time).CreateHandler(handler => handler))
         {
             BaseAddress = new UriBuilder(other.Urls.Single()) { Scheme = options.ClusterTls is null ? "http" : "https" }.Uri,
             DefaultRequestVersion = HttpVersion.Version20,
@@ -109,10 +114,10 @@ public sealed class PeerAuthenticatorTests : IDisposable
         };
     }
 
-    /// <summary>Starts a node that takes every call.</summary>
-    private Task<WebApplication> StartAsync(NodeOptions options, bool isEarlier = false, string? binding = null)
+    /// <summary>Starts a server that accepts every request.</summary>
+    private Task<WebApplication> StartAsync(NodeOptions options, bool isLegacy = false, string? binding = null)
     {
-        (Certificates certificates, JoinToken token) = KeysOf(options);
+        (Certificates certificates, JoinToken token) = CredentialsOf(options);
         return LocalServer.StartAsync(
             app =>
             {
@@ -121,7 +126,7 @@ public sealed class PeerAuthenticatorTests : IDisposable
                     _received.Enqueue($"{http.Request.Path} {string.Join(' ', http.Request.Headers)}");
                     return next(http);
                 });
-                app.MapGet(TokenProof.Path, http => isEarlier
+                app.MapGet(TokenProof.Path, http => isLegacy
                     ? Results.BadRequest().ExecuteAsync(http)
                     : token.ProveAsync(http, binding ?? certificates.Binding));
                 app.MapGet("/jobs", http => http.Response.WriteAsync(http.Connection.Id));

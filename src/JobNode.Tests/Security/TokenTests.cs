@@ -29,7 +29,7 @@ public sealed class TokenTests : IDisposable
     [InlineData("/read", "enqueue pull admin")]
     [InlineData("/enqueue", "enqueue admin")]
     [InlineData("/admin", "admin")]
-    public async Task An_endpoint_answers_exactly_the_tokens_with_its_scope(string path, string allowed)
+    public async Task An_endpoint_accepts_exactly_the_tokens_with_its_scope(string path, string allowed)
     {
         await File.WriteAllTextAsync(
             _file,
@@ -45,9 +45,9 @@ public sealed class TokenTests : IDisposable
         {
             HttpStatusCode expected = allowed.Split(' ').Contains(caller) ? HttpStatusCode.OK
                 : caller is "nobody" or "unknown" ? HttpStatusCode.Unauthorized : HttpStatusCode.Forbidden;
-            using HttpResponseMessage answer = await CallAsync(
+            using HttpResponseMessage response = await CallAsync(
                 node, path, caller == "nobody" ? null : $"the-token-of-{caller}");
-            Assert.True(expected == answer.StatusCode, $"{path} by {caller}: {answer.StatusCode}, expected {expected}");
+            Assert.True(expected == response.StatusCode, $"{path} by {caller}: {response.StatusCode}, expected {expected}");
         }
     }
 
@@ -74,13 +74,13 @@ public sealed class TokenTests : IDisposable
     [InlineData("/cancel", "the-token-of-the-shop", null, HttpStatusCode.OK)]
     [InlineData("/enqueue", null, "evil.example", HttpStatusCode.Forbidden)]
     [InlineData("/enqueue", "the-token-of-the-shop", "jobs.example", HttpStatusCode.OK)]
-    public async Task A_line_for_everybody_gives_some_rights_to_callers_without_a_token(
+    public async Task A_wildcard_line_grants_scopes_to_anonymous_callers(
         string path, string? token, string? host, HttpStatusCode expected)
     {
         await File.WriteAllTextAsync(_file, "* enqueue,pull\nthe-token-of-the-shop enqueue the shop");
         await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
-        using HttpResponseMessage answer = await CallAsync(node, path, token, host);
-        Assert.Equal(expected, answer.StatusCode);
+        using HttpResponseMessage response = await CallAsync(node, path, token, host);
+        Assert.Equal(expected, response.StatusCode);
         Assert.Equal("the-token-of-the-shop", new TokenFile(_file, hasScopes: false).First);
     }
 
@@ -106,7 +106,7 @@ public sealed class TokenTests : IDisposable
     [Theory]
     [InlineData("mv")]
     [InlineData("cp --preserve=timestamps")]
-    public async Task A_file_with_the_time_of_the_one_before_takes_effect_too(string command)
+    public async Task A_replaced_file_takes_effect_even_if_its_mtime_is_unchanged(string command)
     {
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
         await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
@@ -126,20 +126,21 @@ public sealed class TokenTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_call_ends_once_its_token_is_no_longer_in_the_file(bool isOfNode)
+    public async Task A_request_is_aborted_once_its_token_is_removed_from_the_file(bool isJoinToken)
     {
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
-        await using WebApplication node = await StartAsync(
-            isOfNode ? new() { DataDirectory = "", JoinTokenFile = _file } : new() { DataDirectory = "", ApiTokenFile = _file });
+        await using WebApplication node = await StartAsync(isJoinToken
+            ? new() { DataDirectory = "", JoinTokenFile = _file }
+            : new() { DataDirectory = "", ApiTokenFile = _file });
         using var client = new HttpClient();
         client.DefaultRequestHeaders.Add("Jobnode-Token", "the-first-of-the-tokens");
         client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", "the-first-of-the-tokens");
-        await using Stream answer = await client.GetStreamAsync($"{node.Urls.Single()}/endless");
-        Task<int> end = answer.ReadAsync(new byte[1]).AsTask();
+        await using Stream response = await client.GetStreamAsync($"{node.Urls.Single()}/endless");
+        Task<int> end = response.ReadAsync(new byte[1]).AsTask();
 
         await File.WriteAllTextAsync(_file, "the-second-of-the-tokens pull\nthe-first-of-the-tokens pull");
         _time.Advance(TimeSpan.FromSeconds(2));
-        Assert.Contains("now using the changed", Assert.Single(_log.Lines));
+        Assert.Contains("Reloaded the", Assert.Single(_log.Lines));
         Assert.False(end.IsCompleted);
 
         await File.WriteAllTextAsync(_file, "the-second-of-the-tokens pull");
@@ -156,8 +157,8 @@ public sealed class TokenTests : IDisposable
         string host, string? origin, HttpStatusCode expected)
     {
         await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "" });
-        using HttpResponseMessage answer = await CallAsync(node, "/admin", null, host, origin);
-        Assert.Equal(expected, answer.StatusCode);
+        using HttpResponseMessage response = await CallAsync(node, "/admin", null, host, origin);
+        Assert.Equal(expected, response.StatusCode);
         Assert.Equal(expected, (await CallAsync(node, "/enqueue", null, host, origin)).StatusCode);
         Assert.Equal(expected, (await CallAsync(node, "/read", null, host, origin)).StatusCode);
         Assert.Equal(HttpStatusCode.OK, (await CallAsync(node, "/open", null, host, origin)).StatusCode);
@@ -178,7 +179,7 @@ public sealed class TokenTests : IDisposable
     [InlineData("https://jobs.example.com", false, true)]
     [InlineData("https://evil.example", false, false)]
     [InlineData("https://evil.example", true, false)]
-    public async Task Pages_of_allowed_hosts_can_call_a_node_and_read_its_answers(string origin, bool hasTokens, bool isAllowed)
+    public async Task Cross_origin_requests_are_allowed_only_from_allowed_hosts(string origin, bool hasTokens, bool isAllowed)
     {
         await File.WriteAllTextAsync(_file, "the-token-of-the-page pull");
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with
@@ -191,14 +192,14 @@ public sealed class TokenTests : IDisposable
         preflight.Headers.Add("Origin", origin);
         preflight.Headers.Add("Access-Control-Request-Method", "PUT");
         preflight.Headers.Add("Access-Control-Request-Headers", "authorization,idempotency-key");
-        using HttpResponseMessage answer = await cluster.Http.SendAsync(preflight);
-        Assert.Equal(HttpStatusCode.NoContent, answer.StatusCode);
-        Assert.Equal(isAllowed, answer.Headers.Contains("Access-Control-Allow-Origin"));
-        Assert.Equal(isAllowed, answer.Headers.Contains("Access-Control-Allow-Headers"));
+        using HttpResponseMessage response = await cluster.Http.SendAsync(preflight);
+        Assert.Equal(HttpStatusCode.NoContent, response.StatusCode);
+        Assert.Equal(isAllowed, response.Headers.Contains("Access-Control-Allow-Origin"));
+        Assert.Equal(isAllowed, response.Headers.Contains("Access-Control-Allow-Headers"));
 
-        using var call = new HttpRequestMessage(HttpMethod.Get, cluster.Api(0, "/status"));
-        call.Headers.Add("Origin", origin);
-        using HttpResponseMessage status = await cluster.Http.SendAsync(call);
+        using var request = new HttpRequestMessage(HttpMethod.Get, cluster.Api(0, "/status"));
+        request.Headers.Add("Origin", origin);
+        using HttpResponseMessage status = await cluster.Http.SendAsync(request);
         Assert.Equal(isAllowed, status.Headers.TryGetValues("Access-Control-Allow-Origin", out IEnumerable<string>? allowed)
             && allowed.Single() == origin);
     }
@@ -244,15 +245,15 @@ public sealed class TokenTests : IDisposable
     [InlineData(true, false, "10.0.0.2:5001", 200)]
     [InlineData(true, false, "[::ffff:10.0.0.2]:5001", 200)]
     [InlineData(true, false, "10.0.0.3:5001", 403)]
-    public async Task Without_tokens_the_leader_trusts_calls_that_the_machines_of_its_nodes_forward(
-        bool isPassedOn, bool hasJoinToken, string node, int expected, string self = "10.0.0.1")
+    public async Task Without_tokens_the_leader_trusts_requests_forwarded_from_member_addresses(
+        bool isForwarded, bool hasJoinToken, string node, int expected, string self = "10.0.0.1")
     {
         var http = new DefaultHttpContext
         {
             Connection = { RemoteIpAddress = IPAddress.Parse("10.0.0.2"), LocalIpAddress = IPAddress.Parse(self) },
         };
         http.SetEndpoint(new Endpoint(null, new EndpointMetadataCollection(new RequiredScope("admin")), null));
-        if (isPassedOn)
+        if (isForwarded)
         {
             LeaderProxy.AcceptForwarded(http, "/backup");
         }
@@ -291,7 +292,7 @@ public sealed class TokenTests : IDisposable
     [InlineData("token-that-may-pull pull,read-only", "line 1: expected TOKEN SCOPE")]
     [InlineData("* admin", "line 1: callers without a token cannot have the scope admin")]
     [InlineData("token-that-may-pull\"and-more pull", "line 1: a token must have 16 to 256 letters")]
-    public void A_wrong_line_is_named_and_no_token_is_shown(string text, string reason)
+    public void An_invalid_line_is_reported_without_revealing_its_token(string text, string reason)
     {
         File.WriteAllText(_file, text);
         string message = Assert.Throws<IOException>(() => new TokenFile(_file, hasScopes: true)).Message;
@@ -349,8 +350,8 @@ public sealed class TokenTests : IDisposable
             using var client = new HttpClient();
             using var request = new HttpRequestMessage(HttpMethod.Get, $"{node.Urls.Single()}/open");
             JoinToken.AddTo(request, token);
-            using HttpResponseMessage answer = await client.SendAsync(request);
-            return answer.StatusCode;
+            using HttpResponseMessage response = await client.SendAsync(request);
+            return response.StatusCode;
         }
     }
 

@@ -5,24 +5,24 @@ namespace JobNode.Tests.Transport;
 
 public sealed class AddressBookTests : IDisposable
 {
-    private readonly DataDirectory _folder = new(Directory.CreateTempSubdirectory("jobnode").FullName);
+    private readonly DataDirectory _directory = new(Directory.CreateTempSubdirectory("jobnode").FullName);
 
-    public AddressBookTests() => _folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+    public AddressBookTests() => _directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
 
-    private string Own => _folder.VoterName!.Authority;
+    private string Self => _directory.VoterName!.Authority;
 
     [Fact]
-    public void A_node_finds_itself_even_if_it_hears_that_another_voter_is_at_its_address()
+    public void A_node_keeps_its_own_address_even_if_another_voter_is_reported_there()
     {
         AddressBook addresses = Open("10.0.0.1:5001");
         addresses.Learn("node-2", "10.0.0.1:5001");
-        Assert.Equal("10.0.0.1:5001", addresses.Find(Own));
+        Assert.Equal("10.0.0.1:5001", addresses.Find(Self));
         Assert.Null(addresses.Find("node-2"));
         Assert.Equal("10.0.0.1:5001", addresses.AddressOf("node-2"));
     }
 
     [Fact]
-    public void A_voter_is_where_it_was_last_heard_and_whoever_was_there_before_is_not()
+    public void A_voter_that_takes_over_an_address_displaces_its_previous_holder()
     {
         AddressBook addresses = Open("10.0.0.1:5001");
         addresses.Learn("node-2", "10.0.0.2:5001");
@@ -38,7 +38,7 @@ public sealed class AddressBookTests : IDisposable
     {
         AddressBook addresses = Open("10.0.0.1:5001");
         addresses.Learn("node-2", "10.0.0.2:5001");
-        addresses.LearnVoters([Own, "node-2"]);
+        addresses.LearnVoters([Self, "node-2"]);
         Assert.Null(Open("10.0.0.1:5001").MovedFrom);
 
         addresses = Open("10.0.0.9:5001");
@@ -47,12 +47,12 @@ public sealed class AddressBookTests : IDisposable
     }
 
     [Fact]
-    public void The_address_of_a_removed_voter_is_retired_until_a_node_is_heard_there()
+    public void The_address_of_a_removed_voter_is_retired_until_a_node_is_seen_there()
     {
         AddressBook addresses = Open("10.0.0.1:5001");
         addresses.Learn("node-2", "10.0.0.2:5001");
-        addresses.LearnVoters([Own, "node-2"]);
-        addresses.LearnVoters([Own]);
+        addresses.LearnVoters([Self, "node-2"]);
+        addresses.LearnVoters([Self]);
         Assert.True(addresses.IsRetired("10.0.0.2:5001"));
         addresses.Learn("node-3", "10.0.0.2:5001");
         Assert.False(addresses.IsRetired("10.0.0.2:5001"));
@@ -60,9 +60,9 @@ public sealed class AddressBookTests : IDisposable
 
     public void Dispose()
     {
-        _folder.Dispose();
-        Directory.Delete(_folder.Root, recursive: true);
+        _directory.Dispose();
+        Directory.Delete(_directory.Root, recursive: true);
     }
 
-    private AddressBook Open(string address) => new(_folder, new NodeAddress(address, address, "", []));
+    private AddressBook Open(string address) => new(_directory, new NodeAddress(address, address, "", []));
 }

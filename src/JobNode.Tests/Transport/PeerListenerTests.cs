@@ -11,7 +11,7 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Transport;
 
-/// <summary>New log entries and commands travel over plain connections, which are protected like all others.</summary>
+/// <summary>Log entries travel over framed connections, which are authenticated like all other peer traffic.</summary>
 public sealed class PeerListenerTests : IDisposable
 {
     private readonly string _tokens = Path.GetTempFileName();
@@ -32,24 +32,24 @@ public sealed class PeerListenerTests : IDisposable
         await UntilConnectedAsync(cluster);
         await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
 
-        // A node with certificates does not understand a connection without.
-        Assert.Null(await AskAsync(cluster, leader, "first-secret-of-the-cluster"));
+        // A node with certificates rejects a connection without TLS.
+        Assert.Null(await ProbeAsync(cluster, leader, "first-secret-of-the-cluster"));
     }
 
     [Fact]
-    public async Task A_voter_answers_only_its_own_cluster()
+    public async Task A_voter_accepts_framed_connections_only_from_its_own_cluster()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { JoinTokenFile = _tokens });
         await cluster.StartAsync();
         await UntilConnectedAsync(cluster);
 
-        Assert.Null(await AskAsync(cluster, 1, "another secret"));
-        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", history: "another cluster"));
-        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "another-voter"));
+        Assert.Null(await ProbeAsync(cluster, 1, "another secret"));
+        Assert.Null(await ProbeAsync(cluster, 1, "first-secret-of-the-cluster", clusterId: "another cluster"));
+        Assert.Null(await ProbeAsync(cluster, 1, "first-secret-of-the-cluster", voter: "another-voter"));
 
         // Versions 0.8.1 to 0.10 try this for commands, and fall back to gRPC.
-        Assert.Null(await AskAsync(cluster, 1, "first-secret-of-the-cluster", voter: "leader"));
-        Assert.Equal(0, await AskAsync(cluster, 1, "first-secret-of-the-cluster"));
+        Assert.Null(await ProbeAsync(cluster, 1, "first-secret-of-the-cluster", voter: "leader"));
+        Assert.Equal(0, await ProbeAsync(cluster, 1, "first-secret-of-the-cluster"));
     }
 
     [Fact]
@@ -64,7 +64,7 @@ public sealed class PeerListenerTests : IDisposable
     }
 
     [Fact]
-    public async Task A_command_for_a_leader_that_falls_silent_goes_to_the_next_one()
+    public async Task A_command_for_an_unreachable_leader_goes_to_the_next_one()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -74,9 +74,9 @@ public sealed class PeerListenerTests : IDisposable
         string first = await cluster.EnqueueAsync(follower);
 
         cluster.Network.Silent = cluster.OptionsOf(leader).ClusterListen.Port;
-        using HttpResponseMessage answer = await cluster.Http.PutAsync(
+        using HttpResponseMessage response = await cluster.Http.PutAsync(
             cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));
-        string second = answer.Read(ApiJson.Default.EnqueuedJob).Id;
+        string second = response.Read(ApiJson.Default.EnqueuedJob).Id;
         Assert.Equal([first, second], (await cluster.PullAsync(follower, 10)).Select(job => job.Id));
     }
 
@@ -86,10 +86,10 @@ public sealed class PeerListenerTests : IDisposable
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { JoinTokenFile = _tokens });
         await cluster.StartAsync();
         await UntilConnectedAsync(cluster);
-        using FramedConnection line = Connect(cluster, 1, "second-secret-of-the-cluster");
+        using FramedConnection framed = Connect(cluster, 1, "second-secret-of-the-cluster");
 
         await File.WriteAllTextAsync(_tokens, "first-secret-of-the-cluster\n");
-        await Task.Run(() => Assert.ThrowsAny<IOException>(() => line.Receive(AppendReply.Parser)));
+        await Task.Run(() => Assert.ThrowsAny<IOException>(() => framed.Receive(AppendReply.Parser)));
     }
 
     public void Dispose()
@@ -100,20 +100,20 @@ public sealed class PeerListenerTests : IDisposable
 
     private static Task UntilConnectedAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
         () => cluster.Leader() is >= 0 and int leader && cluster.Get<Replicator>(leader).StreamsToQuorum,
-        "the leader sends new entries itself");
+        "the leader streams entries to a quorum");
 
-    /// <summary>Asks a voter for its last entry of a term that never was.</summary>
-    /// <returns>Null if it ends the connection instead.</returns>
-    private static async Task<long?> AskAsync(
-        ClusterUnderTest cluster, int node, string token, string? history = null, string? voter = null)
+    /// <summary>Sends an empty append request for a term that never existed, and returns the voter's match index.</summary>
+    /// <returns>Null if the voter closes the connection instead.</returns>
+    private static async Task<long?> ProbeAsync(
+        ClusterUnderTest cluster, int node, string token, string? clusterId = null, string? voter = null)
     {
-        using FramedConnection line = Connect(cluster, node, token, history, voter);
+        using FramedConnection framed = Connect(cluster, node, token, clusterId, voter);
         try
         {
             return await Task.Run(() =>
             {
-                line.Send(new AppendRequest { Term = 1_000_000 });
-                return line.Receive(AppendReply.Parser).MatchIndex;
+                framed.Send(new AppendRequest { Term = 1_000_000 });
+                return framed.Receive(AppendReply.Parser).MatchIndex;
             });
         }
         catch (IOException)
@@ -123,18 +123,18 @@ public sealed class PeerListenerTests : IDisposable
     }
 
     private static FramedConnection Connect(
-        ClusterUnderTest cluster, int node, string token, string? history = null, string? voter = null)
+        ClusterUnderTest cluster, int node, string token, string? clusterId = null, string? voter = null)
     {
-        HostPort place = cluster.OptionsOf(node).ClusterListen;
-        var client = new TcpClient(place.Host, place.Port);
+        HostPort endpoint = cluster.OptionsOf(node).ClusterListen;
+        var client = new TcpClient(endpoint.Host, endpoint.Port);
         client.GetStream().WriteByte(PeerListener.Preface);
-        var line = new FramedConnection(client.GetStream());
-        line.Send(new PeerHello
+        var framed = new FramedConnection(client.GetStream());
+        framed.Send(new PeerHello
         {
             Receiver = voter ?? cluster.Get<DataDirectory>(node).VoterName!.Authority,
-            ClusterId = history ?? cluster.Get<RaftLog>(node).ClusterId,
+            ClusterId = clusterId ?? cluster.Get<RaftLog>(node).ClusterId,
             JoinToken = token,
         });
-        return line;
+        return framed;
     }
 }

@@ -3,12 +3,14 @@ using JobNode.Settings;
 
 namespace JobNode.Security;
 
-/// <summary>Says in good time that a certificate expires.</summary>
+/// <summary>Warns before a certificate expires.</summary>
 internal static class CertificateExpiry
 {
     private static readonly TimeSpan MaxWarningPeriod = TimeSpan.FromDays(30);
 
-    /// <summary>Says which file expires soon and what to do, or returns null. For the API, there are no authorities.</summary>
+    /// <summary>
+    /// Returns a warning that names the expiring file and the remedy, or null. The API certificate has no authorities.
+    /// </summary>
     public static string? FindWarning(
         X509Certificate2 own, X509Certificate2Collection authorities, TlsFiles files, DateTimeOffset now)
     {
@@ -17,10 +19,10 @@ internal static class CertificateExpiry
             return $"The certificate {files.Certificate} {early}";
         }
 
-        // A certificate of 'jobnode certs' expires with its CA at the latest, so a new one would not help.
-        X509Certificate2? ending = authorities.FirstOrDefault(
+        // A certificate from 'jobnode certs' never outlives its CA, so reissuing it would not help.
+        X509Certificate2? expiringCa = authorities.FirstOrDefault(
             authority => authority.Subject == own.Issuer && authority.NotAfter <= own.NotAfter.AddDays(1));
-        return ending is not null && Describe(ending, now) is { } end
+        return expiringCa is not null && Describe(expiringCa, now) is { } end
             ? $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as docs/security.md "
                 + "describes."
             : Describe(own, now) is { } ownEnd
@@ -29,16 +31,19 @@ internal static class CertificateExpiry
             : null;
     }
 
-    /// <summary>Returns a clause if one of these certificates is not valid yet. Mostly, a clock is behind.</summary>
+    /// <summary>
+    /// Returns a message fragment if any certificate is not yet valid, which usually means that a clock is behind.
+    /// </summary>
     public static string? FindNotYetValid(IEnumerable<X509Certificate2> certificates, DateTimeOffset now) =>
         certificates.FirstOrDefault(certificate => now.UtcDateTime < certificate.NotBefore.ToUniversalTime()) is not { } early
             ? null
             : $"is not valid before {early.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm} UTC, but the clock of "
-                + $"{Environment.MachineName} says {now.UtcDateTime:yyyy-MM-dd HH:mm}. Correct it, or that of the machine where "
-                + "the certificate was made.";
+                + $"{Environment.MachineName} says {now.UtcDateTime:yyyy-MM-dd HH:mm}. Correct that clock, or the one where "
+                + "the certificate was issued.";
 
-    /// <summary>Returns null until a month is left, or a fifth of a shorter life. Programs that replace certificates do so
-    /// earlier.</summary>
+    /// <summary>
+    /// Returns null until less than min(30 days, lifetime / 5) remains. Automated renewal normally happens before then.
+    /// </summary>
     private static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
     {
         var start = new DateTimeOffset(certificate.NotBefore);
@@ -46,7 +51,7 @@ internal static class CertificateExpiry
         TimeSpan left = end - now;
         string date = $"{end.UtcDateTime:yyyy-MM-dd HH:mm} UTC";
         return left < TimeSpan.Zero
-            ? $"expired on {date}, according to the clock here, so others refuse to connect to this node"
+            ? $"expired on {date}, according to the local clock, so others refuse to connect to this node"
             : left < MaxWarningPeriod && left < (end - start) / 5
             ? $"expires in {HumanFormat.Duration(left.TotalSeconds)}, on {date}"
             : null;

@@ -13,12 +13,12 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 namespace JobNode.Security;
 
 /// <summary>
-/// TLS for the API and between the nodes. New connections use changed files without a restart.
+/// TLS for the API, and mutual TLS between nodes. Changed files take effect for new connections without a restart.
 /// </summary>
 /// <remarks>
-/// Any node with a certificate signed by the cluster's CA belongs to the cluster. Host names are not checked, because the
-/// addresses of nodes change and the CA signs for this cluster only. Nor are revocation lists: to shut a node out, replace
-/// the CA or the join token.
+/// Any node with a certificate signed by the cluster's CA is a member. Host names are not verified, because node addresses change
+/// and the CA signs for this cluster only. Neither are revocation lists: to revoke a node's access, rotate the CA or the join
+/// token.
 /// </remarks>
 internal sealed class Certificates(
     NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<Certificates> logger)
@@ -29,38 +29,38 @@ internal sealed class Certificates(
     private readonly WatchedFiles<Credentials>? _cluster = Watch("cluster certificate", options.ClusterTls, time, logger);
     private readonly RejectionLog _log = new(logger, time);
 
-    /// <summary>When the API's certificate expires; null without one.</summary>
+    /// <summary>When the API certificate expires; null without one.</summary>
     public DateTime? ApiExpiry => _api?.Current.Context.TargetCertificate.NotAfter.ToUniversalTime();
 
-    /// <summary>When the certificate for the cluster port expires; null without one.</summary>
+    /// <summary>When the cluster certificate expires; null without one.</summary>
     public DateTime? ClusterExpiry => _cluster?.Current.Context.TargetCertificate.NotAfter.ToUniversalTime();
 
-    /// <summary>The certificate of the cluster port, as in <see cref="TokenProof.BindingOf"/>.</summary>
+    /// <summary>The channel binding of the cluster certificate. See <see cref="TokenProof.BindingOf"/>.</summary>
     public string Binding => TokenProof.BindingOf(_cluster?.Current.Context.TargetCertificate);
 
-    /// <summary>Which of this node's certificates expire soon, and what to do.</summary>
+    /// <summary>A warning, with the remedy, for each of this node's certificates that expires soon.</summary>
     public IEnumerable<string> Warnings => new[] { _cluster, _api }.OfType<WatchedFiles<Credentials>>()
         .Select(files => files.Current)
         .Select(now => CertificateExpiry.FindWarning(now.Context.TargetCertificate, now.Trusted, now.Files, time.GetUtcNow()))
         .OfType<string>()
         .Distinct();
 
-    /// <summary>TLS options for calls to other nodes; null for plain HTTP.</summary>
+    /// <summary>TLS options for outbound peer connections; null if the cluster uses no TLS.</summary>
     public SslClientAuthenticationOptions? ClientOptions => _cluster is null ? null : new()
     {
         AllowTlsResume = false,
-        // WhyRefused decides, based on the current files. This only keeps .NET from downloading certificates.
+        // ValidateServer decides, using the current files. This policy only stops .NET from downloading certificates.
         CertificateChainPolicy = Policy([], TlsFiles.ServerAuthOid),
         LocalCertificateSelectionCallback = (_, _, _, _, _) => _cluster.Current.Context.TargetCertificate,
         RemoteCertificateValidationCallback = (_, certificate, chain, _) => ValidateServer(certificate, chain),
     };
 
-    /// <summary>TLS options for calls from other nodes of this cluster; null for plain HTTP.</summary>
+    /// <summary>TLS options for inbound peer connections; null if the cluster uses no TLS.</summary>
     public SslServerAuthenticationOptions? ServerOptionsFor(EndPoint? node) => _cluster is null ? null : new()
     {
         ServerCertificateContext = _cluster.Current.Context,
         ClientCertificateRequired = true,
-        // A resumed session would not be checked again after the files have changed.
+        // A resumed session would skip validation against changed files.
         AllowTlsResume = false,
         CertificateChainPolicy = Policy([], TlsFiles.ClientAuthOid),
         RemoteCertificateValidationCallback = (_, certificate, chain, _) => ValidateClient(certificate, chain, node),
@@ -71,14 +71,14 @@ internal sealed class Certificates(
     {
         if (_api is not null)
         {
-            ConnectionDelegate? afterTls = null;
+            ConnectionDelegate? plaintext = null;
             if (options.ApiAlsoPlain)
             {
                 port.Use(next => async connection =>
                 {
                     if (await StartsWithTlsAsync(connection) is { } isTls)
                     {
-                        await (isTls ? next : afterTls!)(connection);
+                        await (isTls ? next : plaintext!)(connection);
                     }
                 });
             }
@@ -90,11 +90,11 @@ internal sealed class Certificates(
                     ServerCertificateContext = _api.Current.Context,
                 }),
             });
-            port.Use(next => afterTls = next);
+            port.Use(next => plaintext = next);
         }
     }
 
-    /// <summary>Enables HTTPS, only for nodes of this cluster, if they have certificates.</summary>
+    /// <summary>Enables mutual TLS if the cluster has certificates.</summary>
     public void UseOnClusterPort(ListenOptions port)
     {
         if (_cluster is not null)
@@ -112,8 +112,10 @@ internal sealed class Certificates(
         }
     }
 
-    /// <summary>Ends the connection of a node soon after its CA was removed from the file, because it could last for months.
-    /// Dispose of the timer after the connection.</summary>
+    /// <summary>
+    /// Aborts a peer connection, which could otherwise last for months, soon after its CA is removed from the file. Dispose the
+    /// timer when the connection closes.
+    /// </summary>
     public ITimer? AbortWhenRevoked(X509Certificate? presented, Action abort, string usage = TlsFiles.ClientAuthOid)
     {
         if (_cluster is null)
@@ -128,7 +130,7 @@ internal sealed class Certificates(
                 Credentials current = _cluster.Current;
                 if (current != checkedWith && FindRejection(presented, sent: null, usage) is not null)
                 {
-                    // If the node has a new certificate by now, it connects again.
+                    // If the peer has a new certificate by now, it reconnects.
                     abort();
                 }
 
@@ -139,7 +141,7 @@ internal sealed class Certificates(
             CheckInterval);
     }
 
-    /// <summary>Looks at the first byte, and leaves it to be read again. Returns null if none comes.</summary>
+    /// <summary>Peeks at the first byte. Returns null if none arrives.</summary>
     private async Task<bool?> StartsWithTlsAsync(ConnectionContext connection)
     {
         const byte Handshake = 22; // RFC 8446, section 5.1
@@ -149,9 +151,9 @@ internal sealed class Certificates(
             idle.Token);
         try
         {
-            ReadResult begin = await connection.Transport.Input.ReadAsync(linked.Token);
-            bool? isTls = begin.Buffer.IsEmpty ? null : begin.Buffer.FirstSpan[0] == Handshake;
-            connection.Transport.Input.AdvanceTo(begin.Buffer.Start);
+            ReadResult read = await connection.Transport.Input.ReadAsync(linked.Token);
+            bool? isTls = read.Buffer.IsEmpty ? null : read.Buffer.FirstSpan[0] == Handshake;
+            connection.Transport.Input.AdvanceTo(read.Buffer.Start);
             return isTls;
         }
         catch (Exception error) when (error is OperationCanceledException or IOException)
@@ -181,13 +183,14 @@ internal sealed class Certificates(
             : throw new IOException($"{files.Certificate}: {rejection}");
     }
 
-    /// <exception cref="PeerRejectedException">It is refused. Returning false would hide the reason from the
-    /// caller.</exception>
+    /// <exception cref="PeerRejectedException">
+    /// The certificate is rejected. Returning false instead would hide the reason from the caller.
+    /// </exception>
     private bool ValidateServer(X509Certificate? presented, X509Chain? sent)
     {
         if (FindRejection(presented, sent, TlsFiles.ServerAuthOid) is { } rejection)
         {
-            _log.Write("a node that was called", rejection);
+            _log.Write("an outbound peer", rejection);
             throw new PeerRejectedException(rejection);
         }
 
@@ -208,12 +211,12 @@ internal sealed class Certificates(
 
     private string? FindRejection(X509Certificate? presented, X509Chain? sent, string usage)
     {
-        // .NET sends no intermediate certificates from a callback, but the nodes of a cluster usually have the same ones.
+        // .NET sends no intermediates for a certificate selected by callback, but a cluster's nodes usually share them.
         (SslStreamCertificateContext own, X509Certificate2Collection trusted, _) = _cluster!.Current;
         X509Certificate2Collection intermediates = [.. sent?.ChainPolicy.ExtraStore ?? [], .. own.IntermediateCertificates];
         return presented is X509Certificate2 certificate
             ? FindRejection(certificate, intermediates, trusted, usage)
-            : "it shows no certificate.";
+            : "it presented no certificate.";
     }
 
     private static string? FindRejection(
@@ -229,20 +232,21 @@ internal sealed class Certificates(
             return null;
         }
 
-        bool isOfAnotherAuthority = Array.Exists(chain.ChainStatus, static status => status.Status
+        bool isUntrusted = Array.Exists(chain.ChainStatus, static status => status.Status
             is X509ChainStatusFlags.PartialChain
             or X509ChainStatusFlags.UntrustedRoot
             or X509ChainStatusFlags.NotSignatureValid);
-        string? early = CertificateExpiry.FindNotYetValid(chain.ChainElements.Select(part => part.Certificate), DateTimeOffset.UtcNow);
-        string reason = isOfAnotherAuthority
+        string? early = CertificateExpiry.FindNotYetValid(
+            chain.ChainElements.Select(element => element.Certificate), DateTimeOffset.UtcNow);
+        string reason = isUntrusted
             ? "was not signed by the cluster's CA"
             : early ?? $"is not accepted at {DateTime.UtcNow:yyyy-MM-dd HH:mm} UTC: "
                 + string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation));
-        // The names come from a stranger, and must not forge lines in the log or send codes to a terminal.
+        // The names are untrusted: strip control characters to prevent log forging and terminal escape injection.
         string names = string.Concat(
             $"{certificate.Subject}, issued by {certificate.Issuer}".Select(c => char.IsControl(c) ? ' ' : c));
         return $"its certificate ({names}) {reason}"
-            + (reason == early ? "" : ". 'jobnode certs node' makes new ones.");
+            + (reason == early ? "" : ". Create a new one with 'jobnode certs node'.");
     }
 
     private static X509ChainPolicy Policy(X509Certificate2Collection trusted, string usage)

@@ -4,14 +4,14 @@ using JobNode.Settings;
 namespace JobNode.Security;
 
 /// <summary>
-/// The secret shared by the cluster's nodes. A node sends the first token of its file and accepts all of them, so that the
-/// secret can be replaced while the cluster is running. <see cref="PeerAuthenticator"/> decides who is sent one.
+/// The cluster's shared secret. A node sends the first token in its file and accepts all of them, which allows rotation without
+/// downtime. <see cref="PeerAuthenticator"/> decides which peers are sent a token.
 /// </summary>
 internal sealed class JoinToken
 {
     private const string Header = "Jobnode-Token";
 
-    /// <summary>Marks the calls of nodes that send a token only after a handshake.</summary>
+    /// <summary>Marks requests from nodes that send their token only after a handshake.</summary>
     private const string HandshakeHeader = "Jobnode-Handshake";
 
     private readonly PeerAuthFailures _authFailures;
@@ -33,12 +33,12 @@ internal sealed class JoinToken
         _legacyTokens[_first] = true;
     }
 
-    /// <summary>Happens when this node has a new secret. Its calls to the others still have the old one.</summary>
+    /// <summary>Raised when the first token changes. Outbound calls in flight still carry the old one.</summary>
     public event Action? Rotated;
 
     public bool IsRequired => _file is not null;
 
-    /// <summary>The content of the file, if <see cref="IsRequired"/>. It is a new object after each change.</summary>
+    /// <summary>The parsed file; requires <see cref="IsRequired"/>. Each change yields a new instance.</summary>
     public TokenFile Tokens
     {
         get
@@ -54,9 +54,11 @@ internal sealed class JoinToken
         }
     }
 
-    /// <summary>The token for nodes up to version 0.9, which cannot prove that they know one; null if there is none. A node
-    /// that was shut out may pose as one. So it is the token that this node started with, or one that such a node has
-    /// shown.</summary>
+    /// <summary>
+    /// The token to send to nodes up to version 0.9, which cannot prove that they know one; null if there is none. A revoked node
+    /// could pose as such a node, so this is only ever the token that this node started with, or one that a legacy node has
+    /// presented.
+    /// </summary>
     public string? LegacyToken => _file?.Current.All.FirstOrDefault(_legacyTokens.ContainsKey);
 
     public static void AddTo(HttpRequestMessage request, string token)
@@ -67,10 +69,10 @@ internal sealed class JoinToken
 
     public bool IsValid(string presented) => _file is null || _file.Current.Find(presented) is not null;
 
-    /// <summary>Ends a connection soon after its token was removed from the file.</summary>
+    /// <summary>Aborts a connection soon after its token is removed from the file.</summary>
     public ITimer? AbortWhenRevoked(string presented, Action abort) => _file?.AbortWhenRevoked(presented, abort, _time);
 
-    /// <summary>Middleware of the cluster port.</summary>
+    /// <summary>Cluster port middleware that rejects requests without a valid token.</summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         string presented = http.Request.Headers[Header].ToString();
@@ -89,8 +91,8 @@ internal sealed class JoinToken
         await next(http);
     }
 
-    /// <summary>Answers the handshake of <see cref="TokenProof"/>.</summary>
-    /// <param name="http">The call.</param>
+    /// <summary>Handles the server side of the <see cref="TokenProof"/> handshake.</summary>
+    /// <param name="http">The handshake request.</param>
     /// <param name="binding">See <see cref="Certificates.Binding"/>.</param>
     public Task ProveAsync(HttpContext http, string binding)
     {
@@ -122,8 +124,10 @@ internal static class TokenFileExtensions
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>Ends a call soon after its token was removed from the file, because the streams of nodes and clients can last
-    /// for days. Dispose of the timer after the call.</summary>
+    /// <summary>
+    /// Aborts a request soon after its token is removed from the file, because peer and client streams can last for days. Dispose
+    /// the timer when the request ends.
+    /// </summary>
     public static ITimer AbortWhenRevoked(this WatchedFiles<TokenFile> file, string token, Action abort, TimeProvider time) =>
         time.CreateTimer(
             _ =>

@@ -1,8 +1,8 @@
 namespace JobNode.Security;
 
-/// <summary>A connection that tells when it is closed.</summary>
-/// <param name="inner">The connection.</param>
-/// <param name="closed">Called once.</param>
+/// <summary>A stream wrapper that invokes a callback when it is disposed.</summary>
+/// <param name="inner">The wrapped stream.</param>
+/// <param name="closed">Invoked at most once.</param>
 internal sealed class NotifyingStream(Stream inner, Action closed) : Stream
 {
     private Action? _closed = closed;

@@ -7,30 +7,32 @@ using JobNode.Protocol;
 namespace JobNode.Security;
 
 /// <summary>
-/// Which nodes and this one refuse each other, because their tokens or certificates do not match, or they are of
-/// different clusters. Nodes that are just down are not among them.
+/// Recent authentication failures between this node and its peers, in either direction: mismatched tokens, certificates or
+/// cluster IDs. Peers that are merely down are not included.
 /// </summary>
 internal sealed class PeerAuthFailures(TimeProvider time)
 {
     private const int MaxEntries = 32;
 
-    /// <summary>Nodes try again within a second.</summary>
+    /// <summary>Peers retry within a second, so an ongoing failure never expires.</summary>
     private static readonly TimeSpan Ttl = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<string, (string Reason, long At)> _failures = new();
 
-    /// <summary>The reasons by cluster address, or by IP address for a node that called this one. Each is a clause about that
-    /// node, and what to do.</summary>
+    /// <summary>
+    /// The reasons, keyed by cluster address, or by IP address for inbound connections. Each is a clause about the peer, followed
+    /// by the remedy.
+    /// </summary>
     public Dictionary<string, string> Current => _failures
         .Where(failure => time.GetElapsedTime(failure.Value.At) < Ttl)
         .ToDictionary(failure => failure.Key, failure => failure.Value.Reason);
 
-    /// <summary>The name of a node that called this one.</summary>
+    /// <summary>Returns the key for an inbound peer.</summary>
     public static string NameOf(IPAddress? address) =>
         $"{(address is { IsIPv4MappedToIPv6: true } ? address.MapToIPv4() : address)}";
 
-    /// <param name="node">As in <see cref="Current"/>.</param>
-    /// <param name="reason">Null if they do not refuse each other any more.</param>
+    /// <param name="node">The key in <see cref="Current"/>.</param>
+    /// <param name="reason">Null clears the failure.</param>
     public void Record(string node, string? reason)
     {
         if (reason is null)
@@ -47,10 +49,10 @@ internal sealed class PeerAuthFailures(TimeProvider time)
         _failures[node] = (reason, time.GetTimestamp());
     }
 
-    /// <summary>Notes the refusals among the calls that are sent through <paramref name="inner"/>.</summary>
+    /// <summary>Records the authentication failures of requests sent through <paramref name="inner"/>.</summary>
     public HttpMessageHandler CreateHandler(HttpMessageHandler inner) => new Handler(this, inner);
 
-    /// <returns>Null if the node may just be down.</returns>
+    /// <returns>Null if the peer may simply be down.</returns>
     private static string? FindReason(HttpRequestException error, string scheme) =>
         (error.HttpRequestError, error.InnerException) switch
         {
@@ -58,7 +60,7 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             (HttpRequestError.SecureConnectionError, AuthenticationException { InnerException: null }) =>
                 "it has no certificate, but others have. Start all nodes with --cluster-ca, --cluster-cert and --cluster-key.",
             (HttpRequestError.InvalidResponse, _) => scheme == Uri.UriSchemeHttps
-                ? "it refuses the certificate of another node. Its log says why."
+                ? "it rejects the certificate of another node. Its log says why."
                 : "it has a certificate, but others have none. Start all nodes with --cluster-ca, --cluster-cert and "
                     + "--cluster-key.",
             _ => null,
@@ -86,13 +88,13 @@ internal sealed class PeerAuthFailures(TimeProvider time)
             }
             catch (SocketException error)
             {
-                // .NET throws this if the connection ends just after it was made.
+                // .NET throws this unwrapped if the connection closes right after it is established.
                 throw new HttpRequestException(error.Message, error);
             }
         }
     }
 }
 
-/// <summary>This node does not accept another one that it called, because of its certificate or its join token.</summary>
-/// <param name="reason">A clause about that node, and what to do.</param>
+/// <summary>This node rejects the certificate or join token of a peer that it connected to.</summary>
+/// <param name="reason">A clause about the peer, followed by the remedy.</param>
 internal sealed class PeerRejectedException(string reason) : AuthenticationException(reason);

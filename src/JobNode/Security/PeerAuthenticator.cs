@@ -8,15 +8,15 @@ using JobNode.Settings;
 namespace JobNode.Security;
 
 /// <summary>
-/// Guards the connections that this node opens to others. A node gets neither data nor the join token before it has proved that
-/// it knows the token (<see cref="TokenProof"/>), and its connections are closed once that token or its CA is withdrawn.
+/// Authenticates outbound peer connections. A peer receives neither data nor the join token until it has proved that it knows the
+/// token (<see cref="TokenProof"/>), and its connections are closed once that token or its CA is revoked.
 /// </summary>
 internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certificates, TimeProvider time)
 {
     private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";
 
     private const string CannotProve = "it runs version 0.9 or older, which cannot prove that it has the new join token. "
-        + "Upgrade it. If it is known to have the token, restarting the nodes that refuse it also helps.";
+        + "Upgrade it. If it is known to have the token, restarting the nodes that reject it also helps.";
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
@@ -24,7 +24,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
 
     private readonly ConcurrentDictionary<(string Host, int Port), Peer> _peers = new();
 
-    /// <summary>Creates a handler for calls to other nodes.</summary>
+    /// <summary>Creates a handler for requests to peers.</summary>
     /// <param name="wrap">Decorates the socket handler, for tests.</param>
     public HttpMessageHandler CreateHandler(Func<HttpMessageHandler, HttpMessageHandler> wrap)
     {
@@ -38,8 +38,10 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         return joinToken.IsRequired ? new Handler(this, wrap(sockets)) : wrap(sockets);
     }
 
-    /// <summary>Returns the join token to show to a node, after a handshake if one is needed; empty if there is none.</summary>
-    /// <exception cref="HttpRequestException">It cannot be reached, or does not know the token.</exception>
+    /// <summary>
+    /// Returns the join token to present to a peer, after a handshake if needed; empty if the cluster has none.
+    /// </summary>
+    /// <exception cref="HttpRequestException">The peer is unreachable or does not know the token.</exception>
     public async ValueTask<string> AuthenticateAsync(Uri node, CancellationToken token)
     {
         if (!joinToken.IsRequired)
@@ -54,7 +56,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         {
             if (peer.Handshake is not { } last || (last.IsCompleted && !(last.IsCompletedSuccessfully && IsValid(last.Result))))
             {
-                // Callers share it, and it outlasts those whose timeout is short.
+                // The handshake is shared, so it must outlive callers with short timeouts.
                 peer.Handshake = HandshakeAsync(node, peer, tokens);
             }
 
@@ -70,8 +72,8 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             last.Tokens == tokens && (last.Rejection is null || time.GetElapsedTime(last.At) < RetryDelay);
     }
 
-    /// <summary>Returns a new connection to a node as one that is closed when that node is shut out.</summary>
-    /// <exception cref="IOException">Another node has answered than the one that has proved the token.</exception>
+    /// <summary>Wraps a new peer connection so that it closes when the peer's token or CA is revoked.</summary>
+    /// <exception cref="IOException">The peer's certificate is not the one that the token proof was bound to.</exception>
     public Stream Watch(Uri node, Stream connection)
     {
         X509Certificate? presented = (connection as SslStream)?.RemoteCertificate;
@@ -96,7 +98,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             tokenCheck?.Dispose();
             if (presented is null)
             {
-                // Without a certificate, nothing shows that the next connection reaches the same node.
+                // Without a certificate, there is no evidence that the next connection reaches the same node.
                 peer?.Reset();
             }
         });
@@ -131,7 +133,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         using SocketsHttpHandler sockets = CreateSockets();
         sockets.PlaintextStreamFilter = (connection, _) =>
         {
-            // The request is written after this, and to this connection only.
+            // The request is written after this filter runs, and only to this connection.
             binding = TokenProof.BindingOf((connection.PlaintextStream as SslStream)?.RemoteCertificate);
             connection.InitialRequestMessage.Headers.Add(TokenProof.Header, TokenProof.OfClient(tokens.First, binding, nonce));
             return new(connection.PlaintextStream);
@@ -158,30 +160,30 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
         }
         catch (OperationCanceledException error)
         {
-            throw new HttpRequestException($"{node.Authority} does not answer.", error);
+            throw new HttpRequestException($"The handshake with {node.Authority} timed out.", error);
         }
     }
 
-    /// <param name="Tokens">This node's tokens at that time.</param>
-    /// <param name="Token">The one to show.</param>
+    /// <param name="Tokens">This node's tokens at the time of the handshake.</param>
+    /// <param name="Token">The token to present.</param>
     /// <param name="Binding">See <see cref="TokenProof.BindingOf"/>.</param>
-    /// <param name="Rejection">Why the other node gets nothing, or null.</param>
-    /// <param name="At">Timestamp of its end.</param>
+    /// <param name="Rejection">Why the peer was rejected, or null.</param>
+    /// <param name="At">The timestamp of completion.</param>
     private sealed record Handshake(TokenFile Tokens, string Token, string Binding, string? Rejection, long At);
 
-    /// <summary>What is known about the node at an address.</summary>
+    /// <summary>The handshake state for one address.</summary>
     private sealed class Peer
     {
         /// <summary>Guards <see cref="Handshake"/>.</summary>
         public Lock Lock { get; } = new();
 
-        /// <summary>The last one, which may be under way.</summary>
+        /// <summary>The latest handshake, which may still be in flight.</summary>
         public Task<Handshake>? Handshake { get; set; }
 
-        /// <summary>The last one that succeeded. Open connections last as long as its token is in the file.</summary>
+        /// <summary>The latest successful handshake. Connections stay open as long as its token is in the file.</summary>
         public volatile Handshake? Accepted;
 
-        /// <summary>Makes the next call begin with a handshake.</summary>
+        /// <summary>Forces a new handshake before the next request.</summary>
         public void Reset()
         {
             lock (Lock)
@@ -199,7 +201,7 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             Uri node = request.RequestUri!;
             if (node.AbsolutePath == "/livez")
             {
-                // It only asks whether this is an API port (ClusterNetwork.IsApiPortAsync), which could prove nothing.
+                // This request only probes for an API port, which cannot take part in the handshake.
                 using var anonymous = new HttpMessageInvoker(peers.CreateSockets());
                 return await anonymous.SendAsync(request, cancellationToken);
             }

@@ -1,6 +1,6 @@
 namespace JobNode.Security;
 
-/// <summary>Logs refused connections, at most once a minute so that a flood cannot fill the log.</summary>
+/// <summary>Logs rejected connections, at most once a minute so that a flood cannot fill the log.</summary>
 internal sealed partial class RejectionLog(ILogger logger, TimeProvider time)
 {
     private long _quietUntil;
@@ -17,9 +17,9 @@ internal sealed partial class RejectionLog(ILogger logger, TimeProvider time)
 
         Interlocked.Exchange(ref _quietUntil, now + (60 * time.TimestampFrequency));
         int suppressed = Interlocked.Exchange(ref _suppressed, 0);
-        LogRefused(remote, suppressed == 0 ? reason : $"{reason} ({suppressed} more were refused since the last message)");
+        LogRefused(remote, suppressed == 0 ? reason : $"{reason} ({suppressed} more were rejected since the last message)");
     }
 
-    [LoggerMessage(5000, LogLevel.Warning, "refused {Remote}: {Reason}", EventName = "LogRefused")]
+    [LoggerMessage(5000, LogLevel.Warning, "Rejected {Remote}: {Reason}", EventName = "LogRefused")]
     private partial void LogRefused(object? remote, string reason);
 }

@@ -5,19 +5,19 @@ using System.Text;
 namespace JobNode.Security;
 
 /// <summary>
-/// The handshake in which two nodes prove that they know the same join token, without sending it. The caller sends a nonce and
-/// its proof; the node that is called answers with its own. With TLS, both proofs cover the certificate of the node that is
-/// called (as in RFC 5929, section 4), so a node without the token cannot pass the question on to one that has it.
+/// The handshake in which two nodes prove that they know the same join token without sending it. The client sends a nonce and an
+/// HMAC; the server replies with its own HMAC. With TLS, both cover the server's certificate (channel binding, as in RFC 5929,
+/// section 4), so a node without the token cannot relay the challenge to one that has it.
 /// </summary>
 internal static class TokenProof
 {
-    /// <summary>Up to version 0.9, a cluster port answers 400 here, before it looks for a token.</summary>
+    /// <summary>Up to version 0.9, the cluster port responds 400 to this path before checking for a token.</summary>
     public const string Path = "/cluster-handshake";
 
     public const string NonceHeader = "Jobnode-Nonce";
     public const string Header = "Jobnode-Proof";
 
-    /// <summary>Identifies a certificate; empty for none.</summary>
+    /// <summary>Returns the channel binding: the certificate's SHA-256 hash, or empty without a certificate.</summary>
     public static string BindingOf(X509Certificate? certificate) =>
         certificate?.GetCertHashString(HashAlgorithmName.SHA256) ?? "";
 

@@ -3,8 +3,8 @@ using JobNode.Storage;
 namespace JobNode.Security;
 
 /// <summary>
-/// A value that is read from files, and read again when they change. The files are checked when the value is used, at most
-/// once a second. If reading the new ones throws an <see cref="IOException"/>, its message is logged and the old value stays.
+/// A value that is loaded from files and reloaded when they change. The files are checked on access, at most once a second. If a
+/// reload throws an <see cref="IOException"/>, the error is logged and the previous value is kept.
 /// </summary>
 internal sealed partial class WatchedFiles<T>(
     string subject, string[] paths, Func<T> read, TimeProvider time, ILogger logger)
@@ -12,7 +12,7 @@ internal sealed partial class WatchedFiles<T>(
 {
     private readonly Lock _lock = new();
 
-    // Taken before the files are read, so that a change in between is noticed next time.
+    // Taken before the files are read, so that a concurrent change is caught by the next check.
     private string _fingerprint = FingerprintOf(paths);
     private volatile T _value = read();
     private string? _invalidFingerprint;
@@ -56,7 +56,7 @@ internal sealed partial class WatchedFiles<T>(
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            // A certificate and its key are replaced one after the other. So keep trying, but log only once.
+            // A certificate and its key are not replaced atomically, so keep retrying, but log only once.
             if (fingerprint != _invalidFingerprint)
             {
                 _invalidFingerprint = fingerprint;
@@ -67,10 +67,10 @@ internal sealed partial class WatchedFiles<T>(
 
     private static string FingerprintOf(string[] paths) => string.Join('|', paths.Select(UnixFile.FingerprintOf));
 
-    [LoggerMessage(5002, LogLevel.Information, "now using the changed {Subject}", EventName = "LogRead")]
+    [LoggerMessage(5002, LogLevel.Information, "Reloaded the {Subject}", EventName = "LogRead")]
     private partial void LogRead(string subject);
 
-    [LoggerMessage(5003, LogLevel.Warning, "the changed {Subject} cannot be used, so the old one stays in use: {Reason}",
+    [LoggerMessage(5003, LogLevel.Warning, "Cannot reload the {Subject}, so the old one stays in use: {Reason}",
         EventName = "LogUnusable")]
     private partial void LogUnusable(string subject, string reason);
 }

@@ -4,8 +4,10 @@ using JobNode.Storage;
 
 namespace JobNode.Transport;
 
-/// <summary>The current addresses of the voters, by name, and what each understands (Member.protocol). They are kept on disk, so
-/// that a restarted node finds the others, and knows what may be written to the log while one is still away.</summary>
+/// <summary>
+/// Maps voter names to their current addresses and protocol versions. The book is persisted, so that a restarted node can find
+/// its peers, and knows what may be written to the log while one of them is still down.
+/// </summary>
 internal sealed class AddressBook
 {
     private readonly DataDirectory _directory;
@@ -13,27 +15,27 @@ internal sealed class AddressBook
     private readonly string _self;
     private readonly Lock _lock = new();
 
-    /// <summary>The last known address of each voter. Another node may run there now.</summary>
+    /// <summary>The last known address of each voter. Another node may have taken it over.</summary>
     private ImmutableDictionary<string, string> _addresses;
 
-    /// <summary>Who was last heard at each address.</summary>
+    /// <summary>The name of the voter last seen at each address.</summary>
     private ImmutableDictionary<string, string> _names;
     private ImmutableDictionary<string, uint> _protocols;
     private IReadOnlyCollection<string> _voters;
     private IReadOnlyList<string> _saved;
 
-    /// <summary>Addresses of voters that were removed during this run, until a node is heard there.</summary>
+    /// <summary>The addresses of voters removed during this run. An address leaves the set when a node is seen there.</summary>
     private ImmutableHashSet<string> _retired = [];
 
-    /// <param name="directory">Where the book is kept.</param>
-    /// <param name="self">This node.</param>
-    /// <param name="writer">Null to write on the caller's thread.</param>
+    /// <param name="directory">Where the book is persisted.</param>
+    /// <param name="self">This node's addresses.</param>
+    /// <param name="writer">Null to write synchronously.</param>
     public AddressBook(DataDirectory directory, NodeAddress self, BackgroundWriter? writer = null)
     {
         (_directory, _writer, _self, _saved) = (directory, writer, directory.VoterName!.Authority, directory.KnownVoters);
 
-        // A line has the name, the protocol if known, and the address. Up to version 0.3, it had only the address, which was also
-        // the name. The disk may have changed it.
+        // Line format: "name [protocol] address". Up to version 0.3, a line held only the address, which was also the name.
+        // Corrupt lines are skipped.
         string[][] lines = [.. _saved.Select(line => line.Split(' '))
             .Where(fields => Uri.TryCreate($"http://{fields[^1]}/", UriKind.Absolute, out _))];
         _addresses = lines.ToImmutableDictionary(fields => fields[0], fields => fields[^1]);
@@ -46,7 +48,7 @@ internal sealed class AddressBook
         Set(_self, self.Cluster);
     }
 
-    /// <summary>Where this node ran before, or null if it has not moved.</summary>
+    /// <summary>This node's previous address, or null if it has not moved.</summary>
     public string? MovedFrom { get; }
 
     /// <summary>The addresses of the last known voters.</summary>
@@ -58,14 +60,14 @@ internal sealed class AddressBook
 
     public bool IsRetired(string address) => _retired.Contains(address);
 
-    /// <summary>Returns null if nobody has said yet where this voter is.</summary>
+    /// <summary>Returns a voter's current address, or null if it is unknown or another node has taken it over.</summary>
     public string? Find(string name) =>
         _addresses.GetValueOrDefault(name) is { } address && _names.GetValueOrDefault(address) == name ? address : null;
 
-    /// <summary>Returns the last address of a voter, or its name if it never had one.</summary>
+    /// <summary>Returns a voter's last known address, or its name if there is none.</summary>
     public string AddressOf(string name) => _addresses.GetValueOrDefault(name, name);
 
-    /// <summary>Returns what a voter understood when it was last heard; 0 if unknown.</summary>
+    /// <summary>Returns the protocol version that a voter last reported; 0 if unknown.</summary>
     public uint ProtocolOf(string name) => _protocols.GetValueOrDefault(name);
 
     public void Learn(string name, string address)
@@ -99,7 +101,7 @@ internal sealed class AddressBook
         }
     }
 
-    /// <summary>Remembers what the voters understand, apart from those that the leader has never heard from.</summary>
+    /// <summary>Records the voters' protocol versions, except for voters that have never reported to the leader.</summary>
     public void LearnProtocols(IEnumerable<Member> voters)
     {
         lock (_lock)
@@ -114,8 +116,8 @@ internal sealed class AddressBook
     {
         lock (_lock)
         {
-            // Whoever had this address before is somewhere else now, and will say where, or has lost its data. This node knows
-            // best where it is: a leader that has just been elected may still name a voter that was here before.
+            // The previous holder of this address has either moved, and will announce where, or lost its data. This node's own
+            // address is never reassigned: a newly elected leader may still list a voter that used to be here.
             _addresses = _addresses.SetItem(name, address);
             _retired = _retired.Remove(address);
             _names = _names.SetItem(address, address == _addresses.GetValueOrDefault(_self) ? _self : name);
@@ -153,7 +155,7 @@ internal sealed class AddressBook
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            // NodeCondition reports a disk that is full or fails. The leader's next report leads to another attempt.
+            // NodeHealth reports a full or failing disk. The leader's next report triggers a retry.
             lock (_lock)
             {
                 _saved = [];

@@ -5,13 +5,12 @@ using JobNode.Storage;
 namespace JobNode.Transport;
 
 /// <summary>
-/// Sends and receives messages over a connection, each after its length. One caller at a time may send, and another receive.
-/// Threads that block wait in the system itself, which wakes them sooner than .NET could.
-/// Whatever the connection throws becomes an <see cref="IOException"/>: sockets, TLS and buffers each report its end in their own
-/// way, even as <see cref="NotSupportedException"/>.
+/// Length-prefixed protobuf messages over a stream. Supports one sender and one receiver at a time. I/O is synchronous, because
+/// the kernel wakes a blocked thread sooner than .NET's async I/O would. Every failure surfaces as an <see cref="IOException"/>:
+/// sockets, TLS and buffers each report a closed stream differently, even as <see cref="NotSupportedException"/>.
 /// </summary>
-/// <param name="connection">Is disposed of with this.</param>
-/// <param name="progress">Counts the pieces of long messages that <see cref="Receive"/> gets.</param>
+/// <param name="connection">The stream, which this instance owns.</param>
+/// <param name="progress">Advanced as <see cref="Receive"/> reads the chunks of a large message.</param>
 internal sealed class FramedConnection(Stream connection, TransferProgress? progress = null) : IDisposable
 {
     public const int MaxMessageBytes = 1 << 30;
@@ -22,10 +21,10 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
     private readonly byte[] _sendBuffer = new byte[BufferBytes];
     private readonly byte[] _receiveBuffer = new byte[BufferBytes];
 
-    /// <summary>Gets a short message together with its length, in one system call.</summary>
+    /// <summary>Buffered, so that one system call reads a small message along with its length prefix.</summary>
     private BufferedStream Incoming => field ??= new(connection);
 
-    /// <exception cref="IOException">The connection has ended.</exception>
+    /// <exception cref="IOException">The connection is closed.</exception>
     public void Send(IMessage message)
     {
         Memory<byte> bytes = Frame(message);
@@ -39,7 +38,7 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
         }
     }
 
-    /// <exception cref="IOException">The connection has ended, or this is not such a message.</exception>
+    /// <exception cref="IOException">The connection is closed, or the message is malformed.</exception>
     public T Receive<T>(MessageParser<T> parser, int maxBytes = MaxMessageBytes)
         where T : IMessage<T>
     {
@@ -63,10 +62,10 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
         }
     }
 
-    /// <summary>Any thread may call this, to end the waits of the others.</summary>
+    /// <summary>May be called from any thread, to unblock the sender and the receiver.</summary>
     public void Dispose() => connection.Dispose();
 
-    private static IOException Closed(Exception cause) => new($"The connection has ended: {cause.Message}", cause);
+    private static IOException Closed(Exception cause) => new($"The connection is closed: {cause.Message}", cause);
 
     private Memory<byte> Frame(IMessage message)
     {
@@ -77,16 +76,16 @@ internal sealed class FramedConnection(Stream connection, TransferProgress? prog
         return buffer;
     }
 
-    /// <summary>Returns a buffer for the message whose length has just been received.</summary>
+    /// <summary>Returns a buffer for the message whose length prefix was just read.</summary>
     private Memory<byte> GetReceiveBuffer(int maxBytes)
     {
         int length = BinaryPrimitives.ReadInt32LittleEndian(_receiveBuffer);
         return length < 0 || length > maxBytes
-            ? throw new IOException($"A message claims to have {length} bytes.")
+            ? throw new IOException($"Invalid frame length: {length} bytes.")
             : BufferFor(length, _receiveBuffer);
     }
 
-    /// <summary>Long messages are rare, so their memory is not kept.</summary>
+    /// <summary>Large messages are rare, so their buffers are not retained.</summary>
     private static Memory<byte> BufferFor(int length, byte[] reusable) =>
         length <= reusable.Length ? reusable.AsMemory(0, length) : new byte[length];
 }

@@ -5,10 +5,12 @@ using JobNode.Settings;
 
 namespace JobNode.Transport;
 
-/// <summary>Finds out where other nodes can reach this one if it listens on every interface.</summary>
+/// <summary>Picks the address to advertise when this node listens on all interfaces.</summary>
 internal static class LocalAddress
 {
-    /// <summary>Prefers what <c>--peers</c> calls this machine, then the network with a gateway.</summary>
+    /// <summary>
+    /// Prefers the name or address under which <c>--peers</c> lists this machine, then an interface with a gateway.
+    /// </summary>
     public static string Find(IReadOnlyList<HostPort> peers)
     {
         IPInterfaceProperties[] networks = [.. NetworkInterface.GetAllNetworkInterfaces()

@@ -6,7 +6,7 @@ namespace JobNode.Transport;
 /// <summary>The addresses of this node and its peers, each as host:port.</summary>
 /// <param name="Cluster">The cluster address that this node advertises.</param>
 /// <param name="Listening">Where this node can reach itself, even behind NAT or after its network has changed.</param>
-/// <param name="Api">The address of its API.</param>
+/// <param name="Api">This node's API address.</param>
 /// <param name="Peers">The cluster addresses in <c>--peers</c>, sorted.</param>
 internal sealed record NodeAddress(string Cluster, string Listening, string Api, IReadOnlyList<string> Peers)
 {

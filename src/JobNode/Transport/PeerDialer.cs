@@ -1,15 +1,19 @@
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Authentication;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Security;
 
 namespace JobNode.Transport;
 
-/// <summary>Connects a voter with the <see cref="PeerListener"/> of another one.</summary>
+/// <summary>Opens framed connections to the <see cref="PeerListener"/> of other voters.</summary>
 internal sealed class PeerDialer(
-    Certificates certificates, PeerAuthenticator peers, ClusterNetwork network, AddressBook addresses, ClusterIdentity identity, NetworkHooks hooks)
+    Certificates certificates,
+    PeerAuthenticator peers,
+    ClusterNetwork network,
+    AddressBook addresses,
+    ClusterIdentity identity,
+    NetworkHooks hooks)
 {
     /// <summary>Blocks for up to a second.</summary>
     /// <exception cref="IOException">The voter is unreachable.</exception>
@@ -20,7 +24,7 @@ internal sealed class PeerDialer(
         try
         {
             using TimeoutTokenSource timeout = network.CreateCallTimeout(token);
-            using CancellationTokenRegistration end = timeout.Token.Register(socket.Dispose);
+            using CancellationTokenRegistration abort = timeout.Token.Register(socket.Dispose);
             string joinToken = peers.AuthenticateAsync(uri, timeout.Token).AsTask().GetAwaiter().GetResult();
             socket.Connect(uri.DnsSafeHost, uri.Port);
             PeerListener.EnableKeepAlive(socket);
@@ -29,20 +33,19 @@ internal sealed class PeerDialer(
             if (certificates.ClientOptions is { } options)
             {
                 options.TargetHost = uri.DnsSafeHost;
-                var secure = new SslStream(connection);
-                secure.AuthenticateAsClient(options);
-                connection = secure;
+                var tls = new SslStream(connection);
+                tls.AuthenticateAsClient(options);
+                connection = tls;
             }
 
             var framed = new FramedConnection(hooks.Framed(uri.Port, peers.Watch(uri, connection)));
             framed.Send(new PeerHello { Receiver = voter, ClusterId = identity.Id, JoinToken = joinToken });
             return framed;
         }
-        catch (Exception error) when (
-            error is SocketException or AuthenticationException or OperationCanceledException || ClusterNetwork.IsTransportError(error))
+        catch (Exception error) when (error is OperationCanceledException || ClusterNetwork.IsTransportError(error))
         {
             socket.Dispose();
-            throw new IOException($"{uri} cannot be reached: {error.Message}", error);
+            throw new IOException($"{uri} is unreachable: {error.Message}", error);
         }
     }
 }

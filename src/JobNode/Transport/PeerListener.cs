@@ -10,22 +10,23 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 namespace JobNode.Transport;
 
 /// <summary>
-/// The cluster port. Kestrel serves its HTTP connections. Those that begin with another byte are plain ones between voters,
-/// because HTTP would delay every new job: new log entries come from the leader, and commands go there.
+/// Multiplexes the cluster port by the first byte of each connection. HTTP goes to Kestrel. A connection that starts with
+/// <see cref="Preface"/> is a framed connection, over which the leader sends log entries: HTTP would add latency to every
+/// enqueue.
 /// </summary>
 internal sealed partial class PeerListener(
     NodeOptions options,
     Certificates certificates,
     JoinToken joinToken,
     IPeerHandler handler,
-    IHostApplicationLifetime node,
+    IHostApplicationLifetime lifetime,
     ILogger<PeerListener> logger)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector
 {
-    /// <summary>The first byte. HTTP/2 begins with a letter, and TLS with 22.</summary>
+    /// <summary>The first byte of a framed connection. HTTP/2 starts with a letter, and TLS with 22.</summary>
     public const byte Preface = 0;
 
-    /// <summary>One for each other voter, and some whose end has not been noticed yet.</summary>
+    /// <summary>One per other voter, plus headroom for dead connections that have not been detected yet.</summary>
     private const int MaxConnections = 16;
     private const int MaxHelloBytes = 16 << 10;
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(3);
@@ -37,7 +38,7 @@ internal sealed partial class PeerListener(
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
         ValueTask.FromResult<IConnectionListener>(new Listener(this, endpoint, logger));
 
-    /// <summary>Ends a connection within three seconds if the other machine has vanished.</summary>
+    /// <summary>Makes the connection fail within three seconds if the peer's machine disappears.</summary>
     public static void EnableKeepAlive(Socket socket)
     {
         const int UserTimeout = 18;
@@ -56,7 +57,7 @@ internal sealed partial class PeerListener(
             return false;
         }
 
-        new Thread(() => Serve(socket)) { IsBackground = true, Name = "plain" }.Start();
+        new Thread(() => Serve(socket)) { IsBackground = true, Name = "framed" }.Start();
         return true;
     }
 
@@ -64,7 +65,7 @@ internal sealed partial class PeerListener(
     {
         try
         {
-            using Socket ending = socket;
+            using Socket owned = socket;
             if (Interlocked.Increment(ref _connections) <= MaxConnections)
             {
                 EnableKeepAlive(socket);
@@ -74,7 +75,7 @@ internal sealed partial class PeerListener(
         }
         catch (Exception error) when (ClusterNetwork.IsTransportError(error))
         {
-            // The other voter connects again. If this node refuses its certificate, that is logged.
+            // The peer reconnects. A rejected certificate has already been logged.
         }
         catch (Exception error)
         {
@@ -91,7 +92,7 @@ internal sealed partial class PeerListener(
         connection.ReadTimeout = (int)HelloTimeout.TotalMilliseconds;
         connection.ReadByte();
         using SslStream? tls = certificates.ServerOptionsFor(socket.RemoteEndPoint) is { } options
-            ? Secure(connection, options)
+            ? AcceptTls(connection, options)
             : null;
         using var framed = new FramedConnection((Stream?)tls ?? connection, handler.Progress);
         PeerHello hello = framed.Receive(PeerHello.Parser, MaxHelloBytes);
@@ -103,37 +104,37 @@ internal sealed partial class PeerListener(
         connection.ReadTimeout = Timeout.Infinite;
         using ITimer? tokenCheck = joinToken.AbortWhenRevoked(hello.JoinToken, socket.Dispose);
         using ITimer? certificateCheck = certificates.AbortWhenRevoked(tls?.RemoteCertificate, socket.Dispose);
-        using CancellationTokenRegistration stop = node.ApplicationStopping.Register(socket.Dispose);
+        using CancellationTokenRegistration stop = lifetime.ApplicationStopping.Register(socket.Dispose);
         handler.Serve(framed);
     }
 
-    private static SslStream Secure(NetworkStream connection, SslServerAuthenticationOptions options)
+    private static SslStream AcceptTls(NetworkStream connection, SslServerAuthenticationOptions options)
     {
-        var secure = new SslStream(connection);
-        secure.AuthenticateAsServer(options);
-        return secure;
+        var stream = new SslStream(connection);
+        stream.AuthenticateAsServer(options);
+        return stream;
     }
 
-    [LoggerMessage(1, LogLevel.Error, "A plain connection from another voter has failed.", EventName = "LogFailed")]
+    [LoggerMessage(1, LogLevel.Error, "A framed connection from another voter failed.", EventName = "LogFailed")]
     private partial void LogFailed(Exception error);
 
-    /// <summary>Accepts connections, as Kestrel's own listener does.</summary>
+    /// <summary>Mirrors Kestrel's socket listener, but diverts framed connections.</summary>
     private sealed class Listener : IConnectionListener
     {
         private const int Backlog = 512;
 
-        private readonly PeerListener _port;
+        private readonly PeerListener _owner;
         private readonly Socket _socket;
         private readonly SocketConnectionContextFactory _connections;
 
-        public Listener(PeerListener port, EndPoint endpoint, ILogger logger)
+        public Listener(PeerListener owner, EndPoint endpoint, ILogger logger)
         {
             const int DeferAccept = 9;
-            _port = port;
+            _owner = owner;
             _connections = new SocketConnectionContextFactory(new SocketConnectionFactoryOptions(), logger);
             _socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
 
-            // The system hands over a connection once its first bytes are there.
+            // TCP_DEFER_ACCEPT: the kernel completes an accept only once the first bytes have arrived.
             _socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, DeferAccept, BitConverter.GetBytes(1));
             _socket.Listen(Backlog);
         }
@@ -149,19 +150,19 @@ internal sealed partial class PeerListener(
                 {
                     socket = await _socket.AcceptAsync(cancellationToken);
                     socket.NoDelay = true;
-                    if (!_port.TryServe(socket))
+                    if (!_owner.TryServe(socket))
                     {
                         return _connections.Create(socket);
                     }
                 }
-                catch (Exception end) when (end is ObjectDisposedException
+                catch (Exception error) when (error is ObjectDisposedException
                     or SocketException { SocketErrorCode: SocketError.OperationAborted })
                 {
                     return null;
                 }
                 catch (SocketException)
                 {
-                    // This connection has ended while it waited.
+                    // The connection was reset while in the backlog.
                     socket?.Dispose();
                 }
             }
