@@ -9,57 +9,57 @@ namespace JobNode.Tests.Hosting;
 
 public sealed class ConnectionTests
 {
-    /// <summary>Only a test that hangs takes this long, not one on a busy machine.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
+    /// <summary>Long enough that only a hung test reaches it, even on a busy machine.</summary>
+    private static readonly TimeSpan HangTimeout = TimeSpan.FromMinutes(4);
 
-    /// <summary>Kestrel needs more than a second.</summary>
-    private static readonly TimeSpan Silence = TimeSpan.FromSeconds(1.1);
+    /// <summary>Kestrel requires a grace period of more than a second.</summary>
+    private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(1.1);
 
     [Fact]
-    public async Task Silent_connections_keep_nobody_else_out_and_health_checks_are_always_answered()
+    public async Task Idle_connections_block_neither_other_clients_nor_health_checks()
     {
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxConnections = 16 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        var silent = new List<TcpClient>();
+        var idle = new List<TcpClient>();
         for (int i = 0; i < 200; i++)
         {
             var client = new TcpClient();
             await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).Listen.Port);
-            silent.Add(client);
+            idle.Add(client);
         }
 
         using HttpClient same = ClientAt("127.0.0.1");
         using HttpClient other = ClientAt("127.0.0.2");
         Assert.Equal(HttpStatusCode.OK, (await same.GetAsync(cluster.Api(0, "/readyz"))).StatusCode);
-        HttpResponseMessage refusal = await same.GetAsync(cluster.Api(0, "/jobs"));
-        await Api.OneNode.AssertProblemAsync(refusal, 503, "too-many-connections", "use another node");
+        HttpResponseMessage rejection = await same.GetAsync(cluster.Api(0, "/jobs"));
+        await Api.OneNode.AssertProblemAsync(rejection, 503, "too-many-connections", "use another node");
         Assert.Equal(HttpStatusCode.OK, (await other.GetAsync(cluster.Api(0, "/jobs"))).StatusCode);
 
-        silent.ForEach(client => client.Dispose());
+        idle.ForEach(client => client.Dispose());
         await ClusterUnderTest.UntilAsync(
-            () => same.GetAsync(cluster.Api(0, "/jobs")).Result.IsSuccessStatusCode, "places are free again");
+            () => same.GetAsync(cluster.Api(0, "/jobs")).Result.IsSuccessStatusCode, "connections are available again");
     }
 
     [Theory]
     [InlineData("PUT /enqueue?iterations=3")]
     [InlineData("POST /jobs")]
-    public async Task An_upload_that_stalls_is_cut_off(string call)
+    public async Task An_upload_that_stalls_is_cut_off(string request)
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { IdleTimeout = Silence });
+            1, adapt: (options, _) => options with { IdleTimeout = IdleTimeout });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).Listen.Port);
         NetworkStream stream = client.GetStream();
 
-        // Send so much at first that the average rate stays above Kestrel's limit for an hour.
+        // Send enough up front that the average rate would stay above Kestrel's minimum for an hour.
         await stream.WriteAsync(Encoding.ASCII.GetBytes(
-            $"{call} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n"));
+            $"{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n"));
         await stream.WriteAsync(new byte[1_000_000]);
 
-        await Assert.ThrowsAsync<IOException>(() => stream.CopyToAsync(Stream.Null).WaitAsync(Patience));
+        await Assert.ThrowsAsync<IOException>(() => stream.CopyToAsync(Stream.Null).WaitAsync(HangTimeout));
     }
 
     [Fact]
@@ -69,7 +69,7 @@ public sealed class ConnectionTests
         await cluster.StartAsync();
         KestrelServerLimits limits = cluster.Get<IOptions<KestrelServerOptions>>(0).Value.Limits;
 
-        // The upload itself has a limit on silence, which the tests above reach.
+        // Uploads have their own idle timeout instead, which the tests above cover.
         Assert.Null(limits.MinRequestBodyDataRate);
         Assert.Equal(TimeSpan.FromSeconds(30), limits.MinResponseDataRate!.GracePeriod);
     }
@@ -78,7 +78,7 @@ public sealed class ConnectionTests
     public async Task A_request_whose_headers_stall_is_cut_off()
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { IdleTimeout = Silence });
+            1, adapt: (options, _) => options with { IdleTimeout = IdleTimeout });
         await cluster.StartAsync();
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).Listen.Port);
@@ -86,19 +86,19 @@ public sealed class ConnectionTests
         await stream.WriteAsync("GET /jobs HTTP/1.1\r\nHost: "u8.ToArray());
         using var reader = new StreamReader(stream);
         Assert.StartsWith(
-            "HTTP/1.1 408", await reader.ReadToEndAsync().WaitAsync(Patience), StringComparison.Ordinal);
+            "HTTP/1.1 408", await reader.ReadToEndAsync().WaitAsync(HangTimeout), StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_client_that_does_not_read_its_answers_is_cut_off()
+    public async Task A_client_that_does_not_read_its_responses_is_cut_off()
     {
         await using var cluster = new ClusterUnderTest(
-            1, adapt: (options, _) => options with { IdleTimeout = Silence, MaxResponseBufferBytes = 256 << 10 });
+            1, adapt: (options, _) => options with { IdleTimeout = IdleTimeout, MaxResponseBufferBytes = 256 << 10 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         using var client = new TcpClient { ReceiveBufferSize = 4096 };
 
-        // With small segments, Linux keeps kilobytes of unread answers, not megabytes.
+        // With a small MSS, Linux buffers kilobytes of unread responses rather than megabytes.
         const int Tcp = 6;
         const int MaxSegment = 2;
         client.Client.SetRawSocketOption(Tcp, MaxSegment, BitConverter.GetBytes(536));
@@ -107,7 +107,7 @@ public sealed class ConnectionTests
         await stream.WriteAsync("POST /jobs HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000000\r\n\r\n"u8.ToArray());
         byte[] lines = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("{\"text\":\"a\",\"iterations\":2}\n", 1_000)));
 
-        await Assert.ThrowsAsync<IOException>(() => SendAsync().WaitAsync(Patience));
+        await Assert.ThrowsAsync<IOException>(() => SendAsync().WaitAsync(HangTimeout));
 
         async Task SendAsync()
         {
@@ -119,30 +119,30 @@ public sealed class ConnectionTests
     }
 
     [Fact]
-    public async Task Silent_connections_to_the_cluster_port_are_cut_off_when_one_address_has_too_many()
+    public async Task Idle_connections_to_the_cluster_port_are_cut_off_when_one_address_has_too_many()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
-        var silent = new List<TcpClient>();
-        bool isCut = false;
-        while (!isCut && silent.Count < 2_000)
+        var idle = new List<TcpClient>();
+        bool isClosed = false;
+        while (!isClosed && idle.Count < 2_000)
         {
             var client = new TcpClient(new IPEndPoint(IPAddress.Parse("127.0.0.2"), 0));
-            silent.Add(client);
+            idle.Add(client);
             try
             {
                 await client.ConnectAsync(IPAddress.Loopback, cluster.OptionsOf(0).ClusterListen.Port);
-                isCut = silent.Count % 100 == 0
-                    && silent.Exists(opened => opened.Client.Poll(TimeSpan.Zero, SelectMode.SelectRead));
+                isClosed = idle.Count % 100 == 0
+                    && idle.Exists(opened => opened.Client.Poll(TimeSpan.Zero, SelectMode.SelectRead));
             }
             catch (SocketException)
             {
-                isCut = true;
+                isClosed = true;
             }
         }
 
-        silent.ForEach(client => client.Dispose());
-        Assert.True(isCut);
+        idle.ForEach(client => client.Dispose());
+        Assert.True(isClosed);
     }
 
     private static HttpClient ClientAt(string address) => new(new SocketsHttpHandler

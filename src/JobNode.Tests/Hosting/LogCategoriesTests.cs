@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Hosting;
 
-/// <summary>Log pipelines depend on the categories, event ids, event names and properties in <c>log-events.txt</c>.</summary>
+/// <summary>Log pipelines depend on the categories, event IDs, event names and properties in <c>log-events.txt</c>.</summary>
 public sealed partial class LogCategoriesTests
 {
     [Fact]

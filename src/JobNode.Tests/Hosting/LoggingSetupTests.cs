@@ -11,7 +11,7 @@ namespace JobNode.Tests.Hosting;
 public sealed class LoggingSetupTests
 {
     [Fact]
-    public void Each_line_of_text_says_when_also_in_another_time_zone() => Assert.Matches(
+    public void A_line_of_text_has_a_timestamp_with_its_UTC_offset() => Assert.Matches(
         @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d\d:\d\d info: JobNode\.Api\.EventLog\[1\] b is back$", WriteLine(isJson: false));
 
     [Fact]

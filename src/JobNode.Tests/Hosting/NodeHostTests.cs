@@ -7,24 +7,24 @@ namespace JobNode.Tests.Hosting;
 public sealed class NodeHostTests
 {
     [Fact]
-    public async Task A_part_that_stopped_the_node_is_named_with_its_exception()
+    public async Task A_service_that_stopped_the_node_is_reported_with_its_exception()
     {
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(new());
-        builder.Services.AddHostedService<SoundPart>().AddHostedService<BrokenPart>();
+        builder.Services.AddHostedService<HealthyService>().AddHostedService<BrokenService>();
         using IHost host = builder.Build();
 
         await host.StartAsync();
         await host.WaitForShutdownAsync();
 
-        Assert.Equal("BrokenPart failed: no space left", NodeHost.FindFailure(host.Services)!.Message);
+        Assert.Equal("BrokenService failed: no space left", NodeHost.FindFailure(host.Services)!.Message);
     }
 
-    private sealed class SoundPart : BackgroundService
+    private sealed class HealthyService : BackgroundService
     {
         protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.CompletedTask;
     }
 
-    private sealed class BrokenPart : BackgroundService
+    private sealed class BrokenService : BackgroundService
     {
         protected override async Task ExecuteAsync(CancellationToken stoppingToken)
         {

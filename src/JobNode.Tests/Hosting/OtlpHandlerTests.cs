@@ -38,7 +38,7 @@ public sealed class OtlpHandlerTests
         }
 
         using var client = new HttpClient(new OtlpHandler(NullLogger<OtlpHandler>.Instance, mayUseGrpc: true));
-        for (int call = 0; call < 2; call++)
+        for (int attempt = 0; attempt < 2; attempt++)
         {
             using var message = new HttpRequestMessage(HttpMethod.Post, new Uri($"{collector.Urls.Single()}/v1/metrics"))
             {
@@ -49,8 +49,8 @@ public sealed class OtlpHandlerTests
                 message.Content.Headers.ContentEncoding.Add(compression);
             }
 
-            using HttpResponseMessage answer = client.Send(message);
-            Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+            using HttpResponseMessage response = client.Send(message);
+            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
         }
 
         Assert.Equal([expected, expected], received);

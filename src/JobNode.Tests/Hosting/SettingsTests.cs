@@ -6,7 +6,7 @@ namespace JobNode.Tests.Hosting;
 public sealed class SettingsTests
 {
     [Fact]
-    public async Task A_node_does_not_read_the_settings_of_other_programs()
+    public async Task A_node_ignores_ambient_ASP_NET_Core_configuration()
     {
         // ASPNETCORE_URLS would open a port, and so would an appsettings.json in the current directory.
         Environment.SetEnvironmentVariable("ASPNETCORE_TEST", "read");

@@ -36,7 +36,7 @@ internal static class Banner
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            // The output is closed, or its disk is full. The node works without it.
+            // Standard output is closed or its disk is full. The banner is not essential.
         }
     }
 }

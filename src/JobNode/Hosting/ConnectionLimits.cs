@@ -8,8 +8,8 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// Keeps one client from using up all connections to a port: an address may have a quarter of them. A connection above the
-/// limit is accepted for a few seconds, to check the node's health or to get an error that says what to do.
+/// Keeps one client from exhausting a port's connections: each address may hold a quarter of them. A connection over the limit is
+/// still accepted for a few seconds, to serve a health check or an actionable error.
 /// </summary>
 internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<ConnectionLimits> logger)
 {
@@ -26,7 +26,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
 
     public void UseOn(ListenOptions port) => port.Use(next => connection => ServeAsync(connection, next));
 
-    /// <summary>Middleware: a connection above the limit serves a single call, and only health checks.</summary>
+    /// <summary>Middleware that limits an overflow connection to one request, and rejects all but health checks.</summary>
     public static Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         if (http.Features.Get<IConnectionItemsFeature>()?.Items.ContainsKey(OverflowKey) != true)
@@ -46,17 +46,17 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         bool isOverflow = false;
         lock (_lock)
         {
-            int own = _byAddress.GetValueOrDefault(address);
-            if (_count >= _max || own >= _max / 4)
+            int fromAddress = _byAddress.GetValueOrDefault(address);
+            if (_count >= _max || fromAddress >= _max / 4)
             {
                 isOverflow = true;
                 _rejections.Write(
                     address,
-                    own >= _max / 4 ? $"it has {own} connections, a quarter of all that this port accepts"
-                        : $"this port has {_count} connections, the most that it accepts");
+                    fromAddress >= _max / 4 ? $"it has {fromAddress} connections, a quarter of this port's limit"
+                    : $"this port has reached its limit of {_count} connections");
                 if (_overflow.Count == MaxOverflow)
                 {
-                    // A health check takes a moment. The oldest connection is probably silent.
+                    // Health checks finish quickly, so the oldest connection is probably idle.
                     _overflow[0].Abort();
                     _overflow.RemoveAt(0);
                 }
@@ -66,17 +66,17 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
             else
             {
                 _count++;
-                _byAddress[address] = own + 1;
+                _byAddress[address] = fromAddress + 1;
             }
         }
 
         try
         {
-            using CancellationTokenSource? end = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
-            if (end is not null)
+            using CancellationTokenSource? timeout = isOverflow ? new CancellationTokenSource(OverflowLifetime, time) : null;
+            if (timeout is not null)
             {
                 connection.Items[OverflowKey] = true;
-                end.Token.Register(connection.Abort);
+                timeout.Token.Register(connection.Abort);
             }
 
             await next(connection);

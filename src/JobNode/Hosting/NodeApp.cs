@@ -29,7 +29,7 @@ internal static class NodeApp
 {
     private const string GrpcPath = "/jobnode.Nodes";
 
-    /// <summary>The caller has locked the folder.</summary>
+    /// <summary>Builds one run of a node. The caller holds the lock on the data directory.</summary>
     public static WebApplication Create(
         NodeOptions options,
         DataDirectory directory,
@@ -39,18 +39,18 @@ internal static class NodeApp
         NodeAddress self = NodeAddress.Of(options);
         directory.ResolveVoterName(new Uri($"{self.Scheme}://{self.Cluster}/"));
 
-        // The other builders also read ASPNETCORE_ variables and the appsettings.json of the current directory, which may be
-        // another program's. They can open ports, or let a header say where a call comes from.
+        // The other builders also read ASPNETCORE_ variables and the working directory's appsettings.json, which may belong to
+        // another application. Those settings can open ports or enable forwarded headers.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Configuration.AddInMemoryCollection(NodeMetrics.ReadVariables());
         builder.Logging.AddNodeLogging(options);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
-            // --max-body is the limit.
+            // --max-body is enforced instead.
             kestrel.Limits.MaxRequestBodySize = null;
             kestrel.Limits.RequestHeadersTimeout = options.IdleTimeout;
 
-            // A slow client may take its time, but not a silent one (Uploads.OrCutAsync).
+            // Slow uploads are allowed. Stalled ones are aborted by Uploads.WithIdleTimeout.
             kestrel.Limits.MinRequestBodyDataRate = null;
             kestrel.Limits.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, gracePeriod: options.IdleTimeout);
             kestrel.AddServerHeader = false;
@@ -75,7 +75,7 @@ internal static class NodeApp
         {
             host.ShutdownTimeout = TimeSpan.FromSeconds(4);
 
-            // The API already answers while the log is being read.
+            // Lets the API respond while the log is still being replayed.
             host.ServicesStartConcurrently = true;
 
             // Kestrel takes a second or two to close its connections, and raft must not wait for that.
@@ -117,7 +117,7 @@ internal static class NodeApp
         return app;
     }
 
-    /// <summary>Lets only the nodes of this cluster use the cluster port, and them only that.</summary>
+    /// <summary>Restricts the cluster port to this cluster's nodes, and the node-to-node routes to that port.</summary>
     private static void UsePortChecks(WebApplication app, int clusterPort)
     {
         var joinToken = app.Services.GetRequiredService<JoinToken>();
@@ -133,17 +133,17 @@ internal static class NodeApp
         });
     }
 
-    /// <summary>Gives a connection what is the same for all its calls.</summary>
+    /// <summary>Sets the features that all requests on a connection share.</summary>
     private static void AddFeatures(ListenOptions port) => port.Use(next => connection =>
     {
-        // All services live as long as the node, so a call needs no scope of its own.
+        // All services are singletons, so a request needs no DI scope.
         connection.Features.Set<IServiceProvidersFeature>(
             new ServiceProvidersFeature { RequestServices = port.ApplicationServices });
         connection.Features.Set(Caller.Of((connection.RemoteEndPoint as IPEndPoint)?.Address));
         return next(connection);
     });
 
-    /// <summary>The framework itself only traces what was asked.</summary>
+    /// <summary>Adds the status code to the span. ASP.NET Core itself records only the request.</summary>
     private static async Task TraceStatusAsync(System.Diagnostics.Activity trace, HttpContext http, RequestDelegate next)
     {
         await next(http);
@@ -151,8 +151,8 @@ internal static class NodeApp
     }
 
     /// <summary>
-    /// Each port serves only its own calls. The port is that of the connection, since callers can put anything into the Host
-    /// header. The cluster port also serves the API, for calls that nodes forward, and checks tokens in the same way.
+    /// Restricts each port to its own routes. Uses the connection's local port, because the Host header can be spoofed. The
+    /// cluster port also serves forwarded API requests, with the same token checks.
     /// </summary>
     private static Task RouteByPort(HttpContext http, RequestDelegate next, int clusterPort)
     {
@@ -177,8 +177,9 @@ internal static class NodeApp
                 .ExecuteAsync(http);
     }
 
-    /// <summary>The framework's own lifetime would stop the node on a signal, before it has handed over its work
-    /// (NodeHost).</summary>
+    /// <summary>
+    /// The default lifetime would stop the host on a signal, before <see cref="NodeHost"/> has drained the node.
+    /// </summary>
     private sealed class NoopLifetime : IHostLifetime
     {
         public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -11,7 +11,7 @@ using JobNode.Worker;
 
 namespace JobNode.Hosting;
 
-/// <summary>Runs a node until it is told to stop, and restarts it within the process where that fixes a problem.</summary>
+/// <summary>Runs a node until shutdown, restarting it in process to recover from failures.</summary>
 internal static partial class NodeHost
 {
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
@@ -26,7 +26,7 @@ internal static partial class NodeHost
         using var directory = new DataDirectory(options.DataDirectory);
         Ports.RequireUsable(options);
 
-        // The last block that fits into a file of the log may be large.
+        // Leave headroom: the last block of a segment may overshoot the segment size by a lot.
         long maxSegmentBytes = ProcessEnvironment.LimitOf("Max file size") / 4;
         options = options with { JournalSegmentBytes = Math.Min(options.JournalSegmentBytes, maxSegmentBytes) };
         ChainKernel kernel = ChainKernel.Create(
@@ -48,8 +48,8 @@ internal static partial class NodeHost
             catch (LogFailedException error) when (isAlone && error.InnerException is SyncFailedException)
             {
                 lifetime.Fail(
-                    $"{error.Message} This node runs alone, so it has stopped. No accepted job is lost. Repair the disk ('dmesg' "
-                    + "may say more) or free some space behind it, and start the node again.");
+                    $"{error.Message} This node has no peers, so it has stopped. No accepted job is lost. Repair the disk (see "
+                    + "'dmesg') or free space on its backing storage, and start the node again.");
             }
             catch (LogFailedException error)
             {
@@ -61,14 +61,14 @@ internal static partial class NodeHost
                 if (isAlone)
                 {
                     lifetime.Fail(
-                        $"The data in {directory.Root} is damaged: {corruption.Message.TrimEnd('.')}. There are no --peers to copy it "
-                        + "from. Start from a backup with 'jobnode restore', or see which jobs are left: jobnode recover "
-                        + $"--data-dir {InputParser.ShellQuote(directory.Root)}");
+                        $"The data in {directory.Root} is corrupt: {corruption.Message.TrimEnd('.')}. There are no --peers "
+                        + "to copy it from. Start from a backup with 'jobnode restore', or see which jobs are left: "
+                        + $"jobnode recover --data-dir {InputParser.ShellQuote(directory.Root)}");
                 }
                 else
                 {
                     lifetime.Restart(
-                        $"the data is damaged ({corruption.Message}), and will be copied from the other nodes", archiveLog: true);
+                        $"the data is corrupt ({corruption.Message}) and will be copied from the other nodes", archiveLog: true);
                 }
             }
 
@@ -83,7 +83,7 @@ internal static partial class NodeHost
             using (app.Lifetime.ApplicationStopping.Register(() =>
             {
                 Exception? error = FindFailure(app.Services);
-                lifetime.Restart(error?.Message ?? "a part of the node stopped it", archiveLog: false, error);
+                lifetime.Restart(error?.Message ?? "a service stopped the node", archiveLog: false, error);
             }))
             {
                 await Task.Delay(Timeout.Infinite, lifetime.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -94,7 +94,7 @@ internal static partial class NodeHost
                 await DrainAsync(app.Services);
             }
 
-            // A part may fail again here, or take too long. Then it is disposed of.
+            // A service may fail again or time out while stopping. It is disposed either way.
             await app.StopAsync(CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (lifetime.FatalError is { } fatalError)
             {
@@ -126,8 +126,9 @@ internal static partial class NodeHost
         }
     }
 
-    /// <summary>Sets the log aside. If the disk is full, waits until there is space for a new one.</summary>
-    private static async Task ArchiveAsync(DataDirectory directory, NodeLifetime lifetime, TimeProvider time, CancellationToken stop)
+    /// <summary>Archives the log. If the disk is full, retries until there is room for a new one.</summary>
+    private static async Task ArchiveAsync(
+        DataDirectory directory, NodeLifetime lifetime, TimeProvider time, CancellationToken stop)
     {
         for (bool hasLogged = false; !stop.IsCancellationRequested; hasLogged = true)
         {
@@ -141,7 +142,7 @@ internal static partial class NodeHost
                 if (!hasLogged)
                 {
                     lifetime.Warn(
-                        $"This node waits until it can write to {directory.Root}: {error.Message.TrimEnd('.')}. Free some space.");
+                        $"Waiting until this node can write to {directory.Root}: {error.Message.TrimEnd('.')}. Free some space.");
                 }
 
                 await Task.Delay(RestartDelay, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -149,7 +150,7 @@ internal static partial class NodeHost
         }
     }
 
-    /// <summary>Returns the exception with which a background service has stopped the node, or null.</summary>
+    /// <summary>Returns the exception of the background service that stopped the node, or null.</summary>
     internal static Exception? FindFailure(IServiceProvider node) => node.GetServices<IHostedService>()
         .OfType<BackgroundService>()
         .Where(service => service.ExecuteTask is { IsCompleted: true, IsCompletedSuccessfully: false })
@@ -160,8 +161,8 @@ internal static partial class NodeHost
         .FirstOrDefault();
 
     /// <summary>
-    /// Hands over leadership, then the vote if the others need that to keep a majority, then the work. If the others do not
-    /// respond (they may be stopping, too), the node stops anyway.
+    /// Transfers leadership, leaves the voters if the rest need that to keep a quorum, then hands off the work. If the peers do
+    /// not respond (they may be stopping too), the node stops anyway.
     /// </summary>
     private static async Task DrainAsync(IServiceProvider node)
     {
@@ -179,7 +180,7 @@ internal static partial class NodeHost
             await node.GetRequiredService<LeadershipTransfer>().StandByAsync();
             await WaitAsync(() => discovery.Current is not null && !discovery.IsSelf, time, timeout.Token);
 
-            // With two voters, the other one can continue only as the sole voter.
+            // With two voters, the other keeps a quorum only if it becomes the sole voter.
             lifetime.IsLeaving |= voters.Count == 2;
             if (lifetime.IsLeaving)
             {
@@ -191,7 +192,7 @@ internal static partial class NodeHost
             }
         }
 
-        // The next leader must hear why this node is gone, and may need a moment until it can.
+        // The next leader must learn why this node left, and may need a moment before it can be reached.
         node.GetRequiredService<HashPool>().Stop();
         TimeSpan left = DrainTimeout - time.GetElapsedTime(startedAt);
         await worker.LeaveAsync(left > MinLeaveTimeout ? left : MinLeaveTimeout);
@@ -205,7 +206,7 @@ internal static partial class NodeHost
         }
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its processor.",
+    [LoggerMessage(1, LogLevel.Warning, "The {Problem}. This node uses {Kernel} instead. 'jobnode burnin' tests its CPU.",
         EventName = "LogKernelDisabled")]
     private static partial void LogKernelDisabled(ILogger logger, string problem, string kernel);
 }

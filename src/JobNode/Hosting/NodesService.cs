@@ -11,10 +11,11 @@ using JobNode.Scheduler;
 
 namespace JobNode.Hosting;
 
-/// <summary>The calls between nodes. gRPC needs one class for all of them; the parts of the node that they are for answer them.
+/// <summary>
+/// The node-to-node gRPC service. gRPC requires a single class, so each method delegates to the component that owns it.
 /// </summary>
 internal sealed class NodesService(
-    RaftNode leadership,
+    RaftNode raft,
     Proposer proposer,
     ClusterJoiner joiner,
     ClusterMonitor monitor,
@@ -23,7 +24,7 @@ internal sealed class NodesService(
     EventHistory history,
     ResultWaiters results,
     TimeProvider time,
-    IHostApplicationLifetime node)
+    IHostApplicationLifetime lifetime)
     : Nodes.NodesBase
 {
     public override Task<GreetReply> Greet(GreetRequest request, ServerCallContext context) =>
@@ -39,25 +40,25 @@ internal sealed class NodesService(
         IServerStreamWriter<Outcomes> responseStream,
         ServerCallContext context)
     {
-        using CancellationTokenSource ended = WhileLeading(context);
-        await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, time, ended);
+        using CancellationTokenSource linked = LinkToLeadership(context);
+        await CommandStreamServer.ServeAsync(proposer.ProposeAsync, requestStream, responseStream, time, linked);
     }
 
-    /// <summary>Serves a worker as long as it is connected and this node is the leader.</summary>
+    /// <summary>Serves a worker's stream until it disconnects or this node loses leadership.</summary>
     public override async Task Work(
         IAsyncStreamReader<FromWorker> requestStream,
         IServerStreamWriter<FromLeader> responseStream,
         ServerCallContext context)
     {
-        using CancellationTokenSource ended = WhileLeading(context);
-        await scheduler.ServeAsync(requestStream, responseStream, ended.Token);
+        using CancellationTokenSource linked = LinkToLeadership(context);
+        await scheduler.ServeAsync(requestStream, responseStream, linked.Token);
     }
 
     public override async Task<ResultsReply> AwaitResults(ResultsRequest request, ServerCallContext context)
     {
-        using CancellationTokenSource ended = WhileLeading(context);
+        using CancellationTokenSource linked = LinkToLeadership(context);
         await results.WaitLocallyAsync(
-            [.. request.BatchKeys.Select(key => key.ToUInt128())], TimeSpan.FromMilliseconds(request.WaitMs), ended.Token);
+            [.. request.BatchKeys.Select(key => key.ToUInt128())], TimeSpan.FromMilliseconds(request.WaitMs), linked.Token);
         return new ResultsReply();
     }
 
@@ -68,7 +69,8 @@ internal sealed class NodesService(
     }
 
     public override Task<Report> ReadReport(ReportRequest request, ServerCallContext context) => Task.FromResult(
-        monitor.ReadFullReport() ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
+        monitor.ReadFullReport()
+        ?? throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader.")));
 
     public override Task<EventHistoryData> ShareLogbook(EventHistoryData request, ServerCallContext context)
     {
@@ -76,15 +78,15 @@ internal sealed class NodesService(
         return Task.FromResult(history.Read(request.SinceMs));
     }
 
-    private CancellationTokenSource WhileLeading(ServerCallContext context)
+    private CancellationTokenSource LinkToLeadership(ServerCallContext context)
     {
-        CancellationToken leading = leadership.LeadershipToken;
+        CancellationToken leading = raft.LeadershipToken;
         if (leading.IsCancellationRequested)
         {
             throw new RpcException(new Status(StatusCode.FailedPrecondition, "This node is not the leader."));
         }
 
         return CancellationTokenSource.CreateLinkedTokenSource(
-            context.CancellationToken, leading, node.ApplicationStopping);
+            context.CancellationToken, leading, lifetime.ApplicationStopping);
     }
 }

@@ -8,8 +8,8 @@ namespace JobNode.Hosting;
 
 internal static class Ports
 {
-    /// <summary>Opens both ports for a moment, because Kestrel cannot say which flag would help.</summary>
-    /// <exception cref="IOException">One cannot be used. The message says why, and what to do.</exception>
+    /// <summary>Test-binds both ports, because Kestrel's bind errors do not say which flag to change.</summary>
+    /// <exception cref="IOException">A port cannot be bound. The message gives the cause and the remedy.</exception>
     public static void RequireUsable(NodeOptions options)
     {
         foreach ((string flag, HostPort endpoint) in ((string, HostPort)[])
@@ -17,7 +17,7 @@ internal static class Ports
         {
             try
             {
-                // Kestrel itself copes with a machine without IPv6.
+                // Probe IPv4 only: Kestrel falls back by itself on a machine without IPv6.
                 IPAddress address = endpoint.IsWildcard ? IPAddress.Any
                     : endpoint.Host == "localhost" ? IPAddress.Loopback : FindAddress(endpoint.Host);
                 SocketTransportOptions.CreateDefaultBoundListenSocket(new IPEndPoint(address, endpoint.Port)).Dispose();
@@ -51,16 +51,16 @@ internal static class Ports
     private static string Explain(string flag, HostPort endpoint, SocketException error) => error.SocketErrorCode switch
     {
         SocketError.AddressAlreadyInUse =>
-            $"another program uses this port. Stop that one ('ss -ltnp' lists them), or choose another port, such as {flag} "
+            $"the port is already in use. Stop that process ('ss -ltnp' shows it), or choose another port, such as {flag} "
             + $"{endpoint with { Port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10 }}",
         SocketError.AddressNotAvailable =>
             "this machine has no such address. Use one that 'ip address' shows, or 0.0.0.0 for all of them. In a cloud, the "
-            + "public address belongs to the network",
+            + "public address is usually not assigned to the machine",
         SocketError.AccessDenied =>
             "only root may use this port. Choose one above 1023, or give the service AmbientCapabilities=CAP_NET_BIND_SERVICE",
         SocketError.HostNotFound or SocketError.NoData or SocketError.TryAgain =>
-            "this name has no address. Correct it, or use an address of this machine, such as 127.0.0.1",
-        SocketError.AddressFamilyNotSupported => "IPv6 is switched off on this machine. Use an address such as 127.0.0.1",
+            "this host name does not resolve. Correct it, or use an address of this machine, such as 127.0.0.1",
+        SocketError.AddressFamilyNotSupported => "IPv6 is disabled on this machine. Use an address such as 127.0.0.1",
         _ => error.Message,
     };
 }

@@ -2,10 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace JobNode.Hosting;
 
-/// <summary>Puts right what a process can inherit from the one that started it, and .NET does not expect.</summary>
+/// <summary>Normalizes inherited process state that .NET does not expect.</summary>
 internal static partial class ProcessEnvironment
 {
-    /// <summary>Must run before anything that uses the console, the local time or another process.</summary>
+    /// <summary>Must run before anything uses the console, local time or a child process.</summary>
     public static void Normalize()
     {
         ReopenStandardStreams();
@@ -13,27 +13,27 @@ internal static partial class ProcessEnvironment
         ReadTimeZone();
     }
 
-    /// <summary>Checks the limits below which the runtime fails at some moment, without saying why.</summary>
-    /// <exception cref="IOException">One is too low. The message says how to raise it.</exception>
+    /// <summary>Checks the resource limits below which the runtime eventually fails without a diagnostic.</summary>
+    /// <exception cref="IOException">A limit is too low. The message says how to raise it.</exception>
     public static void RequireLimits()
     {
         foreach ((string name, long min, string remedy) in ((string, long, string)[])
         [
-            ("Max address space", 3_000_000_000, "'ulimit -v', or LimitAS= of systemd; --max-memory is what limits a node"),
-            ("Max open files", 64, "'ulimit -n', or LimitNOFILE= of systemd"),
-            ("Max file size", 1_000_000, "'ulimit -f', or LimitFSIZE= of systemd"),
+            ("Max address space", 3_000_000_000, "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
+            ("Max open files", 64, "'ulimit -n', or LimitNOFILE= in systemd"),
+            ("Max file size", 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
         ])
         {
             if (LimitOf(name) < min)
             {
                 throw new IOException(
-                    $"This process has the limit \"{name}\" of {LimitOf(name)}, but a node needs at least {min}. Raise it: "
+                    $"The process limit \"{name}\" is {LimitOf(name)}, but a node needs at least {min}. Raise it: "
                     + $"{remedy}.");
             }
         }
     }
 
-    /// <summary>Returns a limit of this process. .NET has already raised that on open files as far as possible.</summary>
+    /// <summary>Returns a soft resource limit. .NET has already raised the open file limit to the hard limit.</summary>
     /// <param name="name">As in /proc/self/limits.</param>
     public static long LimitOf(string name)
     {
@@ -44,8 +44,9 @@ internal static partial class ProcessEnvironment
     }
 
     /// <summary>
-    /// Init scripts may close the standard streams. The next files that are opened get their numbers, and then the log would be
-    /// written into them. The runtime has opened some already, so the program starts again, with /dev/null in their place.
+    /// Init scripts may close the standard streams. The next files opened would reuse their descriptors, and log output would be
+    /// written into them. The runtime has already opened some files, so this puts /dev/null in their place and re-executes the
+    /// program.
     /// </summary>
     private static void ReopenStandardStreams()
     {
@@ -56,10 +57,10 @@ internal static partial class ProcessEnvironment
         bool hasOpened = false;
         for (int stream = 0; stream <= 2; stream++)
         {
-            // Streams that were inherited have no flag that closes them when another program starts.
+            // An inherited descriptor is open and has FD_CLOEXEC clear.
             if (Fcntl(stream, GetFlags) != 0)
             {
-                // Reading fails, as if it were closed, and so does printing results that nobody would see.
+                // Open stdin and stdout in the wrong direction, so that reading input or printing results still fails.
                 int devNull = Open("/dev/null", stream switch { 0 => WriteOnly, 1 => ReadOnly, _ => ReadAndWrite });
                 if (devNull < 0 || Dup2(devNull, stream) < 0)
                 {
@@ -82,8 +83,10 @@ internal static partial class ProcessEnvironment
         }
     }
 
-    /// <summary>If the signal that a child has ended is ignored, .NET waits for it for ever. If others are blocked, nobody can
-    /// stop this process.</summary>
+    /// <summary>
+    /// If SIGCHLD is ignored, .NET waits forever for a child to exit. If other signals are blocked, they cannot stop this
+    /// process.
+    /// </summary>
     private static void ResetSignals()
     {
         const int Sigchld = 17;
@@ -92,25 +95,25 @@ internal static partial class ProcessEnvironment
         byte[] all = new byte[128];
         all.AsSpan().Fill(byte.MaxValue);
         _ = SetHandler(Sigchld, Default);
-        _ = ChangeMask(Unblock, all, 0);
+        _ = SetSignalMask(Unblock, all, 0);
     }
 
     /// <summary>
-    /// A container can have its host's time zone mounted over the file that /etc/localtime links to. .NET goes by the name of
-    /// that file, which is usually UTC, unless these variables name the link.
+    /// A container may have the host's time zone mounted over the target of /etc/localtime. .NET goes by the target's name,
+    /// usually UTC, unless these variables point at the link itself.
     /// </summary>
     private static void ReadTimeZone()
     {
         const string Zone = "TZ";
-        const string Folder = "TZDIR";
+        const string ZoneDirectory = "TZDIR";
         if (Environment.GetEnvironmentVariable(Zone) is null)
         {
-            string? folder = Environment.GetEnvironmentVariable(Folder);
-            Environment.SetEnvironmentVariable(Folder, "/etc");
+            string? directory = Environment.GetEnvironmentVariable(ZoneDirectory);
+            Environment.SetEnvironmentVariable(ZoneDirectory, "/etc");
             Environment.SetEnvironmentVariable(Zone, "localtime");
             _ = TimeZoneInfo.Local;
             Environment.SetEnvironmentVariable(Zone, null);
-            Environment.SetEnvironmentVariable(Folder, folder);
+            Environment.SetEnvironmentVariable(ZoneDirectory, directory);
         }
     }
 
@@ -133,5 +136,5 @@ internal static partial class ProcessEnvironment
     private static partial nint SetHandler(int signal, nint handler);
 
     [LibraryImport("libc", EntryPoint = "pthread_sigmask")]
-    private static partial int ChangeMask(int how, byte[] signals, nint earlier);
+    private static partial int SetSignalMask(int how, byte[] signals, nint previous);
 }

@@ -5,18 +5,18 @@ using Microsoft.AspNetCore.Connections;
 namespace JobNode.Hosting;
 
 /// <summary>
-/// The memory pool of the API port. Kestrel's own has blocks of 4 KiB, so an upload of 100 KB takes 25 reads, each with two
-/// system calls. With these, it takes one or two.
+/// The API port's memory pool. Kestrel's default pool has 4 KiB blocks, so a 100 KB upload takes 25 reads of two system calls
+/// each. With large blocks, it takes one or two.
 /// </summary>
 /// <remarks>
-/// Kestrel only holds a block while it has unread or unsent bytes, so an idle connection has none. A small request touches only
-/// the first page of its block. Once all large blocks are in use, connections get small ones.
+/// Kestrel holds a block only while it has unread or unsent bytes, so idle connections hold none. A small request touches only
+/// the first page of its block. Once the large blocks are exhausted, connections get small ones.
 /// </remarks>
 internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 {
     public const int LargeBytes = 128 << 10;
 
-    /// <summary>32 MiB: enough for the uploads that all lanes of several cores hash, and for those that are next.</summary>
+    /// <summary>32 MiB in total: enough for the uploads in all lanes of several cores, plus those queued behind them.</summary>
     public const int MaxLargeBlocks = 256;
 
     public static readonly TimeSpan TrimInterval = TimeSpan.FromSeconds(30);
@@ -26,17 +26,17 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
     /// <summary>Guards the fields below. Nothing is called under it.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>The block that was returned last is the most likely to be in a cache.</summary>
+    /// <summary>LIFO, because the most recently returned block is the most likely to be in the CPU cache.</summary>
     private readonly Stack<Block> _free = new();
     private readonly ITimer _trimming;
     private int _rented;
 
-    /// <summary>The most blocks in use since the last trim.</summary>
+    /// <summary>The peak number of rented blocks since the last trim.</summary>
     private int _peak;
 
     public ReceiveBuffers(TimeProvider time) => _trimming = time.CreateTimer(_ => Trim(), null, TrimInterval, TrimInterval);
 
-    /// <summary>Large blocks that are in use or kept for reuse.</summary>
+    /// <summary>The number of large blocks, rented or free.</summary>
     public int LargeBlocks
     {
         get
@@ -48,7 +48,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
         }
     }
 
-    /// <summary>Kestrel creates a pool per I/O queue. They share the blocks, so that the limit applies to the node.</summary>
+    /// <summary>Kestrel creates one pool per I/O queue. The pools share their blocks, so the limit is per node.</summary>
     public MemoryPool<byte> Create(MemoryPoolOptions? options = null) => new Pool(this);
 
     public void Dispose() => _trimming.Dispose();
@@ -81,7 +81,7 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
         }
     }
 
-    /// <summary>Leaves the blocks that were not needed lately to the garbage collector.</summary>
+    /// <summary>Releases the blocks in excess of the recent peak to the GC.</summary>
     private void Trim()
     {
         lock (_lock)
@@ -97,14 +97,14 @@ internal sealed class ReceiveBuffers : IMemoryPoolFactory<byte>, IDisposable
 
     private sealed class Pool(ReceiveBuffers buffers) : MemoryPool<byte>
     {
-        /// <summary>The size that every block has at least. Pipes get larger sizes elsewhere.</summary>
+        /// <summary>The guaranteed minimum block size. Pipes allocate larger requests elsewhere.</summary>
         public override int MaxBufferSize => SmallBytes;
 
         public override IMemoryOwner<byte> Rent(int minBufferSize = -1) => buffers.Rent();
 
         protected override void Dispose(bool disposing)
         {
-            // The blocks belong to all pools.
+            // Nothing to release: the pools share their blocks.
         }
     }
 

@@ -7,11 +7,11 @@ using Microsoft.Extensions.Logging.Console;
 namespace JobNode.Hosting.Telemetry;
 
 /// <summary>
-/// Writes each event as a line of JSON, with the fields of .NET's own format and those of version 0.1, whose names begin with a
-/// small letter. Log pipelines read either.
+/// Writes each event as one line of JSON, with both the fields of .NET's JSON formatter and the lowercase fields of version 0.1.
+/// Log pipelines may depend on either set.
 /// </summary>
-/// <param name="folder">The node's data, with its id.</param>
-internal sealed class JsonLogFormatter(DataDirectory? folder = null) : ConsoleFormatter(FormatterName)
+/// <param name="directory">Supplies the node ID.</param>
+internal sealed class JsonLogFormatter(DataDirectory? directory = null) : ConsoleFormatter(FormatterName)
 {
     public const string FormatterName = "jobnode-json";
 
@@ -50,9 +50,9 @@ internal sealed class JsonLogFormatter(DataDirectory? folder = null) : ConsoleFo
                 json.WriteString("Exception", exception.ToString());
             }
 
-            if (folder is not null)
+            if (directory is not null)
             {
-                json.WriteString("node", folder.NodeId);
+                json.WriteString("node", directory.NodeId);
             }
 
             json.WriteString("Timestamp", time);
@@ -82,8 +82,8 @@ internal sealed class JsonLogFormatter(DataDirectory? folder = null) : ConsoleFo
                 case double number when double.IsFinite(number):
                     json.WriteNumber(name, number);
                     break;
-                case bool truth:
-                    json.WriteBoolean(name, truth);
+                case bool flag:
+                    json.WriteBoolean(name, flag);
                     break;
                 default:
                     json.WriteString(name, value?.ToString());

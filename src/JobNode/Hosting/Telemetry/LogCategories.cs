@@ -14,8 +14,10 @@ using JobNode.Worker;
 
 namespace JobNode.Hosting.Telemetry;
 
-/// <summary>Log pipelines filter by category, so categories stay the same when a type is renamed or moved. For the same reason,
-/// every <see cref="LoggerMessageAttribute"/> sets its event name.</summary>
+/// <summary>
+/// Pins the log categories, which log pipelines filter on, so that renaming or moving a type does not change them. For the same
+/// reason, every <see cref="LoggerMessageAttribute"/> sets its event name.
+/// </summary>
 internal static class LogCategories
 {
     public static FrozenDictionary<Type, string> ByType { get; } = new Dictionary<Type, string>
@@ -23,30 +25,31 @@ internal static class LogCategories
         [typeof(ApiTokens)] = "JobNode.Hosting.ApiTokens",
         [typeof(Certificates)] = "JobNode.Hosting.Certificates",
         [typeof(ChainKernel)] = "JobNode.Hashing.ChainKernel",
-        [typeof(ClusterMonitor)] = "JobNode.Work.WorkDesk",
         [typeof(ClockCorrection)] = "JobNode.Cluster.ClusterTime",
-        [typeof(OtlpHandler)] = "JobNode.Hosting.Collector",
-        [typeof(ConnectionLimits)] = "JobNode.Hosting.ConnectionLimits",
-        [typeof(EventLog)] = "JobNode.Api.EventLog",
-        [typeof(EtaService)] = "JobNode.Work.Forecaster",
         [typeof(ClusterJoiner)] = "JobNode.Cluster.Formation",
+        // Split off from SchedulerService, whose category its event must keep.
+        [typeof(ClusterMonitor)] = "JobNode.Work.WorkDesk",
+        [typeof(ConnectionLimits)] = "JobNode.Hosting.ConnectionLimits",
+        [typeof(EtaService)] = "JobNode.Work.Forecaster",
+        [typeof(EventHistory)] = "JobNode.Cluster.Logbook",
+        [typeof(EventLog)] = "JobNode.Api.EventLog",
         [typeof(HashPool)] = "JobNode.Work.HashPool",
         [typeof(JoinToken)] = "JobNode.Hosting.JoinToken",
-        [typeof(EventHistory)] = "JobNode.Cluster.Logbook",
-        [typeof(VoterReconciler)] = "JobNode.Cluster.MemberKeeper",
         [typeof(NodeHealth)] = "JobNode.Cluster.NodeCondition",
         [typeof(NodeLifetime)] = "JobNode.Cluster.NodeLife",
+        [typeof(OtlpHandler)] = "JobNode.Hosting.Collector",
         [typeof(PeerListener)] = "JobNode.Hosting.PlainPort",
         [typeof(ProblemException)] = "JobNode.Api.ProblemException",
         [typeof(Replicator)] = "JobNode.Cluster.Replicator",
-        [typeof(StatusView)] = "JobNode.Api.StatusView",
-        [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",
         [typeof(SchedulerService)] = "JobNode.Work.WorkDesk",
+        [typeof(StatusView)] = "JobNode.Api.StatusView",
+        [typeof(VoterReconciler)] = "JobNode.Cluster.MemberKeeper",
+        [typeof(Watchdog)] = "JobNode.Cluster.Watchdog",
         [typeof(WorkerService)] = "JobNode.Work.Worker",
     }.ToFrozenDictionary();
 }
 
-/// <summary>Replaces the framework's <see cref="Logger{T}"/>, and takes its category from <see cref="LogCategories"/>.</summary>
+/// <summary>Replaces the framework's <see cref="Logger{T}"/>, taking the category from <see cref="LogCategories"/>.</summary>
 internal sealed class PinnedLogger<T>(ILoggerFactory factory) : ILogger<T>
 {
     private readonly ILogger _inner = LogCategories.ByType.TryGetValue(typeof(T), out string? category)

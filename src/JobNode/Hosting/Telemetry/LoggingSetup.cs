@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace JobNode.Hosting.Telemetry;
 
-/// <summary>What a node logs, and how its lines look.</summary>
+/// <summary>Configures the node's log filters and output format.</summary>
 internal static class LoggingSetup
 {
     public static ILoggingBuilder AddNodeLogging(this ILoggingBuilder logging, NodeOptions options)
@@ -24,18 +24,18 @@ internal static class LoggingSetup
             });
         }
 
-        // A terminal that is paused, or a program that does not read the log, must not stop the node.
+        // A paused terminal or a stalled log consumer must not block the node.
         logging.Services.Configure<ConsoleLoggerOptions>(
             console => console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite);
 
-        // DotNext logs unreachable members at every heartbeat, and a full disk at every message, with a stack trace. We report
-        // such problems once, in a sentence (Worker, NodeLife).
+        // DotNext logs a stack trace for an unreachable member at every heartbeat, and for a full disk at every message.
+        // WorkerService and NodeLifetime report such problems once instead.
         return logging.SetMinimumLevel(LogLevel.Information)
             .AddFilter("DotNext", LogLevel.None)
             .AddFilter("Grpc", LogLevel.Critical)
             .AddFilter("Microsoft", LogLevel.Warning)
             .AddFilter("Microsoft.AspNetCore.Diagnostics", LogLevel.None)
-            // Otherwise, each call gets a trace and a scope of the log, which take a tenth of its memory.
+            // Otherwise every request gets an Activity and a logging scope, a tenth of its allocations.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
             // Silences warnings about clients that disconnect in the middle of a body.
             .AddFilter("Microsoft.AspNetCore.Server.Kestrel", LogLevel.Error)

@@ -23,8 +23,8 @@ using OpenTelemetry.Trace;
 namespace JobNode.Hosting.Telemetry;
 
 /// <summary>
-/// This node's own metrics, computed on request. Together with those of DotNext, ASP.NET Core and the runtime, they are
-/// exported at <c>/metrics</c> for Prometheus. If OTEL_EXPORTER_OTLP_ENDPOINT is set, metrics and traces are also sent there.
+/// The node's observable metrics, computed on collection. They are exported to Prometheus at <c>/metrics</c>, along with those of
+/// DotNext, ASP.NET Core and the runtime. If OTEL_EXPORTER_OTLP_ENDPOINT is set, metrics and traces are also pushed there.
 /// </summary>
 internal sealed class NodeMetrics : IDisposable
 {
@@ -48,11 +48,13 @@ internal sealed class NodeMetrics : IDisposable
         AddData(node);
         AddProcess();
 
-        Gauge("lanes_busy", "Chains that this node is computing", () => pool.LanesBusy);
-        Gauge("lanes", "Chains that this node can compute at once", () => kernel.Best.Lanes * health.Threads);
+        Gauge("lanes_busy", "Number of lanes currently computing a chain on this node", () => pool.LanesBusy);
+        Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Best.Lanes * health.Threads);
         _meter.CreateObservableCounter(
-            "jobnode.iterations", () => (long)pool.Work.Iterations, description: "Iterations computed by this node");
-        Gauges("condition", "1 for each condition that keeps this node from its work", () =>
+            "jobnode.iterations",
+            () => (long)pool.Work.Iterations,
+            description: "Total number of iterations computed by this node");
+        Gauges("condition", "Whether each condition that impairs this node is active (1 or 0)", () =>
         {
             string failure = node.GetRequiredService<NodeLifetime>().Failure ?? "";
             int Fails(string prefix) => failure.StartsWith(prefix, StringComparison.Ordinal) ? 1 : 0;
@@ -65,27 +67,29 @@ internal sealed class NodeMetrics : IDisposable
                 new(LogMetrics.Corruptions > 0 ? 1 : 0, Tag("condition", "damaged_at_rest")),
             ];
         });
-        Gauge("disk_low", "1 while the disk is too full for new jobs", () => health.IsDiskLow ? 1 : 0);
-        Gauges("certificate_expiry_timestamp_seconds", "When a certificate expires", () =>
+        Gauge("disk_low", "Whether the disk is too full to accept new jobs (1 or 0)", () => health.IsDiskLow ? 1 : 0);
+        Gauges("certificate_expiry_timestamp_seconds", "Expiry time of each port's certificate as a Unix timestamp", () =>
             new[] { (Port: "api", End: certificates.ApiExpiry), (Port: "cluster", End: certificates.ClusterExpiry) }
                 .Where(port => port.End is not null)
                 .Select(port => new Measurement<long>(
                     new DateTimeOffset(port.End!.Value).ToUnixTimeSeconds(), Tag("port", port.Port))));
         string isa = kernel.Best.Name;
-        Gauges("build_info", "The version of this node, and its hash kernel", () => (Measurement<int>[])
+        Gauges("build_info", "Constant 1, labeled with the node's version and hash kernel", () => (Measurement<int>[])
             [new(1, Tag("version", BuildInfo.Version), Tag("isa", isa))]);
         _meter.CreateObservableCounter(
             "jobnode.otlp_dropped",
             () => OtlpHandler.Dropped.Select(signal => new Measurement<long>(signal.Value, Tag("signal", signal.Key))),
-            description: "Metrics and traces that the collector did not take");
+            description: "Total number of OTLP exports that the collector did not accept");
     }
 
     public static KeyValuePair<string, object?> Tag(string name, string value) => new(name, value);
 
     public void Dispose() => _meter.Dispose();
 
-    /// <summary>The variables of OpenTelemetry, which name the collector. The library needs a scheme, and would otherwise use its
-    /// default address.</summary>
+    /// <summary>
+    /// Reads the OTEL_ variables. Adds a scheme to endpoints that lack one, because the library would silently fall back to its
+    /// default address.
+    /// </summary>
     public static IEnumerable<KeyValuePair<string, string?>> ReadVariables() =>
         Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
             .Select(variable => (Name: (string)variable.Key, Value: (string?)variable.Value ?? ""))
@@ -104,12 +108,12 @@ internal sealed class NodeMetrics : IDisposable
             .ConfigureResource(node => node
                 .AddService(Name, serviceVersion: BuildInfo.Version, serviceInstanceId: nodeId)
                 .AddAttributes([new("host.name", Environment.MachineName)])
-                // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES count more.
+                // Added last, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
                 .AddEnvironmentVariableDetector())
             .WithMetrics(metrics => metrics
                 .AddMeter(Name, "DotNext.*", "Microsoft.AspNetCore.Hosting", "System.Runtime")
 
-                // The library reserves memory for so many combinations of labels in each metric; by default, 2,000.
+                // The library preallocates memory for this many label combinations per metric. The default is 2,000.
                 .AddView(instrument => instrument.Meter.Name.StartsWith("DotNext.Buffers.", StringComparison.Ordinal)
                     ? MetricStreamConfiguration.Drop
                     : new MetricStreamConfiguration { CardinalityLimit = 200 })
@@ -120,7 +124,7 @@ internal sealed class NodeMetrics : IDisposable
             string headers = Environment.GetEnvironmentVariable(Headers) ?? "";
             if (headers.Split(',').Any(header => header.Length > 0 && !header.Contains('=', StringComparison.Ordinal)))
             {
-                throw new IOException($"The variable {Headers} is invalid: write NAME=VALUE, with commas between several.");
+                throw new IOException($"The variable {Headers} is invalid: use comma-separated NAME=VALUE pairs.");
             }
 
             // Otherwise spans have no path.
@@ -134,8 +138,9 @@ internal sealed class NodeMetrics : IDisposable
         }
     }
 
-    /// <summary>Creates the node's metrics when somebody first asks for them, since most nodes on laptops and in tests never
-    /// need any.</summary>
+    /// <summary>
+    /// Defers creating the metrics until the first scrape, since most nodes on laptops and in tests are never scraped.
+    /// </summary>
     public static void CreateOnFirstScrape(EndpointBuilder endpoint)
     {
         RequestDelegate scrape = endpoint.RequestDelegate!;
@@ -148,7 +153,7 @@ internal sealed class NodeMetrics : IDisposable
 
     private void AddQueue(StatusView view, ReplicatedJobs jobs, TimeProvider time)
     {
-        Gauges("jobs", "Jobs in the cluster", () =>
+        Gauges("jobs", "Number of jobs in the cluster by state", () =>
         {
             QueueStatus queue = view.Describe().Queue;
             return ((Measurement<long>[])
@@ -161,11 +166,11 @@ internal sealed class NodeMetrics : IDisposable
             ])
             .Where(jobs => jobs.Value >= 0);
         });
-        Gauges("iterations_remaining", "Iterations left in the cluster", () =>
+        Gauges("iterations_remaining", "Number of iterations left to compute in the cluster", () =>
             view.Describe().IterationsRemaining is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
 
         // The first job of each queue is its oldest.
-        Gauge<double>("oldest_pending_job_age_seconds", "Time since the oldest unfinished job was accepted", () =>
+        Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
             jobs.Read(tables => tables.Pending.Used
                 .Select(queue => tables.Pending[queue]!.TryNext(0, out _, out int slot)
                     ? tables.Jobs[slot].EnqueuedMs
@@ -176,14 +181,14 @@ internal sealed class NodeMetrics : IDisposable
         _meter.CreateObservableCounter(
             "jobnode.result_mismatches",
             () => (long)jobs.Read(tables => tables.DifferentResults),
-            description: "Second results of a job that differed from the first");
+            description: "Total number of duplicate results that differed from a job's first result");
     }
 
     private void AddNodes(StatusView view)
     {
-        Gauge("has_leader", "1 while this node has a leader", () => view.Describe().Leader is null ? 0 : 1);
-        Gauge("is_leader", "1 while this node is the leader", () => view.Describe().Node.Role == "leader" ? 1 : 0);
-        Gauges("nodes", "Nodes of the cluster, as the leader sees them", () =>
+        Gauge("has_leader", "Whether this node knows a leader (1 or 0)", () => view.Describe().Leader is null ? 0 : 1);
+        Gauge("is_leader", "Whether this node is the leader (1 or 0)", () => view.Describe().Node.Role == "leader" ? 1 : 0);
+        Gauges("nodes", "Number of nodes by role and liveness, as seen by the leader", () =>
         {
             MemberStatus[] voters = [.. view.Describe().Nodes.Where(node => node.Role != "worker")];
             int alive = voters.Count(node => node.Alive);
@@ -199,25 +204,25 @@ internal sealed class NodeMetrics : IDisposable
         });
         Gauge(
             "nodes_wanted",
-            "Nodes needed to finish each job within --drain-target, or give it a lane",
+            "Number of nodes needed to finish each job within --drain-target, or give it a lane",
             () => view.Describe().NodesWanted);
-        Gauges("entries_behind", "Log entries that a voter has not received yet", () =>
+        Gauges("entries_behind", "Replication lag of each voter in log entries", () =>
             view.Describe().Nodes.Where(node => node is { Alive: true, EntriesBehind: not null }).Select(
                 node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.ApiAddress ?? node.Address))));
-        Gauges("quarantined_nodes", "Nodes that computed wrong results and get no work", () =>
+        Gauges("quarantined_nodes", "Number of nodes quarantined for computing wrong results", () =>
             view.Totals is { } totals ? (Measurement<int>[])[new((int)totals.Quarantined)] : []);
-        Gauge("differing_voters", "Voters whose data differs from that of others", () =>
+        Gauge("differing_voters", "Number of voters whose state has diverged from the others", () =>
             view.Describe().Nodes.Count(node => node.Differs is not null));
     }
 
     private void AddProgress(StatusView view, StallTracker stalls)
     {
-        Gauge("ready", "1 while /readyz answers 200", () => view.Describe().Node.State == "ready" ? 1 : 0);
-        Gauge("commit_stall_seconds", "How long commands have had no answer", () => stalls.CommitStall.TotalSeconds);
-        Gauge("disk_stall_seconds", "How long a write has waited for the disk", () => stalls.DiskStall.TotalSeconds);
+        Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => view.Describe().Node.State == "ready" ? 1 : 0);
+        Gauge("commit_stall_seconds", "Seconds that pending commands have had no reply", () => stalls.CommitStall.TotalSeconds);
+        Gauge("disk_stall_seconds", "Seconds that the log has been waiting for the disk", () => stalls.DiskStall.TotalSeconds);
     }
 
-    /// <summary>The log, its snapshots, and their disk.</summary>
+    /// <summary>Adds the log, snapshot and disk metrics.</summary>
     private void AddData(IServiceProvider node)
     {
         var directory = node.GetRequiredService<DataDirectory>();
@@ -226,24 +231,26 @@ internal sealed class NodeMetrics : IDisposable
         var options = node.GetRequiredService<NodeOptions>();
         var proposer = node.GetRequiredService<Proposer>();
         var log = node.GetRequiredService<RaftLog>();
-        Gauge("disk_free_bytes", "Free space on the disk of --data-dir", () => health.FreeBytes);
-        Gauge<double>("disk_free_wanted_bytes", "With less, the node takes no new jobs", () => options.MinFreeDiskBytes);
-        Gauge<double>("log_bytes", "Size of the log on disk", () => new DirectoryInfo(directory.Journal) is { Exists: true } journal
-            ? journal.EnumerateFiles().Sum(file => file.Length)
-            : 0);
-        Gauge<double>("snapshot_bytes", "Size of the last snapshot", () => jobs.Snapshot?.File.Length ?? 0);
-        Gauges("snapshot_timestamp_seconds", "When the last snapshot was written", () => jobs.Snapshot is { } snapshot
+        Gauge("disk_free_bytes", "Free space on the file system of --data-dir in bytes", () => health.FreeBytes);
+        Gauge<double>(
+            "disk_free_wanted_bytes", "Free space in bytes below which new jobs are rejected", () => options.MinFreeDiskBytes);
+        Gauge<double>("log_bytes", "Size of the journal on disk in bytes", () =>
+            new DirectoryInfo(directory.Journal) is { Exists: true } journal
+                ? journal.EnumerateFiles().Sum(file => file.Length)
+                : 0);
+        Gauge<double>("snapshot_bytes", "Size of the latest snapshot in bytes", () => jobs.Snapshot?.File.Length ?? 0);
+        Gauges("snapshot_timestamp_seconds", "Unix timestamp of the latest snapshot", () => jobs.Snapshot is { } snapshot
             ? (Measurement<long>[])[new(new DateTimeOffset(snapshot.File.LastWriteTimeUtc).ToUnixTimeSeconds())]
             : []);
-        Gauge<double>("proposals_pending", "Commands that wait for the log", () => proposer.QueueLength);
-        Gauge<double>("raft_commit_index", "Last committed log entry", () => log.CommitIndex);
+        Gauge<double>("proposals_pending", "Number of commands queued for the raft log", () => proposer.QueueLength);
+        Gauge<double>("raft_commit_index", "Index of the last committed log entry", () => log.CommitIndex);
         long leaderChanges = 0;
         node.GetRequiredService<RaftNode>().LeaderElected += () => leaderChanges++;
         _meter.CreateObservableCounter(
-            "jobnode.leader_changes", () => leaderChanges, description: "How often this node has seen a new leader");
+            "jobnode.leader_changes", () => leaderChanges, description: "Total number of leader changes seen by this node");
     }
 
-    /// <summary>What every client library of Prometheus tells.</summary>
+    /// <summary>Adds the standard process metrics of the Prometheus client libraries.</summary>
     private void AddProcess()
     {
         using var self = Process.GetCurrentProcess();

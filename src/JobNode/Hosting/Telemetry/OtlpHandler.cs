@@ -6,13 +6,16 @@ using OpenTelemetry.Exporter;
 namespace JobNode.Hosting.Telemetry;
 
 /// <summary>
-/// Sends to the collector at OTEL_EXPORTER_OTLP_ENDPOINT, and logs when that fails. The library only reports it to an event
-/// source, which native binaries do not have.
+/// Sends OTLP exports to the collector and logs failures. The library reports them only to an EventSource, which the native
+/// binary does not support.
 /// </summary>
-/// <param name="logger">The log.</param>
-/// <param name="mayUseGrpc">Whether to try gRPC if the collector does not understand HTTP/1.1. Without a protocol, version 0.1
-/// used that on every port, and later ones gRPC.</param>
-internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayUseGrpc) : DelegatingHandler(new SocketsHttpHandler())
+/// <param name="logger">Receives the failures.</param>
+/// <param name="mayUseGrpc">
+/// Whether to fall back to gRPC if the collector does not speak HTTP/1.1. With no protocol configured, version 0.1 used HTTP on
+/// every port, and later versions used gRPC.
+/// </param>
+internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayUseGrpc)
+    : DelegatingHandler(new SocketsHttpHandler())
 {
     private const string Protocol = "OTEL_EXPORTER_OTLP_PROTOCOL";
     private const int GrpcPort = 4317;
@@ -20,7 +23,7 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
     private bool _usesGrpc;
     private bool _isFailing;
 
-    /// <summary>How many messages no collector has accepted, by their kind.</summary>
+    /// <summary>The number of failed exports, by signal.</summary>
     public static ConcurrentDictionary<string, long> Dropped { get; } =
         new([KeyValuePair.Create("metrics", 0L), KeyValuePair.Create("traces", 0L)]);
 
@@ -30,11 +33,11 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         bool isUnknown = string.IsNullOrEmpty(protocol) && options.Endpoint.Port != GrpcPort;
         if (isUnknown || protocol == "http/json")
         {
-            // Collectors that accept JSON also accept this.
+            // Collectors that accept JSON also accept protobuf.
             options.Protocol = OtlpExportProtocol.HttpProtobuf;
         }
 
-        // Only the library's own client can use certificates of OpenTelemetry's variables.
+        // Only the library's own client honors the OTEL_*_CERTIFICATE variables.
         if (!NodeMetrics.ReadVariables().Any(variable => variable.Key.EndsWith("_CERTIFICATE", StringComparison.Ordinal)))
         {
             options.HttpClientFactory = () => new HttpClient(new OtlpHandler(logger, isUnknown))
@@ -56,10 +59,10 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
                 : base.SendAsync(request, cancellationToken));
             if (mayUseGrpc && !_usesGrpc && response.StatusCode == HttpStatusCode.BadRequest)
             {
-                throw new HttpRequestException(HttpRequestError.VersionNegotiationError, "it does not understand HTTP/1.1");
+                throw new HttpRequestException(HttpRequestError.VersionNegotiationError, "it does not support HTTP/1.1");
             }
 
-            RecordResult(request, response.IsSuccessStatusCode ? null : $"it answered {(int)response.StatusCode}");
+            RecordResult(request, response.IsSuccessStatusCode ? null : $"it responded with status {(int)response.StatusCode}");
             return response;
         }
         catch (HttpRequestException error) when (
@@ -76,21 +79,20 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         }
     }
 
-    /// <summary>Sends the same message as a call of gRPC, after a byte that says whether it is compressed, and its
-    /// length.</summary>
-    private async Task<HttpResponseMessage> SendByGrpcAsync(HttpRequestMessage request, CancellationToken cancellation)
+    /// <summary>Sends the same payload as a unary gRPC call, prefixed with the compression flag and the length.</summary>
+    private async Task<HttpResponseMessage> SendByGrpcAsync(HttpRequestMessage request, CancellationToken token)
     {
-        byte[] message = await request.Content!.ReadAsByteArrayAsync(cancellation);
+        byte[] message = await request.Content!.ReadAsByteArrayAsync(token);
         string? compression = request.Content.Headers.ContentEncoding.SingleOrDefault();
-        byte[] call = [(byte)(compression is null ? 0 : 1), 0, 0, 0, 0, .. message];
-        BinaryPrimitives.WriteInt32BigEndian(call.AsSpan(1), message.Length);
-        string service = KindOf(request) == "traces" ? "trace.v1.Trace" : "metrics.v1.Metrics";
+        byte[] frame = [(byte)(compression is null ? 0 : 1), 0, 0, 0, 0, .. message];
+        BinaryPrimitives.WriteInt32BigEndian(frame.AsSpan(1), message.Length);
+        string service = SignalOf(request) == "traces" ? "trace.v1.Trace" : "metrics.v1.Metrics";
         using var converted = new HttpRequestMessage(
             HttpMethod.Post, new Uri(request.RequestUri!, $"/opentelemetry.proto.collector.{service}Service/Export"))
         {
             Version = HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-            Content = new ByteArrayContent(call) { Headers = { ContentType = new("application/grpc") } },
+            Content = new ByteArrayContent(frame) { Headers = { ContentType = new("application/grpc") } },
         };
         foreach ((string name, IEnumerable<string> values) in request.Headers)
         {
@@ -103,8 +105,8 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         }
 
         converted.Headers.TE.Add(new("trailers"));
-        using HttpResponseMessage response = await base.SendAsync(converted, cancellation);
-        await response.Content.LoadIntoBufferAsync(cancellation);
+        using HttpResponseMessage response = await base.SendAsync(converted, token);
+        await response.Content.LoadIntoBufferAsync(token);
         IEnumerable<string>? status = null;
         bool isAccepted = response.IsSuccessStatusCode
             && (response.TrailingHeaders.TryGetValues("grpc-status", out status)
@@ -113,14 +115,14 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         return new HttpResponseMessage(isAccepted ? HttpStatusCode.OK : HttpStatusCode.BadGateway);
     }
 
-    private static string KindOf(HttpRequestMessage request) =>
+    private static string SignalOf(HttpRequestMessage request) =>
         request.RequestUri!.AbsolutePath.Contains("trace", StringComparison.Ordinal) ? "traces" : "metrics";
 
     private void RecordResult(HttpRequestMessage request, string? failure)
     {
         if (failure is not null)
         {
-            Dropped.AddOrUpdate(KindOf(request), 1, (_, count) => count + 1);
+            Dropped.AddOrUpdate(SignalOf(request), 1, (_, count) => count + 1);
             if (!_isFailing)
             {
                 LogFailure(logger, request.RequestUri, failure);

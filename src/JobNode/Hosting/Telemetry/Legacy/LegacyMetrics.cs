@@ -1,4 +1,4 @@
-// Needed for alerts and dashboards that were made for version 0.1.
+// Needed for alerts and dashboards built for version 0.1.
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
@@ -7,21 +7,21 @@ using JobNode.Storage;
 
 namespace JobNode.Hosting.Telemetry.Legacy;
 
-/// <summary>Metrics that have successors.</summary>
+/// <summary>Deprecated metrics, each of which has a replacement.</summary>
 internal static class LegacyMetrics
 {
     public static void AddTo(Meter meter, StatusView view, ReplicatedJobs jobs)
     {
-        // Now jobnode.nodes and jobnode.entries_behind.
+        // Replaced by jobnode.nodes and jobnode.entries_behind.
         Gauge("voters", voters => [new(voters.Count)]);
         Gauge("voters_heard", voters => [new(voters.Count(voter => voter.Alive))]);
         Gauge("member_entries_behind", voters => voters.Select(voter => new Measurement<long>(
             voter.EntriesBehind ?? 0, NodeMetrics.Tag("node", voter.Id), NodeMetrics.Tag("address", voter.Address))));
 
-        // Now jobnode.condition.
+        // Replaced by jobnode.condition.
         meter.CreateObservableCounter("jobnode.scrub_damage", () => LogMetrics.Corruptions);
 
-        // Now jobnode.quarantined_nodes. A node may be released later.
+        // Replaced by jobnode.quarantined_nodes. Nodes can be released, so only increases are counted.
         (int quarantined, long differed) = (0, 0);
         meter.CreateObservableCounter("jobnode.verify_differed", () =>
         {
@@ -30,7 +30,7 @@ internal static class LegacyMetrics
             return differed += Math.Max(0, quarantined - before);
         });
 
-        // Only the leader tells what concerns all nodes.
+        // Only the leader reports cluster-wide metrics.
         void Gauge(string name, Func<List<MemberStatus>, IEnumerable<Measurement<long>>> read) =>
             meter.CreateObservableGauge($"jobnode.{name}", () =>
             {
