@@ -5,7 +5,7 @@ using JobNode.Raft;
 
 namespace JobNode.Forwarding;
 
-/// <summary>Sends commands to a leader on another node, in batches. The answers arrive in the same order.</summary>
+/// <summary>Forwards commands to a remote leader in batches, over one gRPC stream. Outcomes arrive in command order.</summary>
 internal sealed class CommandStreamClient : IDisposable
 {
     private const int MaxCommandsPerMessage = 4_096;
@@ -20,18 +20,18 @@ internal sealed class CommandStreamClient : IDisposable
 
     public bool IsClosed => _closed.IsCancellationRequested;
 
-    /// <summary>The token ends the wait, but not the command.</summary>
-    /// <exception cref="LeaderLostException">The stream ended before the answer arrived.</exception>
+    /// <summary>Canceling the token abandons the wait, but does not withdraw the command.</summary>
+    /// <exception cref="LeaderLostException">The stream closed before the outcome arrived.</exception>
     public Task<Outcome> SendAsync(Command command, CancellationToken token)
     {
         var waiter = new Waiter(command);
-        return _queued.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendLaterAsync(waiter, token);
+        return _queued.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendWhenQueueHasRoomAsync(waiter, token);
     }
 
-    /// <summary>Does not wait for the end of the call, because raft waits for this when there is a new leader.</summary>
+    /// <summary>Cancels the call asynchronously, because a leader change calls this under DotNext's lock.</summary>
     public void Dispose() => _ = _closed.CancelAsync();
 
-    private async Task<Outcome> SendLaterAsync(Waiter waiter, CancellationToken token)
+    private async Task<Outcome> SendWhenQueueHasRoomAsync(Waiter waiter, CancellationToken token)
     {
         try
         {
@@ -69,7 +69,8 @@ internal sealed class CommandStreamClient : IDisposable
 
     private async Task WriteAsync(IAsyncStreamWriter<Proposals> stream)
     {
-        // Commands that were never sent are known not to be logged, so none is sent before the leader has answered.
+        // Hold commands back until the leader has replied to an empty message. If it is unreachable, they are then known not to
+        // be in any log.
         await stream.WriteAsync(new Proposals(), _closed.Token);
         await _established.Task.WaitAsync(_closed.Token);
         while (await _queued.Reader.WaitToReadAsync(_closed.Token))

@@ -7,7 +7,8 @@ using JobNode.Raft;
 
 namespace JobNode.Forwarding;
 
-/// <summary>Answers the <see cref="CommandStreamClient"/> of another node, in the order of its commands.</summary>
+/// <summary>The leader's end of a <see cref="CommandStreamClient"/>. Proposals are pipelined, and their outcomes are returned in
+/// order.</summary>
 internal static class CommandStreamServer
 {
     private const int MaxMessagesInFlight = 16;
@@ -15,10 +16,10 @@ internal static class CommandStreamServer
     private static readonly Task<IReadOnlyList<Outcome>> NoOutcomes = Task.FromResult<IReadOnlyList<Outcome>>([]);
 
     /// <param name="proposeAsync">See <see cref="Proposer.ProposeAsync"/>.</param>
-    /// <param name="proposals">What the other node sends.</param>
-    /// <param name="replies">What it gets.</param>
-    /// <param name="time">The steady clock of this node.</param>
-    /// <param name="ended">Ends the stream, and is cancelled with it.</param>
+    /// <param name="proposals">The request stream.</param>
+    /// <param name="replies">The response stream.</param>
+    /// <param name="time">Provides monotonic time.</param>
+    /// <param name="ended">Cancel it to close the stream. It is also canceled when the stream closes.</param>
     public static async Task ServeAsync(
         Func<IReadOnlyList<Command>, CancellationToken, Task<IReadOnlyList<Outcome>>> proposeAsync,
         IAsyncStreamReader<Proposals> proposals,
@@ -26,7 +27,7 @@ internal static class CommandStreamServer
         TimeProvider time,
         CancellationTokenSource ended)
     {
-        // No thread is woken just to wait for the outcomes.
+        // Synchronous continuations avoid waking a thread just to await the outcomes.
         var inFlight = Channel.CreateBounded<Task<IReadOnlyList<Outcome>>>(
             new BoundedChannelOptions(MaxMessagesInFlight) { AllowSynchronousContinuations = true });
         var delays = new DelayEstimator(time);
@@ -65,7 +66,7 @@ internal static class CommandStreamServer
             }
             finally
             {
-                // If a command has failed, no later one would get an answer.
+                // Outcomes are matched by position, so after a failed proposal, no later one can be returned.
                 await ended.CancelAsync();
             }
         }

@@ -10,7 +10,7 @@ using JobNode.Transport;
 
 namespace JobNode.Forwarding;
 
-/// <summary>Finds the leader. Voters know it from raft, and other nodes ask them. It is never that of another
+/// <summary>Finds the leader: voters learn it from raft, and other nodes probe their peers. Never returns the leader of another
 /// cluster.</summary>
 internal sealed class LeaderDiscovery(
     RaftNode raft,
@@ -26,17 +26,19 @@ internal sealed class LeaderDiscovery(
     StallTracker stalls,
     PeerAuthFailures authFailures,
     TimeProvider time,
-    IHostApplicationLifetime node)
+    IHostApplicationLifetime host)
 {
-    /// <summary>Raft reports a dead leader until the next election, so it is ignored for this long, while others are
-    /// asked.</summary>
-    private static readonly TimeSpan SuspicionTime = TimeSpan.FromMilliseconds(200);
+    /// <summary>How long a suspected leader is ignored while peers are probed. Raft keeps reporting a dead leader until the next
+    /// election.</summary>
+    private static readonly TimeSpan SuspicionPeriod = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromMilliseconds(200);
 
-    private readonly GreetRequest _greeting = new() { Address = self.Cluster, VoterName = directory.VoterName!.ToString() };
+    private readonly GreetRequest _probe = new() { Address = self.Cluster, VoterName = directory.VoterName!.ToString() };
     private readonly ConcurrentDictionary<string, bool> _unreachable = new();
+
+    /// <summary>Guards <see cref="_search"/>.</summary>
     private readonly Lock _lock = new();
     private volatile string? _discovered;
     private volatile string? _suspected;
@@ -49,11 +51,13 @@ internal sealed class LeaderDiscovery(
     {
         get
         {
-            // While raft waits for a hung disk, it handles no messages, and would name the same leader for ever.
+            // On a hung disk, raft processes no messages, and would report the same leader forever.
             string? leader = raft.Leader is { } known && (known == voters.Self ? raft.HasQuorum : !stalls.IsDiskHung)
                 ? addresses.Find(known)
                 : _discovered;
-            return leader == _suspected && time.GetElapsedTime(Interlocked.Read(ref _suspectedAt)) < SuspicionTime ? null : leader;
+            return leader == _suspected && time.GetElapsedTime(Interlocked.Read(ref _suspectedAt)) < SuspicionPeriod
+                ? null
+                : leader;
         }
     }
 
@@ -68,15 +72,15 @@ internal sealed class LeaderDiscovery(
     /// <summary>Whether this node may still join any cluster that its <c>--peers</c> lead to.</summary>
     private bool IsUnbound => log.IsOpen && identity.Id.Length == 0 && voters.IsEmpty && !_hasReport;
 
-    /// <summary>Whether a node is known to belong to this cluster. Some are known neither to be that nor to be foreign.</summary>
+    /// <summary>Whether a node is known to belong to this cluster. False does not imply that it is foreign.</summary>
     public bool IsOwn(GreetReply peer) => identity.Id.Length > 0 && ClusterIdentity.IdOf(peer) is { Length: > 0 } id
         ? id == identity.Id
         : addresses.IsVoter(VoterName.Of(peer.VoterName, peer.Address));
 
-    /// <summary>Whether the node did not answer when it was last called.</summary>
+    /// <summary>Whether the last probe of this address failed, or found a node of another cluster.</summary>
     public bool IsUnreachable(string address) => _unreachable.ContainsKey(address);
 
-    /// <summary>Call this with each report of the leader.</summary>
+    /// <summary>Call this for each report received from the leader.</summary>
     public void OnReport(string leader)
     {
         _hasReport = true;
@@ -87,7 +91,7 @@ internal sealed class LeaderDiscovery(
         }
     }
 
-    /// <summary>Call this if the leader does not answer or has lost leadership.</summary>
+    /// <summary>Call this when the leader is unreachable or has stepped down.</summary>
     public void Suspect(string leader)
     {
         if (_discovered == leader)
@@ -109,7 +113,7 @@ internal sealed class LeaderDiscovery(
 
         lock (_lock)
         {
-            _search = _search is { IsCompleted: false } ? _search : SearchAsync(node.ApplicationStopping);
+            _search = _search is { IsCompleted: false } ? _search : SearchAsync(host.ApplicationStopping);
             return new(_search.WaitAsync(token));
         }
     }
@@ -125,24 +129,24 @@ internal sealed class LeaderDiscovery(
 
             if ((probedAt is null || time.GetElapsedTime(probedAt.Value) > ProbeInterval) && MayFollow)
             {
-                // Does not wait for the answers, because one may take a second, and raft may know the leader earlier.
+                // Not awaited: a probe can take a second, and raft may learn the leader sooner.
                 probedAt = time.GetTimestamp();
                 _ = ProbeAsync(token);
             }
         }
     }
 
-    /// <summary>Believes the nodes of this cluster. Only if none of them answers may a node without a cluster believe any of its
-    /// peers.</summary>
+    /// <summary>Asks all known nodes for the leader, and trusts those of this cluster. A node that belongs to no cluster yet
+    /// falls back to its other <c>--peers</c>, but only if none of the trusted nodes replies.</summary>
     private async Task ProbeAsync(CancellationToken token)
     {
         var unverified = new List<GreetReply>();
         bool hasOwnReplied = false;
         bool knowsVoters = addresses.HasVoters;
         var replies = OtherAddresses().Select(async address => (address, await GreetAsync(address, token)));
-        await foreach (Task<(string, GreetReply?)> answer in Task.WhenEach(replies).WithCancellation(token))
+        await foreach (Task<(string, GreetReply?)> completed in Task.WhenEach(replies).WithCancellation(token))
         {
-            (string address, GreetReply? reply) = await answer;
+            (string address, GreetReply? reply) = await completed;
             if (reply is null || identity.IsForeign(reply))
             {
                 continue;
@@ -168,7 +172,8 @@ internal sealed class LeaderDiscovery(
         }
     }
 
-    /// <summary>Takes the leader that a node names, if it is of this cluster: another one may have got its address.</summary>
+    /// <summary>Adopts the leader that a peer reports, after verifying its cluster: a foreign node may have taken over the
+    /// address.</summary>
     private async Task<bool> TryFollowAsync(GreetReply source, CancellationToken token)
     {
         if (source.Leader.Length == 0)
@@ -176,8 +181,8 @@ internal sealed class LeaderDiscovery(
             return false;
         }
 
-        // A leader that does not answer is taken, too, so that this node can say that it is cut off from it. But a node that is
-        // alone may name the leader of the cluster that it should join.
+        // An unreachable leader is adopted too, so that this node can report being partitioned from it. But not on the word of a
+        // standalone node, which may be naming the leader of a cluster that it has yet to join.
         GreetReply? leader = source.Leader == source.Address ? source : await GreetAsync(source.Leader, token);
         GreetReply? witness = leader ?? (source.IsAlone || Current is not null ? null : source);
         if (witness?.Leader != source.Leader || !MayFollow)
@@ -200,17 +205,17 @@ internal sealed class LeaderDiscovery(
         return true;
     }
 
-    /// <summary>Greets all other voters and peers. Spares those that were removed, unless no voter answers.</summary>
+    /// <summary>Probes all other voters and peers. Removed nodes are skipped unless no voter is reachable.</summary>
     public IEnumerable<Task<GreetReply?>> GreetOthers(CancellationToken token) =>
         OtherAddresses().Select(address => GreetAsync(address, token));
 
-    /// <returns>Null if the node does not answer within a second.</returns>
+    /// <returns>Null if the node does not reply within a second.</returns>
     public async Task<GreetReply?> GreetAsync(string address, CancellationToken token)
     {
         using TimeoutTokenSource timeout = network.CreateCallTimeout(token);
         try
         {
-            GreetReply reply = await network.ClientOf(address).GreetAsync(_greeting, cancellationToken: timeout.Token);
+            GreetReply reply = await network.ClientOf(address).GreetAsync(_probe, cancellationToken: timeout.Token);
             if (identity.IsForeign(reply))
             {
                 _unreachable[address] = true;

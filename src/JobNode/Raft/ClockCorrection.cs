@@ -4,20 +4,17 @@ using JobNode.Protocol;
 
 namespace JobNode.Raft;
 
-/// <summary>
-/// Corrects the time of the replicated state if it is ahead of this leader's clock, because an earlier leader's clock was wrong.
-/// That time never goes back by itself: until the calendar caught up, jobs would get wrong times, and none would be forgotten.
-/// </summary>
+/// <summary>Rewinds the log time if an earlier leader's wrong clock left it ahead of this leader's. It never decreases otherwise:
+/// until the wall clock caught up, jobs would get wrong timestamps and none would expire.</summary>
 internal sealed partial class ClockCorrection(
     ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger<ClockCorrection> logger) : ILeaderService
 {
-    /// <summary>More than the clocks of healthy nodes differ.</summary>
+    /// <summary>Exceeds the skew between healthy clocks.</summary>
     private static readonly TimeSpan MinSkew = TimeSpan.FromMinutes(1);
 
-    /// <summary>While a machine starts, its own clock may be behind.</summary>
+    /// <summary>The skew must show in two consecutive checks, because the local clock may be behind just after boot.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMinutes(1);
 
-    /// <summary>Looks every minute, as long as this node leads.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
         for (bool wasAhead = false; ; await Task.Delay(CheckInterval, time, leading))
@@ -26,7 +23,7 @@ internal sealed partial class ClockCorrection(
             bool isAhead = latest - time.GetUtcNow() > MinSkew;
             if (wasAhead && isAhead)
             {
-                await EndLeasesAsync(leading);
+                await ExpireLeasesAsync(leading);
                 await proposer.ProposeAsync([new Command { TurnBack = true }], leading);
                 LogTurnedBack(logger, latest);
             }
@@ -36,12 +33,12 @@ internal sealed partial class ClockCorrection(
     }
 
     /// <summary>
-    /// Lets pulls from an empty batch end the leases that are over according to the wrong clock, as any other pull would have
-    /// done. If it was more than 56 years ahead, they would otherwise get times before 1970, and earlier builds refuse snapshots
-    /// with such times. The first pull also brings the time of the state up to now, from which the others keep what they have
-    /// left.
+    /// Expires the leases that are due by the wrong clock, by pulling from an empty batch; any other pull would have expired them
+    /// too. Otherwise, rewinding by more than 56 years would give them timestamps before 1970, and older versions reject such
+    /// snapshots. The first pull also brings the state's time up to date, so that the other leases keep exactly their remaining
+    /// time.
     /// </summary>
-    private async Task EndLeasesAsync(CancellationToken token)
+    private async Task ExpireLeasesAsync(CancellationToken token)
     {
         do
         {

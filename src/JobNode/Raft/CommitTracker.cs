@@ -3,17 +3,17 @@ using JobNode.Storage;
 
 namespace JobNode.Raft;
 
-/// <summary>Decides which entries of this voter's log are committed. Not synchronized.</summary>
+/// <summary>Computes this voter's commit index. Not thread-safe.</summary>
 /// <remarks>
-/// An entry is committed once a majority of the voters has stored it, or a later one of the same leader. There are two ways to
-/// know:
+/// Invariants: commitIndex ≤ quorumIndex ≤ lastIndex, and every entry up to commitIndex is durable locally. The quorum index is
+/// the last entry known to be committed in raft's sense. It has two sources:
 /// <list type="bullet">
-/// <item>DotNext counts the answers to its own messages (<see cref="SetQuorumIndex"/>). Those bring voters up to date that lack earlier
-/// entries, and change the voters.</item>
-/// <item>The leader counts who has stored the new entries of its own term, which it sends directly (<see cref="CountQuorum"/>). All
-/// entries of a term come from its only leader. So if two voters have entries with the same index and term, they have the same
-/// log up to there. A voter changes its term before it votes for somebody else, so no vote misses an entry that it has
-/// confirmed.</item>
+/// <item>DotNext counts the replies to its own messages (<see cref="SetQuorumIndex"/>), which catch up lagging voters and carry
+/// configuration entries.</item>
+/// <item>The leader counts the match indexes of its streams (<see cref="CountQuorum"/>), which carry only entries of its own
+/// term. A term has one leader, so two logs with an entry of the same index and term are identical up to that entry (log
+/// matching). A voter advances its term before it votes for another node, so its vote takes every entry that it has acknowledged
+/// into account.</item>
 /// </list>
 /// </remarks>
 internal sealed class CommitTracker(LogTail entries)
@@ -21,23 +21,22 @@ internal sealed class CommitTracker(LogTail entries)
     private long _quorumIndex;
     private long _lastConfigurationIndex;
 
-    /// <summary>The last committed entry, which is also on this node's disk. It never changes any more, nor do those before
-    /// it.</summary>
+    /// <summary>The last entry that is both committed and durable locally. Entries up to it are never replaced.</summary>
     public long CommitIndex { get; private set; }
 
-    /// <summary>The last entry that is in the state.</summary>
+    /// <summary>The index of the last entry applied to the state machine.</summary>
     public long AppliedIndex { get; set; }
 
-    /// <summary>Begins with what is on disk.</summary>
-    /// <param name="snapshotIndex">The last entry in the state.</param>
-    /// <param name="commitIndex">The last entry that was surely committed.</param>
+    /// <summary>Initializes the indexes from the persisted state.</summary>
+    /// <param name="snapshotIndex">The last entry included in the snapshot.</param>
+    /// <param name="commitIndex">The persisted commit index, which is a lower bound.</param>
     public void Open(long snapshotIndex, long commitIndex)
     {
         ResetTo(snapshotIndex);
         AppliedIndex = snapshotIndex;
         if (entries.FindConfiguration(entries.LastIndex) is { } last)
         {
-            // Leaders commit each change of the voters before the next one.
+            // A leader commits each configuration entry before it appends the next, so all but the last are committed.
             _lastConfigurationIndex = last.Index;
             SetQuorumIndex(entries.FindConfiguration(last.Index - 1)?.Index ?? 0);
         }
@@ -45,10 +44,10 @@ internal sealed class CommitTracker(LogTail entries)
         SetQuorumIndex(commitIndex);
     }
 
-    /// <summary>Goes on after a snapshot of the leader.</summary>
+    /// <summary>Restarts from the last entry of a snapshot.</summary>
     public void ResetTo(long snapshotIndex) => _quorumIndex = CommitIndex = snapshotIndex;
 
-    /// <summary>Notes a new entry. It may replace one that was not committed.</summary>
+    /// <summary>Records an appended entry, which may replace an uncommitted suffix.</summary>
     public void Add(JournalEntry entry)
     {
         Invariant.That(entry.Index > CommitIndex, "a committed entry is never replaced");
@@ -56,17 +55,18 @@ internal sealed class CommitTracker(LogTail entries)
         _lastConfigurationIndex = entry.IsConfiguration ? entry.Index : _lastConfigurationIndex;
     }
 
-    /// <summary>Notes that a majority has stored the entries up to this index.</summary>
+    /// <summary>Records that a quorum has the entries up to this index.</summary>
     public void SetQuorumIndex(long index) => _quorumIndex = Math.Max(_quorumIndex, Math.Min(index, entries.LastIndex));
 
-    /// <summary>Notes what a majority of the voters has stored.</summary>
-    /// <param name="term">The term in which they stored it.</param>
-    /// <param name="voters">Their names.</param>
-    /// <param name="self">The name of this voter, the leader of that term.</param>
-    /// <param name="matchIndexOf">Returns the last entry of a term that another voter has stored, or 0.</param>
+    /// <summary>Raises the quorum index to the highest N such that matchIndex ≥ N for a majority and term(N) = term. Entries of
+    /// earlier terms are never committed by counting replicas (raft paper, section 5.4.2).</summary>
+    /// <param name="term">The leader's current term.</param>
+    /// <param name="voters">The names of all voters, including the leader.</param>
+    /// <param name="self">The leader's name.</param>
+    /// <param name="matchIndexOf">Returns another voter's match index in a term, or 0.</param>
     public void CountQuorum(long term, IReadOnlyList<string> voters, string self, Func<long, string, long> matchIndexOf)
     {
-        // While the voters change, DotNext counts. Afterwards, it is certain which ones count.
+        // Until a configuration entry is applied, the voter set is ambiguous, and only DotNext counts.
         if (_lastConfigurationIndex > AppliedIndex || voters.Count == 0)
         {
             return;
@@ -86,9 +86,9 @@ internal sealed class CommitTracker(LogTail entries)
         }
     }
 
-    /// <summary>Commits what a majority has stored and is on this node's disk.</summary>
-    /// <param name="syncedOffset">The place in the journal up to which everything is on disk.</param>
-    /// <returns>How many entries are new.</returns>
+    /// <summary>Raises the commit index to min(quorumIndex, last locally durable index).</summary>
+    /// <param name="syncedOffset">The offset up to which the journal is durable.</param>
+    /// <returns>The number of newly committed entries.</returns>
     public long Advance(long syncedOffset)
     {
         Invariant.That(_quorumIndex <= entries.LastIndex, "quorumIndex <= lastIndex");

@@ -5,37 +5,38 @@ using JobNode.Runtime;
 namespace JobNode.Raft;
 
 /// <summary>
-/// The time of the log, in Unix ms. It is that of the last applied entry, plus what the monotonic clock has counted since this
-/// node stamped or applied it. So it never runs faster than real time, whichever node leads, and no lease ends early. It follows
-/// the calendar only by explicit jumps, which do not count against leases or retention.
+/// The log time, in Unix milliseconds: the last applied entry's timestamp + the monotonic time since this node stamped or applied
+/// it. It never runs faster than real time, whichever node leads, so no lease expires early. It catches up with the wall clock
+/// only through explicit jumps, which do not count against leases or retention.
 /// </summary>
 internal sealed class EntryClock(DebouncedClock clock)
 {
-    /// <summary>Retention ignores a jump for this long, in case the calendar is corrected.</summary>
+    /// <summary>Retention ignores a jump for this long, in case the wall clock is corrected.</summary>
     public static readonly TimeSpan JumpGracePeriod = TimeSpan.FromMinutes(10);
 
-    /// <summary>Every change of leader costs the log a few milliseconds. They are not worth moving all leases.</summary>
+    /// <summary>Each leader change sets the log time back by a few milliseconds, which is not worth shifting all leases
+    /// for.</summary>
     private const long MinJumpMs = 1_000;
 
     /// <summary>Guards all fields.</summary>
     private readonly Lock _lock = new();
     private readonly long _start = clock.GetTimestamp();
 
-    /// <summary>Forward jumps within the grace period, at most one a second.</summary>
+    /// <summary>Forward jumps within the grace period, merged into at most one per second.</summary>
     private readonly List<(long UptimeMs, long Ms)> _jumps = [];
     private long _appliedMs;
 
-    /// <summary>The time of the log is this plus the uptime.</summary>
+    /// <summary>logTime = offset + uptime.</summary>
     private long _offsetMs;
 
-    /// <summary>The last entry that this node stamped. Its offset counts once the entry is applied.</summary>
+    /// <summary>The last entry that this node stamped. Its offset takes effect once the entry is applied.</summary>
     private (long TimeMs, long OffsetMs) _stamp;
 
     private long UptimeMs => (long)clock.GetElapsedTime(_start).TotalMilliseconds;
 
     public long NowMs(JobTables tables) => NowMs(tables.LastTimeMs);
 
-    /// <summary>The time without the forward jumps of the last period, which is at most <see cref="JumpGracePeriod"/>.</summary>
+    /// <summary>The log time minus the forward jumps of the last min(period, <see cref="JumpGracePeriod"/>).</summary>
     public long SettledMs(JobTables tables, TimeSpan period)
     {
         lock (_lock)
@@ -46,19 +47,19 @@ internal sealed class EntryClock(DebouncedClock clock)
         }
     }
 
-    /// <summary>Notes the time of the state after an entry was applied.</summary>
+    /// <summary>Records the state's timestamp after an entry is applied.</summary>
     public void OnApplied(long appliedMs)
     {
         clock.ObserveClusterTime(DateTimeOffset.FromUnixTimeMilliseconds(appliedMs));
         NowMs(appliedMs);
     }
 
-    /// <summary>Sets the time of the next entry. If that jumps while there are leases, adds a first command that moves
-    /// them.</summary>
-    /// <param name="entry">Has its commands.</param>
+    /// <summary>Timestamps the next entry. If the time jumps forward while leases are active, prepends a command that shifts them
+    /// by the same amount.</summary>
+    /// <param name="entry">The entry, with its commands already added.</param>
     /// <param name="tables">The state after all earlier entries.</param>
-    /// <param name="mayMoveLeases">Whether all voters understand Command.jump_ms. If not, the log lags behind the calendar until
-    /// no lease is left.</param>
+    /// <param name="mayMoveLeases">Whether all voters support Command.jump_ms. If not, the log time lags behind the wall clock
+    /// until all leases have expired.</param>
     public void Stamp(Entry entry, JobTables tables, bool mayMoveLeases)
     {
         lock (_lock)
@@ -89,7 +90,7 @@ internal sealed class EntryClock(DebouncedClock clock)
             long uptimeMs = UptimeMs;
             if (appliedMs != _appliedMs)
             {
-                // One more, so that the first entry of a new leader has a new time, from which the others count anew.
+                // Adding 1 ms gives a new leader's first entry a distinct timestamp, which the followers resynchronize to.
                 long offsetMs = appliedMs == _stamp.TimeMs ? _stamp.OffsetMs : appliedMs + 1 - uptimeMs;
                 if (_appliedMs > 0 && offsetMs - _offsetMs >= MinJumpMs)
                 {

@@ -12,7 +12,7 @@ internal sealed class FollowerEndpoint(RaftLog log, VoterSet voters, ClusterIden
 
     /// <summary>
     /// An empty node stays out of raft until the leader admits it: it may be a voter that lost its disk, and with it the record
-    /// of its votes and acknowledgements. A message may also be meant for a voter that had this address before, or come from
+    /// of its votes and acknowledgments. A message may also be meant for a voter that had this address before, or come from
     /// another cluster, whose entries have the same indexes and terms.
     /// </summary>
     /// <param name="receiver">The voter that the message is for.</param>

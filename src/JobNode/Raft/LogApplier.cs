@@ -7,8 +7,8 @@ using AsyncLock = DotNext.Threading.AsyncLock;
 
 namespace JobNode.Raft;
 
-/// <summary>Applies committed log entries, one after the other: jobs to <see cref="ReplicatedJobs"/>, and changes of the voters
-/// to DotNext's list.</summary>
+/// <summary>Applies committed entries in log order: commands to <see cref="ReplicatedJobs"/>, and configuration entries to
+/// <see cref="VoterStorage"/>.</summary>
 internal sealed class LogApplier(
     RaftLog log,
     ReplicatedJobs jobs,
@@ -22,7 +22,7 @@ internal sealed class LogApplier(
     /// <summary>Held while entries are applied or a snapshot is installed.</summary>
     private readonly AsyncLock _applying = AsyncLock.Semaphore(1, 1);
 
-    /// <summary>Guards the list of those who wait.</summary>
+    /// <summary>Guards <see cref="_waiters"/>. Taken before the log's lock.</summary>
     private readonly Lock _lock = new();
     private readonly LogWaiters _waiters = new();
 
@@ -80,14 +80,14 @@ internal sealed class LogApplier(
             _waiters.Add(index, applied);
         }
 
-        // DotNext cancels this while it steps down. With Task.WaitAsync, its read barrier would go on within that very call, and
-        // wait in a busy loop for it to end.
-        await using CancellationTokenRegistration ended = token.UnsafeRegister(
+        // DotNext cancels this token while it steps down. With Task.WaitAsync, its read barrier would resume inline, inside that
+        // cancellation, and spin waiting for the step-down to finish.
+        await using CancellationTokenRegistration registration = token.UnsafeRegister(
             static (waiting, token) => ((TaskCompletionSource)waiting!).TrySetCanceled(token), applied);
         await applied.Task;
     }
 
-    /// <summary>Replaces the state and the log by a snapshot from the leader.</summary>
+    /// <summary>Replaces the state and the log with a snapshot from the leader.</summary>
     public async Task InstallAsync(IRaftLogEntry snapshot, long index, CancellationToken token)
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(token);

@@ -6,36 +6,38 @@ using JobNode.Transport;
 namespace JobNode.Raft;
 
 /// <summary>
-/// Decides what may be written to the log now. Nodes do not understand what later versions have added to the commands: they stop
-/// there, or their state differs from then on. So an addition waits until all voters understand it, even those that are away,
-/// whose protocol the others keep on disk (<see cref="AddressBook"/>). Workers keep no log, and get a vote only if they
-/// understand as much as the voters.
+/// Feature gates for the log during rolling upgrades. An older voter halts at an unknown command, and silently diverges on an
+/// unknown field. So a feature is used only once all voters support it, including unreachable ones, whose protocol versions the
+/// others persist (<see cref="AddressBook"/>). Recording the version in the log would be simpler, but would rule out downgrades.
+/// Workers have no log, and are promoted only if they support as much as the voters.
 /// </summary>
 /// <remarks>
-/// Whoever adds something to the commands raises <see cref="Current"/>, gives the addition a name here, and asks
-/// <see cref="VoterSet.Supports"/> before proposing it. Fields that only inform people, such as Pull.client, need not wait: earlier
-/// versions ignore them, because neither outcomes nor the digest depend on them.
+/// To extend the commands, increment <see cref="Current"/>, name the feature here, and check <see cref="VoterSet.Supports"/>
+/// before proposing it. Informational fields such as Pull.client need no gate, because neither outcomes nor the digest depend on
+/// them.
 /// </remarks>
 internal static class LogProtocol
 {
-    /// <summary>The protocol of version 0.6, the oldest that may run in one cluster with this version.</summary>
+    /// <summary>The protocol of version 0.6, the oldest that may share a cluster with this version.</summary>
     public const uint Oldest = 3;
 
     public const uint LeasesAndProofs = 3;
 
-    /// <summary>Change, Pause.</summary>
+    /// <summary>The Change and Pause commands.</summary>
     public const uint BulkChanges = 4;
 
     /// <summary>Command.jump_ms.</summary>
     public const uint TimeJumps = 5;
 
-    /// <summary>What this version understands (Member.protocol).</summary>
+    /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = 5;
 
-    /// <summary>Notes in the leader's report what may be written.</summary>
-    /// <param name="report">Has all nodes.</param>
-    /// <param name="learner">The name of the node that is about to get a vote, or null.</param>
-    /// <param name="required">What the state already needs (<see cref="RequiredBy"/>), which then all voters understand.</param>
+    /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
+    /// learner).</summary>
+    /// <param name="report">The full report, with all nodes.</param>
+    /// <param name="learner">The name of the node that is being promoted, or null.</param>
+    /// <param name="required">The protocol that the state already uses (<see cref="RequiredBy"/>), which all voters must
+    /// therefore support.</param>
     public static void Negotiate(Report report, string? learner, uint required)
     {
         Member[] voters = [.. report.Members.Where(member => member.IsVoter || VoterName.Of(member) == learner)];
@@ -47,7 +49,7 @@ internal static class LogProtocol
     public static uint RequiredBy(JobTables tables) =>
         tables.UsesPauses ? BulkChanges : tables.UsesLeases ? LeasesAndProofs : 0;
 
-    /// <summary>Whether this node understands everything that these voters may have in their logs.</summary>
+    /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>
         node.Protocol >= voters.Select(voter => voter.Protocol).Where(protocol => protocol > 0).DefaultIfEmpty().Min();
 
@@ -56,7 +58,7 @@ internal static class LogProtocol
         : $"it runs jobnode {node.Version}, and rolling upgrades only work from 0.6 on. Stop all nodes, upgrade them, and start "
             + "them again. No data is lost.";
 
-    /// <summary>Names a node that does not understand everything that this version does; empty if there is none.</summary>
+    /// <summary>Describes the node with the oldest protocol; empty if all support <see cref="Current"/>.</summary>
     public static string FindOutdated(this IEnumerable<Member> members) =>
         members.MinBy(member => member.Protocol) is not { Protocol: < Current } oldest ? ""
         : oldest.Version.Length == 0 ? $"{oldest.Address}, which has not reported its version yet"

@@ -1,19 +1,21 @@
 namespace JobNode.Raft;
 
-/// <summary>Returns free memory to the system when it is worth a pause. .NET does so only while a program needs new memory, and
-/// an idle node needs none.</summary>
+/// <summary>Returns free memory to the OS when that is worth a GC pause. The GC only runs when the process allocates, so an idle
+/// node would keep its garbage indefinitely.</summary>
 internal sealed class MemoryTrimmer(RaftLog log, TimeProvider time)
 {
-    /// <summary>Once so many jobs were forgotten, and more than are left, their memory is returned.</summary>
+    /// <summary>Collect once more than this many jobs have expired, provided they outnumber the remaining ones.</summary>
     private const int MinFreedJobs = 100_000;
 
-    /// <summary>An idle node allocates a tenth of this between two looks.</summary>
+    /// <summary>A node that allocates less than this per tick counts as idle. A truly idle one allocates about a tenth of
+    /// it.</summary>
     private const long MaxIdleAllocationBytes = 1 << 20;
 
-    /// <summary>How much must have been allocated since the last collection, before an idle node collects again.</summary>
+    /// <summary>An idle node collects only after allocating this much since its last collection.</summary>
     private const long MinGarbageBytes = 64 << 20;
 
-    /// <summary>The collector moves what is still in use, and everybody waits for about a millisecond per 3 MB.</summary>
+    /// <summary>An idle node does not collect a larger heap: compaction pauses all threads for about 1 ms per 3 MB of live
+    /// data.</summary>
     private const long MaxHeapBytes = 512 << 20;
 
     private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(30);

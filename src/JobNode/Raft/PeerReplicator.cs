@@ -4,19 +4,20 @@ using JobNode.Transport;
 
 namespace JobNode.Raft;
 
-/// <summary>Opens a connection to another voter, for new log entries.</summary>
+/// <summary>Opens a replication stream to another voter.</summary>
 /// <param name="voter">See <see cref="VoterName"/>.</param>
-/// <param name="token">Ends the attempt.</param>
-/// <exception cref="IOException">It cannot be reached.</exception>
+/// <param name="token">Cancels the attempt.</param>
+/// <exception cref="IOException">The voter is unreachable.</exception>
 internal delegate FramedConnection EntryConnector(string voter, CancellationToken token);
 
-/// <summary>Waits for the answer to a message (<see cref="TransferWatcher.WatchAsync"/>).</summary>
+/// <summary>Waits for the reply to a message (<see cref="TransferWatcher.WatchAsync"/>).</summary>
 /// <returns>False if the transfer has stalled.</returns>
-internal delegate Task<bool> TransferWatch(string voter, Task answer, long bytes, CancellationToken token);
+internal delegate Task<bool> TransferWatch(string voter, Task reply, long bytes, CancellationToken token);
 
 /// <summary>
-/// On the leader, another voter in one term. It gets new entries over a connection of its own, one message at a time. Whoever has
-/// news sends a short message. One thread sends the long ones, which may block, and another waits for the answers.
+/// The leader's replication stream to one voter in one term, with at most one message in flight. It uses a dedicated connection
+/// instead of HTTP, whose thread switches add to the commit latency. Small messages are sent inline by the caller. One thread
+/// sends the large ones, which may block, and another receives the replies.
 /// </summary>
 internal sealed partial class PeerReplicator(
     string name,
@@ -28,11 +29,11 @@ internal sealed partial class PeerReplicator(
     TimeProvider time,
     ILogger logger) : IDisposable
 {
-    /// <summary>The system takes a message of this size at once, even if the other side does not read it.</summary>
+    /// <summary>A message below this size fits in the socket's send buffer, so writing it never blocks.</summary>
     private const int InlineBytes = 16 << 10;
 
-    /// <summary>The voter hears of commits in steps of so many entries, and of the rest with the next heartbeat. No client waits
-    /// for it to apply them, and that is cheaper for many at once.</summary>
+    /// <summary>The streamed commit index is rounded down to a multiple of this; the next heartbeat carries the exact one. No
+    /// client waits for a follower to apply entries, and batching saves a thread wakeup per entry.</summary>
     private const int CommitIndexStep = 32;
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
@@ -41,14 +42,16 @@ internal sealed partial class PeerReplicator(
     private readonly CancellationTokenSource _stopping = new();
     private readonly SemaphoreSlim _hasLargeMessage = new(0);
 
-    /// <summary>Guards everything below. Only the log may be called under it.</summary>
+    /// <summary>Guards the fields below. Only the log may be called under it.</summary>
     private readonly Lock _lock = new();
     private FramedConnection? _connection;
 
-    /// <summary>The message whose answer is missing.</summary>
+    /// <summary>The message awaiting a reply, or null.</summary>
     private Message? _inFlight;
     private Message? _lastChecked;
     private int _pauses;
+
+    /// <summary>0 while the voter's position is unknown, which makes the next message a probe.</summary>
     private long _nextIndex;
     private long _matchIndex;
 
@@ -56,13 +59,13 @@ internal sealed partial class PeerReplicator(
 
     public long Term => term;
 
-    /// <summary>Whether it has all entries but the newest ones.</summary>
+    /// <summary>Whether the voter is caught up, apart from the newest entries.</summary>
     public volatile bool IsStreaming;
 
-    /// <summary>The last entry of this leader that it has on disk.</summary>
+    /// <summary>The highest index of this term that is durable on the voter, or 0. Never decreases.</summary>
     public long MatchIndex => Volatile.Read(ref _matchIndex);
 
-    /// <summary>The same according to its last answer on the current connection, or 0.</summary>
+    /// <summary>nextIndex - 1: the match index according to the latest reply on the current connection, or 0.</summary>
     public long ConnectionMatchIndex => Math.Max(0, Volatile.Read(ref _nextIndex) - 1);
 
     public void Start()
@@ -71,13 +74,13 @@ internal sealed partial class PeerReplicator(
         new Thread(SendLargeMessages) { IsBackground = true, Name = "follower-send" }.Start();
     }
 
-    /// <summary>Sends what is new, unless an answer is missing. Then it follows that answer. Never blocks.</summary>
+    /// <summary>Sends new entries. If a message is in flight, they are sent after its reply instead. Never blocks.</summary>
     public void Send()
     {
         Message message;
         lock (_lock)
         {
-            // The first message has no entries, and asks where to begin.
+            // The first message is an empty probe, whose reply gives the voter's match index.
             if (_connection is null || _inFlight is not null || _pauses > 0
                 || log.FindStreamable(term, _nextIndex) is not { } entries
                 || (_nextIndex > 0 && entries.Length == 0 && log.LastIndex < _nextIndex))
@@ -98,8 +101,8 @@ internal sealed partial class PeerReplicator(
         }
     }
 
-    /// <summary>Leaves the sending to DotNext until <see cref="ResumeAfter"/>, so that no entry is sent twice.</summary>
-    /// <returns>False if entries are on their way from here.</returns>
+    /// <summary>Hands replication over to DotNext until <see cref="ResumeAfter"/>, so that no entry is sent twice.</summary>
+    /// <returns>False if this stream has entries in flight.</returns>
     public bool TryPause()
     {
         lock (_lock)
@@ -110,7 +113,7 @@ internal sealed partial class PeerReplicator(
         }
     }
 
-    /// <summary>Once DotNext's message has ended, asks the voter where to go on.</summary>
+    /// <summary>Resumes with a probe once DotNext's message has completed.</summary>
     public void ResumeAfter(Task message) => _ = message.ContinueWith(
         _ =>
         {
@@ -123,8 +126,8 @@ internal sealed partial class PeerReplicator(
         },
         TaskScheduler.Default);
 
-    /// <summary>Call this regularly. If an answer has been missing since the last call, connects anew once the transfer
-    /// stalls.</summary>
+    /// <summary>Call this periodically. A message that has been in flight since the previous call is watched from then on, and
+    /// its connection is closed if the transfer stalls.</summary>
     public void CheckInFlight()
     {
         Message? late;
@@ -162,13 +165,13 @@ internal sealed partial class PeerReplicator(
     {
         try
         {
-            AppendRequest entries = log.CreateAppendRequest(term, message.First, message.Entries);
-            entries.Committed -= entries.Committed % CommitIndexStep;
-            message.Connection.Send(entries);
+            AppendRequest request = log.CreateAppendRequest(term, message.First, message.Entries);
+            request.Committed -= request.Committed % CommitIndexStep;
+            message.Connection.Send(request);
         }
         catch (Exception error) when (ClusterNetwork.IsTransportError(error))
         {
-            // The thread that waits for the answer notices it, too.
+            // Closing the connection makes the receiving thread reconnect.
             message.Connection.Dispose();
         }
     }
@@ -183,7 +186,7 @@ internal sealed partial class PeerReplicator(
                 Message? message;
                 lock (_lock)
                 {
-                    // The connection may have ended since.
+                    // The connection may have closed since the signal.
                     message = _inFlight is { Bytes: >= InlineBytes, IsTaken: false } ? _inFlight : null;
                     message?.IsTaken = true;
                 }
@@ -196,7 +199,7 @@ internal sealed partial class PeerReplicator(
         }
         catch (OperationCanceledException)
         {
-            // This node no longer leads the voter.
+            // This node has stepped down, or the voter was removed.
         }
         catch (Exception error)
         {
@@ -204,8 +207,8 @@ internal sealed partial class PeerReplicator(
         }
     }
 
-    /// <summary>Connects again and again. While the voter cannot be reached, or is of an older version, DotNext's messages
-    /// suffice.</summary>
+    /// <summary>Reconnects until disposed. While the voter is unreachable, or too old to accept a stream, DotNext replicates to
+    /// it.</summary>
     private void Run()
     {
         while (!_stopping.IsCancellationRequested)
@@ -220,11 +223,12 @@ internal sealed partial class PeerReplicator(
             }
             catch (Exception error) when (ClusterNetwork.IsTransportError(error) || error is OperationCanceledException)
             {
-                // DotNext reports voters that cannot be reached.
+                // DotNext already logs unreachable voters.
             }
             catch (Exception error)
             {
-                // Not the network's, which are all IOExceptions (MessageLine). Nobody else would notice it on this thread.
+                // A bug or a disk failure: FramedConnection wraps all network errors in IOException. On this thread, it would
+                // otherwise go unnoticed.
                 log.Fail(error);
                 return;
             }
@@ -257,7 +261,7 @@ internal sealed partial class PeerReplicator(
     {
         while (log.FindStreamable(term, 0) is null)
         {
-            // This node has just been elected, and has not written the first entry of its term.
+            // A newly elected leader may not have appended its no-op entry yet.
             Sleep(RetryDelay);
             _stopping.Token.ThrowIfCancellationRequested();
         }
@@ -275,7 +279,7 @@ internal sealed partial class PeerReplicator(
             {
                 if (_inFlight is null || matchIndex < 0)
                 {
-                    throw new IOException($"Voter {name} has sent an invalid answer.");
+                    throw new IOException($"Voter {name} sent an invalid reply.");
                 }
 
                 IsStreaming = matchIndex > 0 && (matchIndex >= _nextIndex || _inFlight.Entries.Length > 0);
@@ -294,12 +298,12 @@ internal sealed partial class PeerReplicator(
 
     private void Sleep(TimeSpan duration) => Task.WaitAny(Task.Delay(duration, time, _stopping.Token));
 
-    [LoggerMessage(1, LogLevel.Warning, "Connecting to voter {Name} failed; trying again", EventName = "LogNotConnected")]
+    [LoggerMessage(1, LogLevel.Warning, "Connecting to voter {Name} failed; retrying", EventName = "LogNotConnected")]
     private static partial void LogNotConnected(ILogger logger, Exception error, string name);
 
     private sealed class Message(FramedConnection connection, long first, JournalEntry[] entries)
     {
-        /// <summary>Each entry has a tag and a length.</summary>
+        /// <summary>The protobuf tag and length prefix.</summary>
         private const int BytesPerEntry = 4;
 
         public FramedConnection Connection => connection;
@@ -310,10 +314,10 @@ internal sealed partial class PeerReplicator(
 
         public long Bytes { get; } = entries.Sum(static entry => (long)entry.Length + BytesPerEntry);
 
-        /// <summary>Whether the thread for long messages has it.</summary>
+        /// <summary>Whether the sending thread has claimed this large message.</summary>
         public bool IsTaken { get; set; }
 
-        /// <summary>Null until its answer is late.</summary>
+        /// <summary>Created once the reply is late. Completes on the reply, or when the connection closes.</summary>
         public TaskCompletionSource? Completion { get; set; }
     }
 }

@@ -8,10 +8,8 @@ using JobNode.Storage;
 
 namespace JobNode.Raft;
 
-/// <summary>
-/// Writes commands to the leader's log. Commands that arrive while an entry is being replicated share the next one, so a hundred
-/// callers need only one message and one write.
-/// </summary>
+/// <summary>Appends commands to the leader's log with group commit. One entry is in flight at a time, and commands that arrive
+/// meanwhile share the next one, so a hundred callers cost one message and one sync.</summary>
 internal sealed class Proposer(
     RaftNode raft,
     RaftLog log,
@@ -24,31 +22,35 @@ internal sealed class Proposer(
 {
     private const int MaxCommandsPerEntry = 4_096;
 
-    /// <summary>An entry costs the voters as much as ten commands. So while calls are waiting for a thread, the next entry goes
-    /// to the end of that queue a few times, and their commands join it.</summary>
+    /// <summary>
+    /// An entry costs the voters as much as ten commands. So while requests are queued on the thread pool, the proposer yields up
+    /// to this many times to let their commands join the next entry. A fixed delay would also slow down an idle node.
+    /// </summary>
     private const int MaxYields = 8;
 
+    /// <summary>Guards <see cref="_queue"/> and <see cref="_isBusy"/>.</summary>
     private readonly Lock _lock = new();
     private readonly Queue<Proposal> _queue = new();
 
-    /// <summary>Those that share the entry that is being replicated.</summary>
+    /// <summary>The proposals in the entry being replicated. Owned by the replication loop.</summary>
     private readonly List<Proposal> _inFlight = [];
     private bool _isBusy;
 
-    /// <summary>The last term in which this node, as the leader, had applied the entries of all earlier leaders.</summary>
+    /// <summary>The latest term in which this node, as leader, has applied all entries of earlier terms.</summary>
     private long _caughtUpTerm = -1;
 
     private Func<JobTables, Entry>? _createEntry;
 
-    /// <summary>Number of calls that wait for their place in the log.</summary>
+    /// <summary>The number of proposals waiting for an entry.</summary>
     public int QueueLength => _queue.Count;
 
-    /// <returns>The outcome of each command, after a majority has it on disk and it was applied here.</returns>
+    /// <returns>The outcome of each command, once it is committed and applied locally.</returns>
     /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
     public Task<IReadOnlyList<Outcome>> ProposeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
         HasPulls(commands) ? WriteUnlessIdleAsync(commands, token) : WriteAsync(commands, token);
 
-    /// <summary>Keeps pulls that change nothing out of the log, because clients that wait for results would fill it.</summary>
+    /// <summary>Serves idle pulls, which would not change the state, as reads. Polling clients would otherwise fill the
+    /// log.</summary>
     private async Task<IReadOnlyList<Outcome>> WriteUnlessIdleAsync(IReadOnlyList<Command> commands, CancellationToken token)
     {
         await CatchUpAsync(raft.Term).AsTask().WaitAsync(token);
@@ -60,14 +62,15 @@ internal sealed class Proposer(
         }
 
         Command[] pulls = [.. commands.Where((_, i) => idle[i] is not null)];
-        IReadOnlyList<Outcome>[] both = await Task.WhenAll(WriteRestAsync(commands, idle, token), ReadIdlePullsAsync(pulls, token));
-        var answers = new Queue<Outcome>(both[1]);
-        return [.. both[0].Select((outcome, i) => idle[i] is null ? outcome : answers.Dequeue())];
+        IReadOnlyList<Outcome>[] both = await Task.WhenAll(
+            WriteRestAsync(commands, idle, token), ReadIdlePullsAsync(pulls, token));
+        var pullOutcomes = new Queue<Outcome>(both[1]);
+        return [.. both[0].Select((outcome, i) => idle[i] is null ? outcome : pullOutcomes.Dequeue())];
     }
 
     private async Task<IReadOnlyList<Outcome>> ReadIdlePullsAsync(IReadOnlyList<Command> pulls, CancellationToken token)
     {
-        // The second look counts: it sees everything that was acknowledged before the call.
+        // Only the check after the read barrier is linearizable: it sees every write acknowledged before the request.
         long startedAt = time.GetTimestamp();
         bool isLeader = await raft.ReadBarrierAsync(token);
         for (int i = 0; i < pulls.Count; i++)
@@ -88,7 +91,7 @@ internal sealed class Proposer(
         return [.. known.Select(outcome => outcome ?? written.Dequeue())];
     }
 
-    /// <summary>Returns the outcomes of pulls that change nothing, and null for all other commands.</summary>
+    /// <summary>Returns the outcome of each idle pull, and null for every other command.</summary>
     private Outcome?[] FindIdle(IReadOnlyList<Command> commands) => jobs.Read(tables =>
     {
         long now = clock.NowMs(tables);
@@ -120,8 +123,8 @@ internal sealed class Proposer(
         return proposal.Task.WaitAsync(token);
     }
 
-    /// <summary>Runs on whatever thread has something to do: that of the first caller, and later the one that applies the
-    /// entries.</summary>
+    /// <summary>The replication loop. It has no thread of its own: it starts on the first caller's, and continues on whichever
+    /// applies the previous entry.</summary>
     private async Task ReplicateQueuedAsync()
     {
         while (TakeBatch())
@@ -164,7 +167,7 @@ internal sealed class Proposer(
             byte[] content = entry.ToByteArray();
             leading.ThrowIfCancellationRequested();
             var proposed = new ProposedEntry();
-            using CancellationTokenRegistration end = leading.UnsafeRegister(
+            using CancellationTokenRegistration onStepDown = leading.UnsafeRegister(
                 static proposed => ((ProposedEntry)proposed!).TrySetException(new LeaderLostException(mayBeLogged: true)),
                 proposed);
             mayBeLogged = true;
@@ -195,8 +198,8 @@ internal sealed class Proposer(
         }
     }
 
-    /// <summary>Waits until the entries of earlier leaders are applied. Until then, this node does not know which leases exist,
-    /// or what time it is.</summary>
+    /// <summary>Waits until the entries of earlier terms are applied. Until then, this node knows neither the current leases nor
+    /// the log time.</summary>
     /// <exception cref="LeaderLostException">This node is not, or no longer, the leader.</exception>
     private async ValueTask CatchUpAsync(long term)
     {
@@ -247,7 +250,7 @@ internal sealed class Proposer(
         return false;
     }
 
-    /// <summary>Gets the outcomes of its commands.</summary>
+    /// <summary>One caller's commands. Completes with their outcomes.</summary>
     private sealed class Proposal(IReadOnlyList<Command> commands)
         : TaskCompletionSource<IReadOnlyList<Outcome>>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
@@ -255,10 +258,10 @@ internal sealed class Proposer(
     }
 }
 
-/// <summary>The leader is gone, or this node is not the leader.</summary>
+/// <summary>The leader is unreachable, or the node that was addressed is no longer the leader.</summary>
 internal sealed class LeaderLostException(bool mayBeLogged, Exception? cause = null)
     : Exception("the leader is gone", cause)
 {
-    /// <summary>False if the commands were certainly not written, so that no other leader can have them.</summary>
+    /// <summary>False if the commands were certainly not appended, so that no later leader can commit them.</summary>
     public bool MayBeLogged => mayBeLogged;
 }

@@ -8,8 +8,9 @@ using JobNode.Transport;
 
 namespace JobNode.Raft;
 
-/// <summary>This voter's log entries, its term and its vote, all in a <see cref="Journal"/>. An entry counts only once it is on
-/// disk.</summary>
+/// <summary>Raft's persistent state: the log, the current term and the vote, all stored in a <see cref="Journal"/>. An entry is
+/// neither acknowledged nor committed here before it is durable.</summary>
+/// <remarks>Invariants: appliedIndex ≤ commitIndex ≤ lastIndex, and i ≤ j ⇒ term(i) ≤ term(j).</remarks>
 internal sealed class RaftLog : IDisposable
 {
     private readonly DataDirectory _directory;
@@ -18,7 +19,7 @@ internal sealed class RaftLog : IDisposable
     private readonly long _segmentBytes;
     private readonly TimeProvider _time;
 
-    /// <summary>Guards everything below.</summary>
+    /// <summary>Guards the fields below. Never held while waiting for a sync.</summary>
     private readonly Lock _lock = new();
     private readonly LogTail _entries = new();
     private readonly CommitTracker _commit;
@@ -35,25 +36,25 @@ internal sealed class RaftLog : IDisposable
         _commit = new CommitTracker(_entries);
     }
 
-    /// <summary>Whether everything on disk has been read.</summary>
+    /// <summary>Whether startup recovery is complete: the snapshot is loaded and the committed entries are applied.</summary>
     public bool IsOpen { get; set; }
 
-    /// <summary>Called when entries were committed. It must be quick: the thread has to write the next ones.</summary>
+    /// <summary>Called when the commit index advances. Must not block: it may run on the thread that writes the
+    /// journal.</summary>
     public Action? OnCommitted { get; set; }
 
-    /// <summary>Why the log no longer works, or null. The node must then start over.</summary>
+    /// <summary>The error that stopped the log, or null. The node must then restart.</summary>
     public Exception? Failure => _failure ?? _journal?.Failure;
 
-    /// <summary>How long a write to disk takes.</summary>
     public TimeSpan WriteLatency => _journal?.WriteLatency ?? TimeSpan.Zero;
 
-    /// <summary>Identifies the cluster by the node that founded it. Empty if unknown, as in data of older builds.</summary>
+    /// <summary>The node ID of the bootstrap member. Empty if unknown, as in legacy data.</summary>
     public string ClusterId => _journal?.Owner.ClusterId ?? "";
 
-    /// <summary>How far long messages for this log have come.</summary>
+    /// <summary>The progress of large incoming messages, which the leader polls.</summary>
     public TransferProgress Progress { get; } = new();
 
-    /// <summary>Whether the last change of the voters has not been applied yet. Searches the log.</summary>
+    /// <summary>Whether the latest configuration entry has yet to be applied. Scans the log.</summary>
     public bool IsChangingVoters => Locked(
         static log => log._entries.FindConfiguration(log._entries.LastIndex)?.Index > log._commit.AppliedIndex);
 
@@ -63,7 +64,7 @@ internal sealed class RaftLog : IDisposable
 
     public long CommitIndex => Locked(static log => log._commit.CommitIndex);
 
-    /// <summary>The last entry that is in the state.</summary>
+    /// <summary>The index of the last entry applied to the state machine.</summary>
     public long AppliedIndex
     {
         get => Locked(static log => log._commit.AppliedIndex);
@@ -79,14 +80,15 @@ internal sealed class RaftLog : IDisposable
         ? throw Fail(failure)
         : _journal ?? throw new InvalidOperationException("the log is not open yet");
 
-    /// <exception cref="LogFailedException">The log no longer works.</exception>
+    /// <exception cref="LogFailedException">The log has failed.</exception>
     public void RequireOpen() => _ = OpenJournal;
 
-    /// <summary>Reads the journal, and compares it with the newest snapshot.</summary>
-    /// <exception cref="IntegrityException">It is damaged.</exception>
+    /// <summary>Replays the journal and reconciles it with the latest snapshot.</summary>
+    /// <exception cref="IntegrityException">The journal is corrupt, or the snapshot that it builds on is missing.</exception>
     public async Task OpenAsync(SnapshotFile? snapshot)
     {
-        Journal journal = _journal = new Journal(_directory.Journal, _entries.Add, _segmentBytes, mayBeNew: !_directory.HasLog, _time);
+        Journal journal = _journal = new Journal(
+            _directory.Journal, _entries.Add, _segmentBytes, mayBeNew: !_directory.HasLog, _time);
         await journal.ClaimAsync(_directory);
         _identity.SetPersisted(ClusterId);
         (_term, _vote) = (journal.Vote.Term, journal.Vote.Vote.ToArray());
@@ -99,7 +101,7 @@ internal sealed class RaftLog : IDisposable
 
         if (_entries.LastIndex < start || (_entries.Find(start) is { } last && last.Term != snapshot!.Term))
         {
-            // A snapshot was installed, but the journal not yet cleared.
+            // The node stopped between installing a snapshot and clearing the journal.
             _entries.Clear(start);
             journal.Clear(start);
         }
@@ -109,7 +111,7 @@ internal sealed class RaftLog : IDisposable
         Commit();
     }
 
-    /// <summary>Notes to which cluster the data belongs, if that is unknown.</summary>
+    /// <summary>Records the cluster ID, unless the journal already has one.</summary>
     public void SetClusterId(string clusterId)
     {
         OpenJournal.SetClusterId(clusterId);
@@ -118,17 +120,17 @@ internal sealed class RaftLog : IDisposable
 
     public bool MayVoteFor(byte[] candidate) => Locked(_ => _vote.Length == 0 || candidate.SequenceEqual(_vote));
 
-    /// <summary>Changes the term and the vote in it, and waits for the disk.</summary>
+    /// <summary>Sets the term and the vote, and completes once both are durable.</summary>
     public Task VoteAsync(long term, byte[] vote) => OpenJournal.SyncAsync(AddVote(term, vote));
 
-    /// <summary>Changes the term. Does not wait for the disk: only votes and entries must not be lost, and they are written after
-    /// this.</summary>
+    /// <summary>Sets the term without syncing. Only votes and entries must be durable, and syncing one also syncs this earlier
+    /// record.</summary>
     public void ChangeTerm(long term, bool keepsVote) => AddVote(term, keepsVote ? _vote : []);
 
     public void MarkLeaderTerm() => Locked(_ => _leaderTerm = _term);
 
-    /// <summary>Appends the entry with which a new leader begins its term. If this node has just been replaced, it may already
-    /// know the new leader's term, but must not write an entry with it, which would be taken for the new leader's.</summary>
+    /// <summary>Appends the no-op entry that opens a leader's term. Does nothing if the term has already moved on: a deposed
+    /// leader's entry must never be mistaken for one of its successor's.</summary>
     public long AppendFirst(long term, byte[] content)
     {
         lock (_lock)
@@ -143,10 +145,10 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>Appends an entry as the leader of this term. It is written while it is sent to the others.</summary>
-    /// <exception cref="LeaderLostException">This node no longer leads.</exception>
-    /// <exception cref="InvalidOperationException">It would change the voters while an earlier change is pending. Majorities
-    /// of voters that differ by two need not overlap.</exception>
+    /// <summary>Appends an entry as the leader of this term. The local write runs in parallel with replication.</summary>
+    /// <exception cref="LeaderLostException">This node is not the leader of this term.</exception>
+    /// <exception cref="InvalidOperationException">This is a configuration entry, and the previous one is still pending. Quorums
+    /// of configurations that differ by two voters need not intersect.</exception>
     public long Append(long term, byte[] content, ProposedEntry? proposed, bool isConfiguration = false)
     {
         Journal journal = OpenJournal;
@@ -160,7 +162,7 @@ internal sealed class RaftLog : IDisposable
 
             if (isConfiguration && IsChangingVoters)
             {
-                throw new InvalidOperationException("the last change of the voters is not committed yet");
+                throw new InvalidOperationException("the previous membership change is not committed yet");
             }
 
             index = _entries.LastIndex + 1;
@@ -171,8 +173,8 @@ internal sealed class RaftLog : IDisposable
         return index;
     }
 
-    /// <summary>Whether this entry is known here.</summary>
-    /// <exception cref="LogFailedException">It conflicts with a committed one.</exception>
+    /// <summary>Whether the log has an entry with this index and term. A compacted entry counts as a match.</summary>
+    /// <exception cref="LogFailedException">The entry conflicts with a committed one.</exception>
     public bool Contains(long index, long term)
     {
         lock (_lock)
@@ -188,7 +190,8 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>Adds an entry of a leader, which replaces all later ones, unless it is known.</summary>
+    /// <summary>Appends an entry from the leader, truncating a conflicting suffix. Does nothing if the log already has the
+    /// entry.</summary>
     public void Add(long index, long term, bool isConfiguration, byte[] content)
     {
         using Lock.Scope scope = _lock.EnterScope();
@@ -199,11 +202,11 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>Waits until the entries up to this index are on disk.</summary>
+    /// <summary>Completes once the entries up to this index are durable.</summary>
     public Task SyncAsync(long index) => OpenJournal.SyncAsync(Locked(_ => _entries.Find(index)?.Offset ?? 0));
 
-    /// <summary>Returns the entries from this index on that the leader may send directly: those of its own term, up to a change
-    /// of the voters. Null if it has written none yet, or no longer leads.</summary>
+    /// <summary>Returns the entries from this index on that the leader may stream: those of its own term, up to the next
+    /// configuration entry. Null if this node is not the leader of the term, or has not appended its no-op entry yet.</summary>
     public JournalEntry[]? FindStreamable(long term, long first)
     {
         using Lock.Scope scope = _lock.EnterScope();
@@ -212,13 +215,13 @@ internal sealed class RaftLog : IDisposable
             : _entries.TakeMessage(first, entry => entry.Term == term && !entry.IsConfiguration);
     }
 
-    /// <summary>Returns the message with the entries of <see cref="FindStreamable"/>, which may have to be read from disk.</summary>
+    /// <summary>Builds the request for entries from <see cref="FindStreamable"/>. May read their content from disk.</summary>
     public AppendRequest CreateAppendRequest(long term, long first, JournalEntry[] entries)
     {
         var message = new AppendRequest { Term = term, First = first };
         lock (_lock)
         {
-            // What a later leader has committed may differ from these entries.
+            // After a term change, the commit index may refer to entries that have replaced these.
             message.Committed = _term == term ? _commit.CommitIndex : 0;
         }
 
@@ -230,8 +233,8 @@ internal sealed class RaftLog : IDisposable
     public AppendRequest? CreateAppendRequest(long term, long first) =>
         FindStreamable(term, first) is { } entries ? CreateAppendRequest(term, first, entries) : null;
 
-    /// <summary>Stores new entries that the leader has sent directly, and waits for the disk on this thread.</summary>
-    /// <returns>The last entry of the leader's term that is on disk here, or 0 if there is none.</returns>
+    /// <summary>Appends streamed entries as a follower, and syncs them on the calling thread.</summary>
+    /// <returns>The match index: the last durable entry of the leader's term, or 0 if there is none.</returns>
     public long HandleAppend(AppendRequest message)
     {
         Journal journal = OpenJournal;
@@ -246,6 +249,7 @@ internal sealed class RaftLog : IDisposable
             long index = message.First;
             foreach (ByteString content in message.Entries)
             {
+                // Log matching: a new entry is accepted only directly after another one of this term.
                 if (!Contains(index, _term) && _entries.Find(index - 1)?.Term != _term)
                 {
                     break;
@@ -266,8 +270,8 @@ internal sealed class RaftLog : IDisposable
         return last.Index;
     }
 
-    /// <summary>Commits what a majority of the voters has stored (<see cref="CommitTracker.CountQuorum"/>).</summary>
-    /// <returns>Whether there is something new to apply.</returns>
+    /// <summary>Advances the commit index from the voters' match indexes (<see cref="CommitTracker.CountQuorum"/>).</summary>
+    /// <returns>Whether there are new entries to apply.</returns>
     public bool CommitByQuorum(long term, Func<long, string, long> matchIndexOf)
     {
         using Lock.Scope scope = _lock.EnterScope();
@@ -280,8 +284,8 @@ internal sealed class RaftLog : IDisposable
         return TryCommit();
     }
 
-    /// <summary>Notes that a majority has stored the entries up to this index. They are committed as soon as they are on this
-    /// node's disk, too.</summary>
+    /// <summary>Records that a quorum has the entries up to this index. They are committed once they are also durable
+    /// locally.</summary>
     public void AdvanceCommitIndex(long index)
     {
         RequireOpen();
@@ -293,15 +297,17 @@ internal sealed class RaftLog : IDisposable
         Commit();
     }
 
-    /// <summary>Finds entries, as many as fit into a message. Does not read their content (<see cref="Load"/>).</summary>
-    /// <returns>None if the first one is only in the snapshot; null if the last one does not exist.</returns>
+    /// <summary>Returns as many entries of the range as fit in one message, without loading their content
+    /// (<see cref="Load"/>).</summary>
+    /// <returns>Empty if the first entry has been compacted; null if the last one does not exist.</returns>
     public JournalEntry[]? Find(long first, long last) =>
         Locked(_ => last > _entries.LastIndex ? null : _entries.TakeMessage(first, entry => entry.Index <= last));
 
-    /// <summary>Like <see cref="Find"/>, with their content.</summary>
+    /// <summary>Like <see cref="Find"/>, but also loads the content.</summary>
     public JournalEntry[]? Read(long first, long last) => Find(first, last) is { } entries ? Load(entries) : null;
 
-    /// <summary>Reads what is only on disk. If that has changed, this node must start over with the data of the others.</summary>
+    /// <summary>Loads evicted content from disk. Corruption fails the log, so that the node restarts and gets its data from the
+    /// other voters.</summary>
     public JournalEntry[] Load(JournalEntry[] entries)
     {
         try
@@ -318,17 +324,18 @@ internal sealed class RaftLog : IDisposable
     /// <summary>Returns the term of an entry, or null if it is not in the journal.</summary>
     public long? FindTerm(long index) => Locked(_ => _entries.Find(index)?.Term);
 
-    /// <summary>Returns the last change of the voters up to an index, or null.</summary>
+    /// <summary>Returns the latest configuration entry at or before an index, or null.</summary>
     public JournalEntry? FindConfiguration(long lastIndex) => Locked(_ => _entries.FindConfiguration(lastIndex));
 
-    /// <summary>Returns the next committed entries that are not in the state yet.</summary>
+    /// <summary>Returns the entries in (appliedIndex, min(commitIndex, appliedIndex + max)].</summary>
     public JournalEntry[] TakeCommitted(int max)
     {
         using Lock.Scope scope = _lock.EnterScope();
         return _entries.Slice(_commit.AppliedIndex + 1, Math.Min(_commit.CommitIndex, _commit.AppliedIndex + max));
     }
 
-    /// <summary>Installs a snapshot instead of the entries up to its last one. Keeps later ones if they belong to it.</summary>
+    /// <summary>Installs a snapshot. As in section 7 of the raft paper, later entries are kept only if the log contains the
+    /// snapshot's last entry.</summary>
     public async Task InstallAsync(long index, long term, Func<Task> installAsync)
     {
         RequireOpen();
@@ -336,11 +343,11 @@ internal sealed class RaftLog : IDisposable
         {
             Locked(_ => _isInstalling = true);
             await installAsync();
-            bool isKnown;
+            bool hasLastEntry;
             lock (_lock)
             {
-                isKnown = _entries.Find(index)?.Term == term;
-                if (!isKnown)
+                hasLastEntry = _entries.Find(index)?.Term == term;
+                if (!hasLastEntry)
                 {
                     _entries.Clear(index);
                 }
@@ -348,7 +355,7 @@ internal sealed class RaftLog : IDisposable
                 _commit.ResetTo(index);
             }
 
-            if (!isKnown)
+            if (!hasLastEntry)
             {
                 await DedicatedThread.RunAsync(() => OpenJournal.Clear(index));
             }
@@ -359,10 +366,10 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>Keeps the content of all entries only on disk.</summary>
+    /// <summary>Evicts the content of all written entries from memory.</summary>
     public void EvictContent() => Locked(_ => _entries.Evict(maxBytes: 0));
 
-    /// <summary>Deletes old entries that are in a snapshot.</summary>
+    /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
     public void DeleteBefore(long index)
     {
         Invariant.That(index <= AppliedIndex + 1, "only applied entries are compacted");
@@ -373,7 +380,7 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <summary>Stops this log, and returns what to throw.</summary>
+    /// <summary>Marks the log as failed, and returns the exception to throw. The first error is kept.</summary>
     public LogFailedException Fail(Exception error)
     {
         _failure ??= error;
@@ -402,7 +409,7 @@ internal sealed class RaftLog : IDisposable
         LogMetrics.AppendedBytes.Record(entry.Length);
     }
 
-    /// <summary>Commits what can be committed, and lets it be applied in the background.</summary>
+    /// <summary>Advances the commit index if possible, and schedules the new entries to be applied.</summary>
     private void Commit()
     {
         if (Locked(log => log.TryCommit()))
@@ -411,7 +418,8 @@ internal sealed class RaftLog : IDisposable
         }
     }
 
-    /// <returns>Whether there is something new to apply. The caller holds the lock.</returns>
+    /// <returns>Whether there are new entries to apply.</returns>
+    /// <remarks>The caller holds the lock.</remarks>
     private bool TryCommit()
     {
         long count = _commit.Advance(_journal!.SyncedOffset);

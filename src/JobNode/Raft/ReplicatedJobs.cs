@@ -8,27 +8,27 @@ using JobNode.Storage;
 
 namespace JobNode.Raft;
 
-/// <summary>
-/// Applies committed log entries to the job queue, and writes snapshots of its frozen state in the background.
-/// </summary>
+/// <summary>Hosts the job state machine: applies committed entries, serves reads, and writes snapshots of a frozen copy in the
+/// background.</summary>
 /// <param name="directory">The directory for snapshots.</param>
-/// <param name="onSnapshotFailed">Called if a snapshot cannot be written, because the log would then grow for ever.</param>
-/// <param name="entriesPerSnapshot">A snapshot is written after this many log entries, however small they are.</param>
+/// <param name="onSnapshotFailed">Called if a snapshot cannot be written, since the log would then grow without bound.</param>
+/// <param name="entriesPerSnapshot">A snapshot is due after this many entries, regardless of their size.</param>
 internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnapshotFailed, int entriesPerSnapshot)
 {
-    /// <summary>A snapshot is written after this many bytes of log entries, or as many as the last snapshot has.</summary>
+    /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
     private const long MinSnapshotBytes = 64 << 20;
 
     private const int MaxRecentDigests = 8;
 
-    /// <summary>A state with fewer jobs is not worth a pause of the collector.</summary>
+    /// <summary>Freeing a state with fewer jobs is not worth a GC pause.</summary>
     private const int MinJobsForCollection = 10_000;
 
+    /// <summary>Guards the state machine, <see cref="AppliedIndex"/> and the digests. Queries run under it.</summary>
     private readonly Lock _lock = new();
     private readonly JobStateMachine _machine = new();
 
-    /// <summary>The state after the first entry of each of the last seconds. As their times are those of the leader, all voters
-    /// choose the same entries.</summary>
+    /// <summary>The state digest after the first entry of each recent second. Entries carry the leader's timestamps, so all
+    /// voters sample the same indexes.</summary>
     private readonly Queue<(long Index, UInt128 Digest)> _recentDigests = new();
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
@@ -37,7 +37,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     private long _bytesSinceSnapshot;
     private int _entriesSinceSnapshot;
 
-    /// <summary>Raised after an entry was applied, with its changes.</summary>
+    /// <summary>Raised with an entry's events after it is applied, outside the lock.</summary>
     public event Action<IReadOnlyList<JobEvent>>? Changed;
 
     public long AppliedIndex { get; private set; }
@@ -45,11 +45,11 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// <summary>The newest snapshot on disk, or null.</summary>
     public SnapshotFile? Snapshot => _snapshot;
 
-    /// <summary>A snapshot from the leader is here until it has been checked.</summary>
+    /// <summary>Where a snapshot from the leader is staged until it is verified.</summary>
     private string IncomingPath => Path.Combine(directory, "received");
 
-    /// <summary>Reads the newest snapshot.</summary>
-    /// <exception cref="InvalidDataException">It is damaged.</exception>
+    /// <summary>Loads the newest snapshot, if there is one.</summary>
+    /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
     public void Load()
     {
         Directory.CreateDirectory(directory);
@@ -62,7 +62,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Runs a query on the state. The result must not keep references to it.</summary>
+    /// <summary>Runs a query under the lock. The result must not reference mutable state.</summary>
     public T Read<T>(Func<JobTables, T> query)
     {
         lock (_lock)
@@ -71,7 +71,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Voters with the same index must have the same digest.</summary>
+    /// <summary>Invariant: any two voters with the same applied index have the same digest.</summary>
     public (long Index, UInt128 Digest) Fingerprint()
     {
         lock (_lock)
@@ -80,8 +80,8 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Recent states, to compare them with those of other voters. While nothing happens, all have the latest
-    /// one.</summary>
+    /// <summary>Recent digests by index, for comparison with other voters. Includes the latest, which all voters share when the
+    /// cluster is idle.</summary>
     public Dictionary<long, ByteString> RecentDigests()
     {
         lock (_lock)
@@ -91,7 +91,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Returns a frozen copy of the state, which the caller can write.</summary>
+    /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock.</summary>
     public (JobSnapshot State, long Index) Freeze()
     {
         lock (_lock)
@@ -139,7 +139,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Returns the newest snapshot if it is new since the last call, or else null.</summary>
+    /// <summary>Returns the newest snapshot if it has changed since the last call; otherwise null.</summary>
     public SnapshotFile? TakeNewSnapshot()
     {
         if (!_isSnapshotNew || _snapshot is not { } newest)
@@ -175,12 +175,12 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     }
 
     /// <summary>
-    /// Installs a snapshot from the leader. Two states may not fit into memory, so the old one is dropped once the new one is on
-    /// disk. The old snapshot and the log stay until the new one has been checked, and restore the old state if that fails.
+    /// Installs a snapshot from the leader. Two states may not fit in memory, so the old one is dropped as soon as the new one is
+    /// on disk. The old snapshot and the log are kept until the new one is verified, to rebuild the old state if it is corrupt.
     /// </summary>
     public async Task InstallAsync(IRaftLogEntry entry, long index, RaftLog log, CancellationToken token)
     {
-        // Calls that still wait from this node's time as the leader must end now, or they could read the empty state.
+        // Release requests still waiting from this node's time as leader, which could otherwise read the empty state.
         Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
         await _writing;
         try
@@ -217,7 +217,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Not inlined, so that a state that it fails to adopt is garbage afterwards.</summary>
+    /// <summary>Not inlined, so that the loaded state is collectible if this throws.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Adopt(long index, long term, TransferProgress progress)
     {
@@ -227,7 +227,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         (_snapshot, _jobsInSnapshot, _isSnapshotNew) = (snapshot, tables.Jobs.Count, true);
     }
 
-    /// <summary>Builds the state up to this entry again, from this node's own snapshot and log.</summary>
+    /// <summary>Rebuilds the state up to this index from the local snapshot and log.</summary>
     private void Restore(long applied, RaftLog log)
     {
         try
@@ -242,7 +242,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
         catch (Exception error)
         {
-            // No entry may be applied to the empty state.
+            // The state is empty now, so no further entry may be applied.
             throw log.Fail(error);
         }
     }

@@ -4,8 +4,9 @@ using JobNode.Transport;
 namespace JobNode.Raft;
 
 /// <summary>
-/// On the leader, sends new log entries to the other voters (<see cref="PeerReplicator"/>), and commits what a majority has stored.
-/// DotNext does everything else: its messages bring a voter up to date that lacks earlier entries (<see cref="CatchUpSender"/>).
+/// The fast path of replication: streams new entries to each voter (<see cref="PeerReplicator"/>), and advances the commit index
+/// from their match indexes. DotNext would make an HTTP request per voter and entry. It still runs elections, catches up lagging
+/// voters (<see cref="CatchUpSender"/>), and commits configuration entries.
 /// </summary>
 internal sealed class Replicator : ILeaderService
 {
@@ -35,10 +36,11 @@ internal sealed class Replicator : ILeaderService
         raft.CoordinateWith(Find);
     }
 
-    /// <summary>Whether enough voters get new entries from here. If not, DotNext must send them.</summary>
+    /// <summary>Whether the streaming voters and the leader form a quorum. If not, entries must be replicated through
+    /// DotNext.</summary>
     public bool StreamsToQuorum => _peers.Count(peer => peer.IsStreaming) >= _voters.Count / 2;
 
-    /// <summary>Sends all entries that are new. Does not wait for answers.</summary>
+    /// <summary>Sends new entries to all voters without waiting for replies.</summary>
     public void Send()
     {
         foreach (PeerReplicator peer in _peers)
@@ -52,7 +54,7 @@ internal sealed class Replicator : ILeaderService
         }
     }
 
-    /// <summary>Stays connected with the other voters, as long as this node leads.</summary>
+    /// <summary>Maintains one stream per voter for as long as this node leads.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
         long term = _log.Term;
@@ -61,11 +63,11 @@ internal sealed class Replicator : ILeaderService
             for (; ; await Task.Delay(CheckInterval, _time, leading))
             {
                 string[] voters = [.. _voters.Names.Where(name => name != _voters.Self)];
-                PeerReplicator[] gone = [.. _peers.Where(peer => !voters.Contains(peer.Name))];
+                PeerReplicator[] removed = [.. _peers.Where(peer => !voters.Contains(peer.Name))];
                 PeerReplicator[] added = [.. voters.Except(_peers.Select(peer => peer.Name))
                     .Select(name => _createPeer(name, term))];
-                _peers = [.. _peers.Except(gone), .. added];
-                Array.ForEach(gone, peer => peer.Dispose());
+                _peers = [.. _peers.Except(removed), .. added];
+                Array.ForEach(removed, peer => peer.Dispose());
                 Array.ForEach(added, peer => peer.Start());
                 Array.ForEach(_peers, peer => peer.CheckInFlight());
             }
@@ -77,7 +79,7 @@ internal sealed class Replicator : ILeaderService
         }
     }
 
-    /// <summary>Commits what a majority has stored, and applies it at once on this thread.</summary>
+    /// <summary>Advances the commit index, and applies the new entries inline to save a thread switch.</summary>
     private void Commit(long term)
     {
         if (_log.CommitByQuorum(term, _matchIndexOf))

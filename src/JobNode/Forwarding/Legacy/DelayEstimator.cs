@@ -1,25 +1,23 @@
-// Needed for the age of pulls at nodes of versions up to 0.9, during an upgrade (PullAge).
+// Needed for pulls forwarded by versions up to 0.9 during a rolling upgrade, whose age the leader tracks (PullAge).
 namespace JobNode.Forwarding.Legacy;
 
-/// <summary>
-/// Measures how much later than usual the messages of another node arrive. A connection that was interrupted delivers what was
-/// sent meanwhile once it is back.
-/// </summary>
+/// <summary>Estimates a message's delay relative to the fastest one on its stream, without synchronized clocks. A connection that
+/// recovers from an outage delivers its backlog late.</summary>
 internal sealed class DelayEstimator(TimeProvider time)
 {
-    /// <summary>Clocks that should go equally fast differ by less than this part of the time.</summary>
+    /// <summary>An upper bound on the relative drift of two monotonic clocks.</summary>
     private const double MaxDrift = 0.001;
 
-    /// <summary>The least difference so far between the clocks of both nodes: that of the quickest message.</summary>
+    /// <summary>min(received - sent) over all messages, in seconds. It rises by the maximum drift over time.</summary>
     private double _minOffset = double.PositiveInfinity;
-    private double _last;
+    private double _lastReceived;
 
-    /// <param name="sent">When the message was sent, by the clock of its sender.</param>
+    /// <param name="sent">The send time in seconds, on the sender's monotonic clock.</param>
     public TimeSpan Measure(double sent)
     {
         double now = time.GetElapsedTime(0).TotalSeconds;
-        _minOffset = Math.Min(now - sent, _minOffset + (MaxDrift * (now - _last)));
-        _last = now;
+        _minOffset = Math.Min(now - sent, _minOffset + (MaxDrift * (now - _lastReceived)));
+        _lastReceived = now;
         return TimeSpan.FromSeconds(now - sent - _minOffset);
     }
 }

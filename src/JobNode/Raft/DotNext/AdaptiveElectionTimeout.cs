@@ -3,10 +3,9 @@ using DotNext.Net.Cluster.Consensus.Raft;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// Scales the election timeout with disk latency. A voter syncs its vote before it replies, so with the default timeout, no
-/// election would complete on slow disks. DotNext reads its timeouts only at construction, so this writes its private fields.
-/// </summary>
+/// <summary>Scales the election timeout with disk latency. A voter syncs its vote before it replies, so with the default timeout,
+/// no election would complete on slow disks.</summary>
+/// <remarks>Works around: DotNext reads its timeouts only at construction, so this writes three of its private fields.</remarks>
 internal sealed class AdaptiveElectionTimeout
 {
     private const int MaxLowerBoundMs = 10_000;

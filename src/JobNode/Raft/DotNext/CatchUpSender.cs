@@ -5,23 +5,29 @@ using JobNode.Storage;
 namespace JobNode.Raft.DotNext;
 
 /// <summary>
-/// On the leader, chooses what DotNext's next message to one node carries: entries, a snapshot or only a heartbeat. One message
-/// at a time. All of this is a guess about the node's log; the node checks each message, and rejects one that does not fit.
+/// On the leader, chooses the payload of DotNext's next message to one node: entries, a snapshot, or nothing (a heartbeat). One
+/// message is in flight at a time. The match index here is only an estimate; raft's consistency check on the receiver keeps a
+/// wrong one safe.
 /// </summary>
+/// <remarks>Works around: DotNext does not know what <see cref="PeerReplicator"/> has streamed, and would send those entries
+/// again. It also counts partially replicated voters toward the commit index (<see cref="Correct"/>).</remarks>
 /// <param name="process">Sends the messages.</param>
-/// <param name="matchIndex">The last entry that the node is assumed to have.</param>
+/// <param name="matchIndex">The initial estimate of the node's match index.</param>
 /// <param name="log">This node's log.</param>
-/// <param name="jobs">Has the snapshot.</param>
+/// <param name="jobs">Provides the snapshot.</param>
 internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex, RaftLog log, ReplicatedJobs jobs)
 {
     private long _matchIndex = matchIndex;
 
-    /// <summary>After a failure, a heartbeat must be answered before the next long message.</summary>
+    /// <summary>After a failure, a heartbeat must succeed before the next large message is sent.</summary>
     private bool _isProbing;
 
-    /// <summary>Starts to send what the node lacks up to this index, unless its <see cref="PeerReplicator"/> is doing so.</summary>
-    /// <returns>The answer. It only says <c>ReplicatedWithLeaderTerm</c> if the node has exactly these entries.</returns>
-    public async ValueTask<Task<Result<ReplicationStatus>>> BeginAsync(long lastIndex, PeerReplicator? stream, CancellationToken token)
+    /// <summary>Starts sending what the node lacks up to this index, unless its <see cref="PeerReplicator"/> is already doing
+    /// so.</summary>
+    /// <returns>The pending reply. It is <c>ReplicatedWithLeaderTerm</c> only if the node has all entries up to this
+    /// index.</returns>
+    public async ValueTask<Task<Result<ReplicationStatus>>> BeginAsync(
+        long lastIndex, PeerReplicator? stream, CancellationToken token)
     {
         long match = _matchIndex = Math.Max(_matchIndex, Math.Min(stream?.ConnectionMatchIndex ?? 0, lastIndex));
         long matchTerm = match == 0 ? 0 : log.FindTerm(match) ?? jobs.Snapshot?.Term ?? 0;
@@ -55,7 +61,8 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
         async Task<Result<ReplicationStatus>> TrackAsync(
             Task<Result<ReplicationStatus>> sending, long sentIndex, bool isLarge, bool isSnapshot)
         {
-            // If a long message breaks off, the node rejects the probe, and says how much has arrived.
+            // Assume that a large message arrives. If it is cut short, the node rejects the next probe and reports its last
+            // index.
             (_matchIndex, _isProbing) = (isLarge ? sentIndex : match, true);
             Result<ReplicationStatus> result = await sending;
             _isProbing = false;
@@ -71,14 +78,15 @@ internal sealed class CatchUpSender(ReplicationProcess process, long matchIndex,
     }
 
     /// <summary>
-    /// DotNext commits at the median of the entries that voters have confirmed. With more than three voters, that is wrong if one
-    /// of them got only a snapshot or a part of the entries. So such a voter does not count until it has them all.
+    /// DotNext commits at the median index of the voters that reply first. With more than three voters, that can commit an entry
+    /// that only a minority has, if one of them received only a snapshot or some of the entries. So such a voter does not count
+    /// until it has them all.
     /// </summary>
     internal static Result<ReplicationStatus> Correct(Result<ReplicationStatus> sent, bool isComplete, bool isSnapshot, long term)
     {
-        // A voter rejects a snapshot if it has everything in it.
-        bool isKnown = isSnapshot && sent.Value.Result == HeartbeatResult.Rejected && sent.Term <= term;
-        return isKnown || ((isSnapshot || !isComplete) && sent.Value.Result == HeartbeatResult.ReplicatedWithLeaderTerm)
+        // A voter rejects a snapshot that its log already covers.
+        bool isRedundant = isSnapshot && sent.Value.Result == HeartbeatResult.Rejected && sent.Term <= term;
+        return isRedundant || ((isSnapshot || !isComplete) && sent.Value.Result == HeartbeatResult.ReplicatedWithLeaderTerm)
             ? sent with { Value = sent.Value with { Result = HeartbeatResult.Replicated } }
             : sent;
     }

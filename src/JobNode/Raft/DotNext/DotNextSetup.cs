@@ -9,6 +9,11 @@ using JobNode.Transport;
 namespace JobNode.Raft.DotNext;
 
 /// <summary>Configures DotNext's raft, and guards its HTTP endpoint.</summary>
+/// <remarks>
+/// Works around: DotNext checks neither the cluster nor the intended receiver of a message
+/// (<see cref="FollowerEndpoint.Accepts"/>), never replies while the disk hangs, and rejects pre-votes with a stale term
+/// (<see cref="RaisePreVoteTerm"/>).
+/// </remarks>
 internal static class DotNextSetup
 {
     public const string Path = "/cluster-consensus";

@@ -9,10 +9,12 @@ using JobNode.Storage.Legacy;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>Lets DotNext's raft use this node's log.</summary>
+/// <summary>Exposes <see cref="RaftLog"/> to DotNext in place of its own write-ahead log.</summary>
 /// <remarks>
-/// Only a class that derives from DotNext's own log can implement the interface, because one of its setters is internal. The log
-/// of the base is unused and stays empty.
+/// Works around: DotNext's log acknowledges entries that are only in memory, truncates acknowledged entries when a stale message
+/// arrives, and syncs four times per entry. Its interface has an internal setter, so only a subclass of that log can implement
+/// it; the base log stays empty. The members below note four more workarounds: a sole voter's term, commits that must not wait
+/// for the disk, reads of a truncated entry, and skipped configuration entries.
 /// </remarks>
 internal sealed class LogAdapter(
     DataDirectory directory,
@@ -34,9 +36,9 @@ internal sealed class LogAdapter(
 
     bool IAuditTrail.IsLogEntryLengthAlwaysPresented => true;
 
-    /// <summary>Reads everything on disk.</summary>
-    /// <exception cref="IntegrityException">The log is damaged.</exception>
-    /// <exception cref="InvalidDataException">The snapshot is damaged.</exception>
+    /// <summary>Loads the configuration, the snapshot and the journal, and applies the committed entries.</summary>
+    /// <exception cref="IntegrityException">The log is corrupt.</exception>
+    /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
     /// <exception cref="LogFailedException">The disk cannot be written.</exception>
     public override async Task InitializeAsync(CancellationToken token = default)
     {
@@ -44,7 +46,7 @@ internal sealed class LogAdapter(
         {
             await (voterStorage?.OpenAsync(token) ?? Task.CompletedTask);
 
-            // It may take a minute, and the API already answers.
+            // Loading can take a minute, and the API is already serving, so stay off the thread pool.
             await DedicatedThread.RunAsync(() => LegacyLog.ConvertAsync(directory, token)).Unwrap();
             await DedicatedThread.RunAsync(jobs.Load);
             await DedicatedThread.RunAsync(() => log.OpenAsync(jobs.Snapshot)).Unwrap();
@@ -57,8 +59,8 @@ internal sealed class LogAdapter(
 
         if (voters.IsSoleVoter)
         {
-            // A lone voter becomes leader without an election, in its old term. Entries that it lost in a crash may still exist
-            // on a node that was about to join, so it needs a new term to distinguish new entries from those.
+            // DotNext makes a sole voter leader without an election, in its old term. Entries that it lost in a crash may survive
+            // on a learner, so a new term is needed to tell new entries from those.
             await log.VoteAsync(log.Term + 1, []);
             log.SetClusterId(directory.NodeId);
             log.AdvanceCommitIndex(log.LastIndex);
@@ -99,8 +101,8 @@ internal sealed class LogAdapter(
             : log.Append(entry.Term, content, (entry as IInputLogEntry)?.Context as ProposedEntry, entry.IsConfiguration);
     }
 
-    /// <summary>Appends entries as a follower, and waits for the disk. Skips those that it has, because a late message must not
-    /// remove later entries.</summary>
+    /// <summary>Appends entries as a follower, and syncs them. Entries that the log already has are skipped, so that a stale
+    /// message cannot truncate later ones.</summary>
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(
         ILogEntryProducer<TEntry> entries, long startIndex, bool skipCommitted, CancellationToken token)
     {
@@ -120,7 +122,7 @@ internal sealed class LogAdapter(
             }
         }
 
-        // Even without entries, the answer says that this node has the one before.
+        // Even the reply to a heartbeat acknowledges the preceding entry, so that one must be durable too.
         await log.SyncAsync(index - 1);
     }
 
@@ -128,7 +130,7 @@ internal sealed class LogAdapter(
     ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(TEntry entry, long startIndex, CancellationToken token) =>
         new(applier.InstallAsync(entry, startIndex, token));
 
-    /// <summary>Does not wait for this node's disk, because the leader sends no heartbeats meanwhile.</summary>
+    /// <summary>Does not wait for the local sync, because DotNext sends no heartbeats until this returns.</summary>
     ValueTask<long> IAuditTrail.CommitAsync(long endIndex, CancellationToken token)
     {
         long before = log.CommitIndex;
@@ -140,7 +142,7 @@ internal sealed class LogAdapter(
 
     ValueTask IAuditTrail.WaitForApplyAsync(CancellationToken token) => new(applier.WaitAsync(log.AppliedIndex + 1, token));
 
-    /// <summary>DotNext reads entries to send them, or to learn a term. For an entry that is no longer there, it gets the newest
+    /// <summary>DotNext reads entries to replicate them or to look up a term. For a compacted entry, it gets the newest
     /// snapshot.</summary>
     async ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(
         ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex, CancellationToken token)
@@ -152,8 +154,8 @@ internal sealed class LogAdapter(
 
         if (log.Find(startIndex, endIndex) is not { } entries)
         {
-            // DotNext asks for the term of the last entry while it prepares an election. If a new leader has just removed that
-            // entry, an exception would end raft on this node.
+            // DotNext reads the last entry's term while it prepares an election. If a new leader has just truncated that entry,
+            // throwing would stop raft on this node for good.
             return await reader.ReadAsync<EmptyLogEntry, EmptyLogEntry[]>([new EmptyLogEntry { Term = 0 }], null, token);
         }
 
@@ -170,8 +172,9 @@ internal sealed class LogAdapter(
     }
 
     /// <summary>
-    /// Applies the last change of the voters before an index. Leaders commit each change before the next one, so it is committed.
-    /// A node must not skip one: majorities of voters that differ by two need not overlap.
+    /// Commits and applies the latest configuration entry up to an index, before the next one is appended. It is known to be
+    /// committed, since leaders make one change at a time. DotNext only uses a configuration once it is committed, so a follower
+    /// could otherwise fall two behind, and quorums of configurations that differ by two voters need not intersect.
     /// </summary>
     private async Task CommitConfigurationAsync(long lastIndex, CancellationToken token)
     {

@@ -5,17 +5,19 @@ using JobNode.Transport;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// Sends DotNext's messages to each voter's current address, with a timeout per kind of message. DotNext has a single timeout,
-/// but a snapshot may take hours, while an election waits for every voter, including the dead leader.
-/// </summary>
+/// <summary>Sends DotNext's messages to each voter's current address, with a timeout per message type.</summary>
+/// <remarks>
+/// Works around: DotNext identifies a voter by a fixed URI, and does not check for a quorum while it sends a snapshot. It also
+/// has one timeout for all messages, although a snapshot may take hours and an election waits for every voter, even the dead
+/// leader.
+/// </remarks>
 internal sealed class RaftHttpTransport(
     ClusterNetwork network, VoterSet voters, TransferWatcher watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
     : IHttpMessageHandlerFactory
 {
     public const string TypeHeader = "X-Raft-Message-Type";
 
-    /// <summary>Heartbeats are sent continuously, and time out after two election timeouts.</summary>
+    /// <summary>A reply counts as recent for this many election timeouts. A heartbeat may take up to two.</summary>
     private const int QuorumTimeoutElections = 4;
 
     /// <summary>When each voter last replied, by name.</summary>

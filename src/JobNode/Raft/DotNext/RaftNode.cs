@@ -8,6 +8,11 @@ namespace JobNode.Raft.DotNext;
 
 /// <summary>The facade over DotNext's raft: elections, leadership and membership changes. No code outside this folder calls the
 /// library's cluster.</summary>
+/// <remarks>
+/// Works around: DotNext runs cancellation callbacks under its lock (<see cref="LeadershipToken"/>), spins in its read barrier
+/// (<see cref="ReadBarrierAsync"/>), keeps reporting a leader that has lost its quorum or is on standby (<see cref="HasQuorum"/>,
+/// <see cref="EnterStandbyAsync"/>), and adopts a configuration some time after it is applied (<see cref="IsChangingVoters"/>).
+/// </remarks>
 internal sealed class RaftNode
 {
     private readonly IRaftHttpCluster _cluster;
@@ -61,11 +66,11 @@ internal sealed class RaftNode
     /// snapshot.</summary>
     public bool HasQuorum => !LeadershipToken.IsCancellationRequested && _transport.HasQuorumContact;
 
-    /// <summary>Whether a membership change is in progress. DotNext starts to use one some time after it was applied.</summary>
+    /// <summary>Whether a configuration entry is pending, or is applied but not yet adopted by DotNext.</summary>
     public bool IsChangingVoters =>
         _log.IsChangingVoters || !Members.Select(MemberNames.NameOf).ToHashSet().SetEquals(_voters.Names);
 
-    /// <summary>Whether some node has replied with a higher term. DotNext ignores that if it is not a voter.</summary>
+    /// <summary>Whether any node has replied with a higher term. DotNext ignores that in a learner's reply.</summary>
     public bool IsTermBehind => _rounds.HighestTerm > _log.Term;
 
     /// <summary>
@@ -145,7 +150,7 @@ internal sealed class RaftNode
     public async Task ReplicateAsync(long term, byte[] content, ProposedEntry proposed, CancellationToken token) =>
         await _cluster.ReplicateAsync<BinaryLogEntry>(new() { Content = content, Term = term, Context = proposed }, token);
 
-    /// <summary>Lets a node catch up, and commits its promotion.</summary>
+    /// <summary>Catches up a learner, and commits its promotion.</summary>
     /// <returns>False if it has not caught up.</returns>
     public Task<bool> AddVoterAsync(Uri name, CancellationToken token) => _cluster.AddMemberAsync(name, token);
 

@@ -4,20 +4,22 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// The body of a raft message, whose call is aborted if the sender falls silent. Raft handles one message after the other. If it
-/// waited for the rest of a snapshot whose sender has lost power, this voter would never vote again.
-/// </summary>
+/// <summary>Wraps the body of a raft request to abort it after an idle timeout, and to count the progress of large
+/// transfers.</summary>
+/// <remarks>
+/// Works around: DotNext handles one message at a time, and reads its body without a timeout. If the sender of a snapshot lost
+/// power midway, this voter would never vote again.
+/// </remarks>
 internal sealed class RaftRequestBody(HttpContext http) : PipeReader, IRequestBodyPipeFeature
 {
-    /// <summary>The sender may have to wait for its disk.</summary>
+    /// <summary>Allows for a slow disk on the sender.</summary>
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PipeReader _body = http.Request.BodyReader;
 
     PipeReader IRequestBodyPipeFeature.Reader => this;
 
-    /// <summary>Also tells senders the <see cref="TransferProgress"/>.</summary>
+    /// <summary>Middleware that installs the wrapper, and serves polls for the <see cref="TransferProgress"/>.</summary>
     public static Task UseAsync(HttpContext http, RequestDelegate next)
     {
         if (http.Request.Path.Value == TransferProgress.Path)

@@ -6,10 +6,11 @@ using JobNode.Storage;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// DotNext's replication to one node in one term. The log only gets it as a reader of entries, which says neither whom they are
-/// for nor lets the log choose them. So this uses private fields of it.
-/// </summary>
+/// <summary>Wraps DotNext's internal replication process for one node in one term.</summary>
+/// <remarks>
+/// Works around: DotNext hands the log only an entry reader, which neither identifies the receiver nor lets the log choose where
+/// to start. This class accesses four of its private fields, so a rename in the library fails at run time, not at compile time.
+/// </remarks>
 internal sealed class ReplicationProcess(ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> reader)
 {
     private const string Type = "DotNext.Net.Cluster.Consensus.Raft.ReplicationUtils.ReplicationProcess`1[["
@@ -17,10 +18,10 @@ internal sealed class ReplicationProcess(ILogEntryConsumer<IRaftLogEntry, Result
 
     public long Term => TermOf(reader);
 
-    /// <summary>The end point of the voter, or null for a node that catches up before it gets a vote.</summary>
+    /// <summary>The voter's endpoint, or null for a learner.</summary>
     public string? EndPoint => TagsOf(reader).FirstOrDefault(tag => tag.Key == "dotnext.raft.client.address").Value as string;
 
-    /// <summary>Sends the entries after the one with this index and term. The receiver checks that it has that one.</summary>
+    /// <summary>Sends AppendEntries with this index and term as prevLogIndex and prevLogTerm.</summary>
     public Task<Result<ReplicationStatus>> SendAsync(long index, long term, JournalEntry[] entries, CancellationToken token)
     {
         (PrecedingIndexOf(reader), PrecedingTermOf(reader)) = (index, term);

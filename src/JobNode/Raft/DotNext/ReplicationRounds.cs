@@ -7,10 +7,14 @@ using JobNode.Storage;
 namespace JobNode.Raft.DotNext;
 
 /// <summary>
-/// Keeps a slow voter from holding up DotNext's rounds of replication. Unless a majority has all entries, a round waits for every
-/// voter, and the others get no heartbeats meanwhile. So once the others suffice, a slow voter counts as unavailable, while its
-/// message continues in the background. A late answer never counts for a round: it does not show that this node still leads.
+/// Keeps a slow voter from stalling DotNext's replication rounds. Once the others form a quorum, it is reported as unavailable
+/// while its message continues in the background; a canceled message would be resent forever. A late reply never counts toward a
+/// round, because it does not prove that this node still leads.
 /// </summary>
+/// <remarks>
+/// Works around: unless a quorum has all entries, a DotNext round waits for every voter, and sends no heartbeats meanwhile.
+/// DotNext also ignores a higher term in a learner's reply (<see cref="HighestTerm"/>).
+/// </remarks>
 internal sealed class ReplicationRounds(
     IRaftCluster raft,
     RaftLog log,
@@ -19,7 +23,7 @@ internal sealed class ReplicationRounds(
     AdaptiveElectionTimeout electionTimeout,
     TimeProvider time)
 {
-    /// <summary>A round waits for a voter at least this share of the election timeout.</summary>
+    /// <summary>A round waits for a voter for at least this fraction of the election timeout.</summary>
     private const double WaitFraction = 0.25;
 
     private readonly ConditionalWeakTable<object, Voter> _byReader = [];
@@ -29,14 +33,14 @@ internal sealed class ReplicationRounds(
     private readonly Dictionary<string, Voter> _byName = [];
     private long _highestTerm;
 
-    /// <summary>Returns the stream of entries to a voter in a term, or null.</summary>
+    /// <summary>Returns the replication stream to a voter in a term, or null.</summary>
     public Func<string, long, PeerReplicator?> FindStream { get; set; } = (_, _) => null;
 
-    /// <summary>The highest term in the answer of any node.</summary>
+    /// <summary>The highest term seen in any reply.</summary>
     public long HighestTerm => Volatile.Read(ref _highestTerm);
 
-    /// <summary>Does one node's part of a round.</summary>
-    /// <exception cref="MemberUnavailableException">It does not count for this round.</exception>
+    /// <summary>Replicates to one node as part of a round.</summary>
+    /// <exception cref="MemberUnavailableException">The node is left out of this round.</exception>
     public async ValueTask<Result<ReplicationStatus>> SendAsync(
         ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> reader, long first, long last, CancellationToken token)
     {
@@ -88,9 +92,9 @@ internal sealed class ReplicationRounds(
         {
             lock (_lock)
             {
-                foreach (string gone in _byName.Keys.Except(voters.Names).ToArray())
+                foreach (string removed in _byName.Keys.Except(voters.Names).ToArray())
                 {
-                    _byName.Remove(gone);
+                    _byName.Remove(removed);
                 }
 
                 _byName[MemberNames.NameOf(member)] = voter;
@@ -100,7 +104,7 @@ internal sealed class ReplicationRounds(
         return voter;
     }
 
-    /// <summary>Waits for the end of the voter's message, as long as the round needs it.</summary>
+    /// <summary>Waits for the voter's message to complete, for as long as the round needs its reply.</summary>
     private async Task WaitAsync(Voter voter, long startedAt, CancellationToken token)
     {
         while (true)
@@ -121,8 +125,8 @@ internal sealed class ReplicationRounds(
         }
     }
 
-    /// <summary>Leaves the voter out of this round if a majority answers without it. Another voter counts if its last round was
-    /// answered and, if it is late itself, only if that was since this time.</summary>
+    /// <summary>Leaves the voter out of this round if the others form a quorum. Another voter counts if it replied in its last
+    /// round and, if it is being awaited too, that reply came at or after the given timestamp.</summary>
     private void ThrowIfNotNeeded(Voter voter, long since)
     {
         lock (_lock)
@@ -139,8 +143,8 @@ internal sealed class ReplicationRounds(
         }
     }
 
-    /// <summary>While a round waits for a voter that it needs, those that have answered must not stand for election: the next
-    /// leader would have to begin the transfer again.</summary>
+    /// <summary>Keeps the voters that have replied from starting an election while the round waits for one that it needs. A new
+    /// leader would have to restart the transfer.</summary>
     private void SendHeartbeats(long term, CancellationToken token)
     {
         Voter[] idle;
@@ -151,26 +155,26 @@ internal sealed class ReplicationRounds(
 
         foreach (Voter other in idle)
         {
-            // Every log has the entry 0. The next round finds out whether the voter is still there.
+            // prevLogIndex = 0 matches every log. The reply is ignored: the next round detects a failed voter.
             _ = other.Member!.AppendEntriesAsync<JournalEntry, JournalEntry[]>(term, [], 0, 0, 0, token);
         }
     }
 
     private sealed class Voter(IRaftClusterMember? member, long term, CatchUpSender sender)
     {
-        /// <summary>Null for a node that catches up before it gets a vote. No round waits for it.</summary>
+        /// <summary>Null for a learner, which no round waits for.</summary>
         public IRaftClusterMember? Member => member;
 
         public long Term => term;
 
         public CatchUpSender Sender => sender;
 
-        /// <summary>The last message, which may outlast its round.</summary>
+        /// <summary>The latest message, which may outlive its round.</summary>
         public Task Message { get; set; } = Task.CompletedTask;
 
         public bool IsAwaited { get; set; }
 
-        /// <summary>When it answered its last round; null if it did not.</summary>
+        /// <summary>When the voter replied in its last round; null if it did not.</summary>
         public long? RepliedAt { get; set; }
     }
 }

@@ -6,11 +6,11 @@ using Microsoft.AspNetCore.Connections;
 
 namespace JobNode.Raft.DotNext;
 
-/// <summary>
-/// Mirrors DotNext's cluster configuration into <see cref="VoterSet"/>, and makes it durable. DotNext ignores failed syncs, and
-/// overwrites its file in place if the temp directory is on another file system. So it only gets a working copy, which a crash
-/// may destroy.
-/// </summary>
+/// <summary>Mirrors DotNext's cluster configuration into <see cref="VoterSet"/>, and makes it durable.</summary>
+/// <remarks>
+/// Works around: DotNext ignores failed syncs, and overwrites its file in place if the temp directory is on another file system.
+/// So it only gets a working copy, which a crash may destroy.
+/// </remarks>
 internal sealed class VoterStorage(
     IClusterConfigurationStorage<UriEndPoint> storage, DataDirectory directory, VoterSet voters, AddressBook addresses)
 {
