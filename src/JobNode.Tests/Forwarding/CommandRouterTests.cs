@@ -14,17 +14,17 @@ public sealed class CommandRouterTests
         await cluster.StartAsync(0);
         var router = cluster.Get<CommandRouter>(0);
         using var client = new CancellationTokenSource();
-        Task<Outcome> left = router.SendAsync(new Command { Release = "a" }, client.Token).AsTask();
+        Task<Outcome> abandoned = router.SendAsync(new Command { Release = "a" }, client.Token).AsTask();
         Task<Outcome> other = router.SendAsync(new Command { Release = "b" }, CancellationToken.None).AsTask();
 
         await client.CancelAsync();
 
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => left);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => abandoned);
         Assert.False(other.IsCompleted);
     }
 
     [Fact]
-    public async Task A_command_whose_client_has_gone_is_not_sent()
+    public async Task A_command_is_not_sent_after_its_client_has_disconnected()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();

@@ -10,7 +10,7 @@ namespace JobNode.Tests.Raft;
 public sealed class ClockCorrectionTests
 {
     [Fact]
-    public async Task After_a_clock_showed_the_year_2084_no_time_is_before_1970_which_earlier_versions_could_not_read()
+    public async Task Rewinding_by_58_years_leaves_no_timestamp_before_1970_which_older_versions_reject()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
@@ -30,7 +30,7 @@ public sealed class ClockCorrectionTests
     }
 
     [Fact]
-    public async Task A_lease_keeps_the_time_that_it_has_left()
+    public async Task A_lease_keeps_its_remaining_time()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
@@ -42,8 +42,8 @@ public sealed class ClockCorrectionTests
         jobs.Read(tables => tables.LastTimeMs = now.AddHours(11).ToUnixTimeMilliseconds());
 
         await CorrectAsync(cluster, now);
-        long endMs = cluster.JobsOf(0).Read(tables => tables.Pulls.NextExpiry!.Value.ExpiryMs);
-        Assert.InRange(DateTimeOffset.FromUnixTimeMilliseconds(endMs), now.AddHours(1.5), now.AddHours(1.6));
+        long expiryMs = cluster.JobsOf(0).Read(tables => tables.Pulls.NextExpiry!.Value.ExpiryMs);
+        Assert.InRange(DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), now.AddHours(1.5), now.AddHours(1.6));
     }
 
     /// <summary>Leases a result for two and a half hours.</summary>
@@ -58,8 +58,8 @@ public sealed class ClockCorrectionTests
         var clock = new FakeTimeProvider(now);
         var correction = new ClockCorrection(
             cluster.JobsOf(0), cluster.Get<Proposer>(0), clock, NullLogger<ClockCorrection>.Instance);
-        using var end = new CancellationTokenSource();
-        _ = correction.RunAsync(end.Token);
+        using var stop = new CancellationTokenSource();
+        _ = correction.RunAsync(stop.Token);
         await ClusterUnderTest.UntilAsync(
             () =>
             {
@@ -67,6 +67,6 @@ public sealed class ClockCorrectionTests
                 return cluster.JobsOf(0).Read(tables => tables.LastTimeMs) < now.AddHours(1).ToUnixTimeMilliseconds();
             },
             "the time is corrected");
-        await end.CancelAsync();
+        await stop.CancelAsync();
     }
 }

@@ -7,22 +7,22 @@ namespace JobNode.Tests.Raft;
 public sealed class CommitTrackerTests
 {
     private readonly LogTail _entries = new();
-    private readonly CommitTracker _commitment;
+    private readonly CommitTracker _tracker;
 
     public CommitTrackerTests()
     {
-        _commitment = new CommitTracker(_entries);
-        _commitment.Open(snapshotIndex: 0, commitIndex: 0);
+        _tracker = new CommitTracker(_entries);
+        _tracker.Open(snapshotIndex: 0, commitIndex: 0);
     }
 
     [Fact]
-    public void A_majority_commits_what_the_third_of_five_voters_has_stored()
+    public void The_commit_index_is_the_median_of_five_match_indexes()
     {
         Add(1, 1, 1, 1);
 
         Count(term: 1, ("b", 4), ("c", 2), ("d", 1));
 
-        Assert.Equal(2, _commitment.CommitIndex);
+        Assert.Equal(2, _tracker.CommitIndex);
     }
 
     [Fact]
@@ -31,45 +31,45 @@ public sealed class CommitTrackerTests
         Add(1, 1, 2);
 
         Count(term: 2, ("b", 2), ("c", 2));
-        Assert.Equal(0, _commitment.CommitIndex);
+        Assert.Equal(0, _tracker.CommitIndex);
 
         Count(term: 2, ("b", 3), ("c", 3));
-        Assert.Equal(3, _commitment.CommitIndex);
+        Assert.Equal(3, _tracker.CommitIndex);
     }
 
     [Fact]
-    public void What_this_node_has_not_on_disk_yet_is_not_committed()
+    public void An_entry_is_not_committed_until_it_is_durable_locally()
     {
         Add(1, 1, 1);
-        _commitment.SetQuorumIndex(3);
+        _tracker.SetQuorumIndex(3);
 
-        Assert.Equal(2, _commitment.Advance(syncedOffset: 2));
-        Assert.Equal(1, _commitment.Advance(syncedOffset: 3));
+        Assert.Equal(2, _tracker.Advance(syncedOffset: 2));
+        Assert.Equal(1, _tracker.Advance(syncedOffset: 3));
     }
 
     [Fact]
-    public void While_the_voters_change_the_leader_does_not_count()
+    public void Match_indexes_are_ignored_while_a_configuration_entry_is_pending()
     {
         Add(1);
         Add(new JournalEntry(2, 1, isConfiguration: true, []));
 
         Count(term: 1, ("b", 2), ("c", 2), ("d", 2), ("e", 2));
-        Assert.Equal(0, _commitment.CommitIndex);
+        Assert.Equal(0, _tracker.CommitIndex);
 
-        _commitment.SetQuorumIndex(2);
-        _commitment.Advance(syncedOffset: 2);
-        _commitment.AppliedIndex = 2;
+        _tracker.SetQuorumIndex(2);
+        _tracker.Advance(syncedOffset: 2);
+        _tracker.AppliedIndex = 2;
         Add(1);
         Count(term: 1, ("b", 3), ("c", 3));
-        Assert.Equal(3, _commitment.CommitIndex);
+        Assert.Equal(3, _tracker.CommitIndex);
     }
 
     [Fact]
     public void A_committed_entry_is_never_replaced()
     {
         Add(1, 1);
-        _commitment.SetQuorumIndex(2);
-        _commitment.Advance(syncedOffset: 2);
+        _tracker.SetQuorumIndex(2);
+        _tracker.Advance(syncedOffset: 2);
 
         Assert.Throws<InvariantException>(() => Add(new JournalEntry(2, 2, isConfiguration: false, [])));
     }
@@ -85,14 +85,15 @@ public sealed class CommitTrackerTests
     private void Add(JournalEntry entry)
     {
         entry.Offset = entry.Index;
-        _commitment.Add(entry);
+        _tracker.Add(entry);
         _entries.Add(entry);
     }
 
-    private void Count(long term, params (string Voter, long Index)[] stored)
+    private void Count(long term, params (string Voter, long Index)[] matchIndexes)
     {
-        _commitment.CountQuorum(
-            term, ["a", "b", "c", "d", "e"], "a", (_, voter) => stored.FirstOrDefault(other => other.Voter == voter).Index);
-        _commitment.Advance(syncedOffset: long.MaxValue);
+        _tracker.CountQuorum(
+            term, ["a", "b", "c", "d", "e"], "a",
+            (_, voter) => matchIndexes.FirstOrDefault(other => other.Voter == voter).Index);
+        _tracker.Advance(syncedOffset: long.MaxValue);
     }
 }

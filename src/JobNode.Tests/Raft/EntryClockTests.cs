@@ -18,7 +18,7 @@ public sealed class EntryClockTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void No_jump_restart_or_change_of_leader_shortens_a_lease(bool mayMoveLeases)
+    public void No_clock_jump_restart_or_leader_change_shortens_a_lease(bool mayMoveLeases)
     {
         double[] jumps = [0, 2, -2, 45, -45, 1_000, -1_000, 30_000_000];
         var random = new Random(505);
@@ -59,7 +59,7 @@ public sealed class EntryClockTests
         Assert.InRange(leases, 100, int.MaxValue);
     }
 
-    /// <summary>A jump that brings a clock closer to the time of the cluster counts at once.</summary>
+    /// <summary>A jump toward the cluster's time takes effect immediately, without debouncing.</summary>
     [Fact]
     public void A_lease_outlasts_a_second_wrong_clock_while_the_log_is_still_ahead_from_the_first()
     {
@@ -72,11 +72,11 @@ public sealed class EntryClockTests
 
         voter.Wall.Jump = TimeSpan.FromMinutes(18);
 
-        AssertLeaseEndsAfter(Lease, voter);
+        AssertLeaseExpiresAfter(Lease, voter);
     }
 
     [Fact]
-    public void After_an_outage_jobs_have_the_time_of_the_calendar_and_a_lease_has_what_it_had_left()
+    public void After_an_outage_the_log_time_catches_up_and_a_lease_keeps_its_remaining_time()
     {
         var voter = new SimulatedVoter(_real, _log);
         Complete(voter);
@@ -87,12 +87,12 @@ public sealed class EntryClockTests
         _real.Advance(TimeSpan.FromHours(9));
         voter.Restart();
 
-        AssertLeaseEndsAfter(Lease - TimeSpan.FromSeconds(1), voter);
+        AssertLeaseExpiresAfter(Lease - TimeSpan.FromSeconds(1), voter);
         Assert.Equal(RealMs, voter.Tables.LastTimeMs);
     }
 
     [Fact]
-    public void Beside_earlier_versions_the_log_catches_up_with_the_calendar_once_no_lease_is_left()
+    public void With_older_voters_the_log_time_catches_up_once_all_leases_have_expired()
     {
         var voter = new SimulatedVoter(_real, _log) { MayMoveLeases = false };
         Complete(voter);
@@ -100,7 +100,7 @@ public sealed class EntryClockTests
         _real.Advance(TimeSpan.FromHours(9));
         voter.Restart();
 
-        AssertLeaseEndsAfter(Lease, voter);
+        AssertLeaseExpiresAfter(Lease, voter);
         Assert.Equal(RealMs, voter.Tables.LastTimeMs);
         Assert.DoesNotContain(_log, entry => entry.Commands[0].HasJumpMs);
     }
@@ -111,9 +111,9 @@ public sealed class EntryClockTests
         var voter = new SimulatedVoter(_real, _log);
         Complete(voter);
         voter.Wall.Jump = TimeSpan.FromSeconds(-50);
-        long endMs = RealMs + (long)Lease.TotalMilliseconds;
+        long expiryMs = RealMs + (long)Lease.TotalMilliseconds;
         Assert.True(TryLease(voter));
-        while (RealMs < endMs)
+        while (RealMs < expiryMs)
         {
             Assert.False(TryLease(voter, commitLatency: TimeSpan.FromMilliseconds(0.7)));
         }
@@ -121,7 +121,7 @@ public sealed class EntryClockTests
         Assert.True(TryLease(voter));
     }
 
-    private void AssertLeaseEndsAfter(TimeSpan time, SimulatedVoter leader)
+    private void AssertLeaseExpiresAfter(TimeSpan time, SimulatedVoter leader)
     {
         Assert.False(TryLease(leader));
         _real.Advance(time - (2 * Tick));

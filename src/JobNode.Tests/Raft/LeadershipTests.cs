@@ -11,28 +11,28 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>Tests that raft goes on at once when there is a new leader, whatever has to end because of that.</summary>
+/// <summary>A leader change must never wait for the previous term's work to be canceled.</summary>
 public sealed class LeadershipTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan TestTimeout = TimeSpan.FromSeconds(30);
 
-    private readonly ManualResetEventSlim _mayEnd = new();
+    private readonly ManualResetEventSlim _release = new();
 
     [Fact]
-    public async Task A_leader_that_resigns_answers_the_next_one_before_all_its_work_has_ended()
+    public async Task A_resigning_leader_follows_its_successor_before_its_cancellation_callbacks_finish()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
         CancellationToken leading = await cluster.Get<RaftNode>(leader).WaitForLeadershipAsync(default);
-        leading.Register(_mayEnd.Wait);
+        leading.Register(_release.Wait);
 
-        await cluster.Get<IRaftCluster>(leader).ResignAsync(default).AsTask().WaitAsync(Patience);
+        await cluster.Get<IRaftCluster>(leader).ResignAsync(default).AsTask().WaitAsync(TestTimeout);
         Assert.True(leading.IsCancellationRequested);
         await cluster.WaitForLeaderAsync();
         await cluster.EnqueueAsync(leader);
         await cluster.AssertEqualAsync();
-        _mayEnd.Set();
+        _release.Set();
     }
 
     [Fact]
@@ -43,9 +43,10 @@ public sealed class LeadershipTests : IDisposable
         await cluster.UntilVotersAsync(0, 1, 2);
         await cluster.AssertEqualAsync();
         await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1), cluster.StopAsync(2));
-        await using (LogUnderTest cutOff = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataDirectory))
+        await using (LogUnderTest partitioned = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataDirectory))
         {
-            await cutOff.Log.SyncAsync(cutOff.Log.Append(cutOff.Log.Term, new Entry().ToByteArray(), proposed: null));
+            await partitioned.Log.SyncAsync(
+                partitioned.Log.Append(partitioned.Log.Term, new Entry().ToByteArray(), proposed: null));
         }
 
         await using (LogUnderTest voter = await LogUnderTest.OpenAsync(cluster.OptionsOf(1).DataDirectory))
@@ -59,16 +60,16 @@ public sealed class LeadershipTests : IDisposable
     }
 
     [Fact]
-    public async Task A_leader_whose_log_has_failed_does_not_confirm_its_leadership()
+    public async Task The_read_barrier_fails_on_a_leader_whose_log_has_failed()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        RaftNode leadership = cluster.Get<RaftNode>(0);
+        RaftNode raft = cluster.Get<RaftNode>(0);
 
         cluster.Get<RaftLog>(0).Fail(new IOException("The disk has failed."));
 
-        Assert.False(await leadership.ReadBarrierAsync(default));
+        Assert.False(await raft.ReadBarrierAsync(default));
     }
 
     [Fact]
@@ -77,15 +78,15 @@ public sealed class LeadershipTests : IDisposable
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
 
-        // On a busy machine, the nodes may need longer to form a cluster than a read waits.
+        // On a busy machine, forming the cluster can take longer than a read's timeout.
         await cluster.WaitForLeaderAsync();
-        using var end = new CancellationTokenSource();
+        using var stop = new CancellationTokenSource();
         Task[] readers = [.. Enumerable.Range(0, 12).Select(caller => Task.Run(async () =>
         {
-            while (!end.IsCancellationRequested)
+            while (!stop.IsCancellationRequested)
             {
-                using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(caller % 3, "/jobs"));
-                Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+                using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(caller % 3, "/jobs"));
+                Assert.Equal(HttpStatusCode.OK, response.StatusCode);
             }
         }))];
         for (int round = 0; round < 10; round++)
@@ -93,31 +94,31 @@ public sealed class LeadershipTests : IDisposable
             await cluster.Get<IRaftCluster>(await cluster.WaitForLeaderAsync()).ResignAsync(default);
         }
 
-        await end.CancelAsync();
+        await stop.CancelAsync();
         await Task.WhenAll(readers);
     }
 
     [Fact]
-    public async Task Closing_a_stream_to_the_last_leader_does_not_wait_for_the_end_of_its_call()
+    public async Task Closing_the_stream_to_the_previous_leader_does_not_block_on_cancellation()
     {
-        var stream = new CommandStreamClient(new Nodes.NodesClient(new SlowToEnd(_mayEnd)));
-        await Task.Run(stream.Dispose).WaitAsync(Patience);
+        var stream = new CommandStreamClient(new Nodes.NodesClient(new SlowToCancel(_release)));
+        await Task.Run(stream.Dispose).WaitAsync(TestTimeout);
         Assert.True(stream.IsClosed);
-        _mayEnd.Set();
+        _release.Set();
     }
 
     public void Dispose()
     {
-        _mayEnd.Set();
-        _mayEnd.Dispose();
+        _release.Set();
+        _release.Dispose();
     }
 
-    private sealed class SlowToEnd(ManualResetEventSlim mayEnd) : CallInvoker
+    private sealed class SlowToCancel(ManualResetEventSlim release) : CallInvoker
     {
         public override AsyncDuplexStreamingCall<TRequest, TResponse> AsyncDuplexStreamingCall<TRequest, TResponse>(
             Method<TRequest, TResponse> method, string? host, CallOptions options)
         {
-            options.CancellationToken.Register(mayEnd.Wait);
+            options.CancellationToken.Register(release.Wait);
             return new(
                 new LocalStream<TRequest>(),
                 new LocalStream<TResponse>(),

@@ -13,41 +13,41 @@ public sealed class LogAdapterTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
-    private string Folder => Path.Combine(_root, "node");
+    private string DataPath => Path.Combine(_root, "node");
 
     [Fact]
     public async Task Entries_acknowledged_to_the_leader_survive_a_power_failure()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         for (int index = 1; index <= 20; index++)
         {
             await log.AppendAsync(index, 1);
 
             string copy = Path.Combine(_root, $"copy{index}");
-            ClusterUnderTest.CopyFolder(Folder, copy);
-            await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(copy);
-            Assert.Equal(index, afterwards.Log.LastIndex);
+            ClusterUnderTest.CopyFolder(DataPath, copy);
+            await using LogUnderTest reopened = await LogUnderTest.OpenAsync(copy);
+            Assert.Equal(index, reopened.Log.LastIndex);
         }
     }
 
     [Fact]
-    public async Task After_a_restart_the_jobs_are_known_without_a_leader_but_not_what_may_be_replaced()
+    public async Task A_restart_applies_only_the_committed_entries_without_waiting_for_a_leader()
     {
-        await using (LogUnderTest log = await LogUnderTest.OpenAsync(Folder))
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))
         {
             await log.AppendAsync(1, 1, 1, 1);
             await log.CommitAsync(2);
             await log.AppendAsync(4, 1);
         }
 
-        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(DataPath);
         Assert.Equal((4, 2), (reopened.Log.LastIndex, reopened.Jobs.AppliedIndex));
     }
 
     [Fact]
     public async Task A_late_message_does_not_truncate_later_entries()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.AppendAsync(1, 1, 1, 1, 1);
 
         await log.AppendAsync(1, 1, 1);
@@ -56,23 +56,23 @@ public sealed class LogAdapterTests : IDisposable
     }
 
     [Fact]
-    public async Task A_new_leader_replaces_what_an_old_one_left()
+    public async Task A_new_leader_truncates_conflicting_entries()
     {
-        await using (LogUnderTest log = await LogUnderTest.OpenAsync(Folder))
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))
         {
             await log.AppendAsync(1, 1, 1, 1, 1);
             await log.AppendAsync(2, 1, 2);
             Assert.Equal([1, 1, 2], await log.ReadTermsAsync());
         }
 
-        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(Folder);
-        Assert.Equal([1, 1, 2], await afterwards.ReadTermsAsync());
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(DataPath);
+        Assert.Equal([1, 1, 2], await reopened.ReadTermsAsync());
     }
 
     [Fact]
-    public async Task An_entry_that_contradicts_a_committed_one_stops_the_node()
+    public async Task An_entry_that_conflicts_with_a_committed_one_fails_the_log()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.AppendAsync(1, 1, 1);
         await log.CommitAsync(2);
 
@@ -82,9 +82,9 @@ public sealed class LogAdapterTests : IDisposable
         Assert.NotNull(log.Log.Failure);
     }
 
-    /// <summary>A later DotNext may ask the log for something new, and would get it from the unused log of the base.</summary>
+    /// <summary>If a DotNext upgrade adds an interface member, the unused base log would silently implement it.</summary>
     [Fact]
-    public void The_unused_log_of_the_base_only_answers_what_is_listed_here()
+    public void The_unused_base_log_implements_only_the_listed_members()
     {
         IEnumerable<string> inherited =
             from type in typeof(LogAdapter).GetInterfaces()
@@ -100,7 +100,7 @@ public sealed class LogAdapterTests : IDisposable
     [Fact]
     public async Task A_late_message_from_before_a_commit_changes_nothing()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.AppendAsync(1, 1, 1, 2);
         await log.CommitAsync(2);
 
@@ -110,14 +110,14 @@ public sealed class LogAdapterTests : IDisposable
     }
 
     [Fact]
-    public async Task A_replaced_leader_writes_nothing_in_the_new_term()
+    public async Task A_deposed_leader_appends_nothing_in_the_new_term()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.Raft.IncrementTermAsync(LogUnderTest.Node(1));
         await log.Raft.AppendAsync(new EmptyLogEntry { Term = 1 });
         await log.Raft.AppendAsync(LogUnderTest.EntryOf(term: 1));
 
-        // The new leader's first message announces its term, while this node's last proposal is still pending.
+        // The new leader's first message raises the term while this node still has a proposal pending.
         await log.Raft.UpdateTermAsync(2, resetLastVote: true);
         foreach (long term in (long[])[1, 2])
         {
@@ -128,9 +128,9 @@ public sealed class LogAdapterTests : IDisposable
     }
 
     [Fact]
-    public async Task A_snapshot_makes_old_files_unnecessary_but_the_vote_is_remembered()
+    public async Task Compaction_deletes_old_segments_but_keeps_the_vote()
     {
-        await using (LogUnderTest log = await LogUnderTest.OpenAsync(Folder, bytesPerFile: 2000, entriesPerSnapshot: 80))
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath, bytesPerFile: 2000, entriesPerSnapshot: 80))
         {
             Assert.True(log.Raft.IsVotedFor(LogUnderTest.Node(2)));
             Assert.Equal(1, await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)));
@@ -143,18 +143,18 @@ public sealed class LogAdapterTests : IDisposable
             await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
             await log.CommitAsync(91);
             await ClusterUnderTest.UntilAsync(
-                () => Directory.GetFiles(log.Folder.Journal, "*.journal").Length < 5, "old files are deleted");
+                () => Directory.GetFiles(log.Folder.Journal, "*.journal").Length < 5, "old segments are deleted");
         }
 
-        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(Folder);
-        Assert.Equal((100, 91), (afterwards.Log.LastIndex, afterwards.Log.CommitIndex));
-        Assert.Equal(1, afterwards.Raft.Term);
-        Assert.True(afterwards.Raft.IsVotedFor(LogUnderTest.Node(1)));
-        Assert.False(afterwards.Raft.IsVotedFor(LogUnderTest.Node(2)));
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(DataPath);
+        Assert.Equal((100, 91), (reopened.Log.LastIndex, reopened.Log.CommitIndex));
+        Assert.Equal(1, reopened.Raft.Term);
+        Assert.True(reopened.Raft.IsVotedFor(LogUnderTest.Node(1)));
+        Assert.False(reopened.Raft.IsVotedFor(LogUnderTest.Node(2)));
     }
 
     [Fact]
-    public async Task A_snapshot_from_the_leader_replaces_a_log_that_does_not_belong_to_it()
+    public async Task A_snapshot_from_the_leader_replaces_a_conflicting_log()
     {
         await using LogUnderTest leader = await LogUnderTest.OpenAsync(Path.Combine(_root, "leader"), entriesPerSnapshot: 5);
         await leader.AppendAsync(1, 1, 1, 3, 3, 3);
@@ -162,7 +162,7 @@ public sealed class LogAdapterTests : IDisposable
         await ClusterUnderTest.UntilAsync(() => leader.Jobs.Snapshot is not null, "there is a snapshot");
         SnapshotFile snapshot = leader.Jobs.Snapshot!;
 
-        await using (LogUnderTest log = await LogUnderTest.OpenAsync(Folder))
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))
         {
             await log.AppendAsync(1, 1, 1, 2, 2, 2, 2, 2);
             await log.Raft.AppendAsync(snapshot, snapshot.Index);
@@ -170,8 +170,8 @@ public sealed class LogAdapterTests : IDisposable
             await log.AppendAsync(6, 3, 3);
         }
 
-        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(Folder);
-        Assert.Equal((7, 5), (afterwards.Log.LastIndex, afterwards.Log.CommitIndex));
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(DataPath);
+        Assert.Equal((7, 5), (reopened.Log.LastIndex, reopened.Log.CommitIndex));
     }
 
     [Theory]
@@ -180,17 +180,17 @@ public sealed class LogAdapterTests : IDisposable
     [InlineData(HeartbeatResult.ReplicatedWithLeaderTerm, true, true, HeartbeatResult.Replicated)]
     [InlineData(HeartbeatResult.Rejected, false, true, HeartbeatResult.Replicated)]
     [InlineData(HeartbeatResult.Rejected, true, false, HeartbeatResult.Rejected)]
-    public void A_voter_that_got_only_a_part_of_the_entries_does_not_count_for_the_majority(
-        HeartbeatResult answer, bool isComplete, bool isSnapshot, HeartbeatResult counted)
+    public void A_partially_replicated_voter_does_not_count_toward_the_quorum(
+        HeartbeatResult reply, bool isComplete, bool isSnapshot, HeartbeatResult counted)
     {
-        var sent = new Result<ReplicationStatus> { Term = 1, Value = new() { Result = answer, LastIndex = 3 } };
+        var sent = new Result<ReplicationStatus> { Term = 1, Value = new() { Result = reply, LastIndex = 3 } };
         Assert.Equal(counted, CatchUpSender.Correct(sent, isComplete, isSnapshot, term: 1).Value.Result);
     }
 
     [Fact]
-    public async Task A_change_of_the_voters_is_refused_until_the_last_one_is_committed()
+    public async Task A_configuration_entry_is_rejected_until_the_previous_one_is_committed()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.Raft.AppendAsync(new EmptyLogEntry { Term = await log.Raft.IncrementTermAsync(LogUnderTest.Node(1)) });
         long first = log.Log.Append(1, [], proposed: null, isConfiguration: true);
 
@@ -201,43 +201,43 @@ public sealed class LogAdapterTests : IDisposable
     }
 
     [Fact]
-    public async Task An_entry_that_was_just_removed_has_no_term()
+    public async Task A_truncated_entry_reads_as_term_zero()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
         await log.AppendAsync(1, 1, 1, 1);
         await log.AppendAsync(2, 2);
         Assert.Equal([0], await log.Raft.ReadAsync(new LogUnderTest.Terms(), 3, 3));
     }
 
     [Fact]
-    public async Task What_waits_for_an_entry_never_goes_on_within_the_call_that_cancels_it()
+    public async Task A_canceled_wait_never_resumes_on_the_canceling_thread()
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
-        using var end = new CancellationTokenSource();
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
+        using var cancellation = new CancellationTokenSource();
         Task<Thread> waiting = WaitAsync();
-        var canceller = new Thread(end.Cancel);
+        var canceller = new Thread(cancellation.Cancel);
         canceller.Start();
         Assert.NotSame(canceller, await waiting);
 
         async Task<Thread> WaitAsync()
         {
             var error = await Assert.ThrowsAnyAsync<OperationCanceledException>(
-                async () => await log.Raft.WaitForApplyAsync(1, end.Token));
-            Assert.Equal(end.Token, error.CancellationToken);
+                async () => await log.Raft.WaitForApplyAsync(1, cancellation.Token));
+            Assert.Equal(cancellation.Token, error.CancellationToken);
             return Thread.CurrentThread;
         }
     }
 
     [Fact]
-    public async Task Data_of_another_node_is_refused()
+    public async Task Data_of_another_node_is_rejected()
     {
-        await using (await LogUnderTest.OpenAsync(Folder))
+        await using (await LogUnderTest.OpenAsync(DataPath))
         {
             // Creates the journal.
         }
 
-        File.Delete(Path.Combine(Folder, "node-id"));
-        var error = await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(Folder));
+        File.Delete(Path.Combine(DataPath, "node-id"));
+        var error = await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(DataPath));
         Assert.Contains("belongs to another node", error.Message, StringComparison.Ordinal);
     }
 

@@ -10,58 +10,58 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>Nodes of different versions work together.</summary>
+/// <summary>Tests feature gating in clusters of mixed versions.</summary>
 public sealed class LogProtocolTests
 {
     [Theory]
     [InlineData("3 3 3", 3)]
     [InlineData("3 3 2", 2)]
-    [InlineData("3 3 0", 0)] // It has never been heard.
+    [InlineData("3 3 0", 0)] // The third voter has never reported.
     [InlineData("3 3 3 worker:2", 3)]
     [InlineData("3 3 3 joining:2", 2)]
     [InlineData("joining:3", 3)]
     [InlineData("worker:3", 0)]
-    public void The_log_has_only_what_all_voters_understand_even_the_one_that_is_about_to_be_added(string nodes, uint common)
+    public void The_negotiated_protocol_is_the_lowest_of_the_voters_and_the_learner(string nodes, uint common)
     {
         Report report = ReportOf(nodes);
         LogProtocol.Negotiate(report, "joining", required: 0);
         Assert.Equal(common, report.Totals.Protocol);
 
-        // All voters understood them, or they would not be there.
+        // If the state already has leases, all voters must support them.
         LogProtocol.Negotiate(report, "joining", required: LogProtocol.LeasesAndProofs);
         Assert.Equal(LogProtocol.LeasesAndProofs, report.Totals.Protocol);
     }
 
     [Theory]
     [InlineData("3 3 3", 2, false)]
-    [InlineData("3 3 0", 2, false)] // The log may have anything, although nothing new may be written now.
+    [InlineData("3 3 0", 2, false)] // The log may use protocol 3, even though the unknown voter blocks new features.
     [InlineData("3 3 2", 2, true)]
     [InlineData("3 3 2", 1, false)]
-    public void Only_a_node_that_understands_the_whole_log_gets_a_vote(string voters, uint protocol, bool may) =>
-        Assert.Equal(may, LogProtocol.MayJoin(new Member { Protocol = protocol }, ReportOf(voters).Members));
+    public void Only_a_node_that_supports_the_whole_log_is_promoted(string voters, uint protocol, bool mayJoin) =>
+        Assert.Equal(mayJoin, LogProtocol.MayJoin(new Member { Protocol = protocol }, ReportOf(voters).Members));
 
     [Fact]
-    public void The_protocols_of_the_voters_are_still_known_after_a_restart()
+    public void The_protocols_of_the_voters_survive_a_restart()
     {
         string root = Directory.CreateTempSubdirectory("jobnode").FullName;
         try
         {
-            using var folder = new DataDirectory(root);
-            folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-            folder.KnownVoters = ["node-a 10.0.0.2:5001", "10.0.0.3:5001"];
+            using var directory = new DataDirectory(root);
+            directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+            directory.KnownVoters = ["node-a 10.0.0.2:5001", "10.0.0.3:5001"];
             var self = new NodeAddress("10.0.0.1:5001", "10.0.0.1:5001", "10.0.0.1:5000", []);
-            var addresses = new AddressBook(folder, self);
+            var addresses = new AddressBook(directory, self);
             Assert.Equal(0U, addresses.ProtocolOf("node-a"));
 
             addresses.LearnProtocols([new() { VoterName = "http://node-a/", Protocol = 2 }, new() { Address = "10.0.0.3:5001" }]);
             addresses.LearnProtocols([new() { VoterName = "http://node-a/" }]);
 
-            addresses = new AddressBook(folder, self);
+            addresses = new AddressBook(directory, self);
             Assert.Equal((2U, 0U), (addresses.ProtocolOf("node-a"), addresses.ProtocolOf("10.0.0.3:5001")));
             Assert.Equal(["10.0.0.2:5001", "10.0.0.3:5001"], addresses.VoterAddresses.Order());
 
-            // Earlier versions read the first and the last word.
-            Assert.Contains("node-a 2 10.0.0.2:5001", folder.KnownVoters);
+            // Older versions read only the first and last words of each line.
+            Assert.Contains("node-a 2 10.0.0.2:5001", directory.KnownVoters);
         }
         finally
         {
@@ -70,7 +70,7 @@ public sealed class LogProtocolTests
     }
 
     [Fact]
-    public async Task After_a_power_failure_two_voters_deliver_leases_and_the_results_that_a_key_waits_for()
+    public async Task After_a_power_failure_two_of_three_voters_serve_leases_and_keyed_pulls()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
@@ -95,7 +95,7 @@ public sealed class LogProtocolTests
                 () => cluster.Get<VoterSet>(node).Names.All(voter => cluster.Get<AddressBook>(node).ProtocolOf(voter) > 0),
                 "the protocols are known");
 
-            // It runs after all earlier writes.
+            // The writer is FIFO, so this completes after all earlier writes.
             var written = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             cluster.Get<BackgroundWriter>(node).Post(written, written.SetResult);
             await written.Task;
@@ -105,37 +105,38 @@ public sealed class LogProtocolTests
         {
             using var request = new HttpRequestMessage(HttpMethod.Post, cluster.Api(0, $"/pullCompleted?{query}"));
             request.Headers.Add(JobEndpoints.KeyHeader, key);
-            using HttpResponseMessage answer = await cluster.Http.SendAsync(request);
-            string text = (await answer.Content.ReadAsStringAsync()).TrimEnd();
-            Assert.True(answer.IsSuccessStatusCode, text);
+            using HttpResponseMessage response = await cluster.Http.SendAsync(request);
+            string text = (await response.Content.ReadAsStringAsync()).TrimEnd();
+            Assert.True(response.IsSuccessStatusCode, text);
             return text;
         }
     }
 
     [Fact]
-    public void The_node_to_update_is_named()
+    public void The_outdated_node_is_named()
     {
         Assert.Equal("", new[] { new Member { Protocol = LogProtocol.Current } }.FindOutdated());
         var old = new Member { Protocol = 2, Version = "0.5.0", Address = "10.0.0.2:5001", ApiAddress = "10.0.0.2:5000" };
         Assert.Equal(
-            "10.0.0.2:5000, which runs jobnode 0.5.0", new[] { new Member { Protocol = LogProtocol.Current }, old }.FindOutdated());
+            "10.0.0.2:5000, which runs jobnode 0.5.0",
+            new[] { new Member { Protocol = LogProtocol.Current }, old }.FindOutdated());
     }
 
     [Fact]
-    public async Task Leases_and_proofs_are_refused_until_all_nodes_are_known_to_understand_them()
+    public async Task Leases_and_proofs_are_rejected_until_all_voters_are_known_to_support_them()
     {
         await using var cluster = new ClusterUnderTest(3);
         cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
         await cluster.StartAsync();
-        HttpResponseMessage answer = new();
-        foreach ((HttpMethod method, string call) in (IEnumerable<(HttpMethod, string)>)[
+        HttpResponseMessage response = new();
+        foreach ((HttpMethod method, string path) in (IEnumerable<(HttpMethod, string)>)[
             (HttpMethod.Post, "/pullCompleted?top=1&lease=9s"), (HttpMethod.Put, "/enqueue?iterations=3&proof=true")])
         {
-            // Only the leader knows the others here, and it may change.
+            // With the job stream broken, only the leader knows the other nodes, and leadership may move.
             await ClusterUnderTest.UntilAsync(
-                async () => (answer = await SendAsync(method, call)).StatusCode != HttpStatusCode.ServiceUnavailable,
+                async () => (response = await SendAsync(method, path)).StatusCode != HttpStatusCode.ServiceUnavailable,
                 () => "the leader knows the others");
-            await OneNode.AssertProblemAsync(answer, 501, "node-outdated", "which has not reported its version yet");
+            await OneNode.AssertProblemAsync(response, 501, "node-outdated", "which has not reported its version yet");
         }
 
         cluster.Network.BrokenPath = null;
@@ -143,9 +144,9 @@ public sealed class LogProtocolTests
             async () => (await SendAsync(HttpMethod.Post, "/pullCompleted?top=1&lease=9s")).IsSuccessStatusCode,
             () => "leases work");
 
-        async Task<HttpResponseMessage> SendAsync(HttpMethod method, string call)
+        async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path)
         {
-            using var request = new HttpRequestMessage(method, cluster.Api(await cluster.WaitForLeaderAsync(), call))
+            using var request = new HttpRequestMessage(method, cluster.Api(await cluster.WaitForLeaderAsync(), path))
             {
                 Content = new StringContent("x"),
             };
@@ -153,7 +154,7 @@ public sealed class LogProtocolTests
         }
     }
 
-    /// <param name="nodes">The protocols of voters, or of another node after its name.</param>
+    /// <param name="nodes">One word per node: a voter's protocol, or name:protocol for a non-voter.</param>
     private static Report ReportOf(string nodes) => new()
     {
         Totals = new Totals(),

@@ -11,15 +11,15 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>The log of a node that is not running, in a directory of its own.</summary>
+/// <summary>A node's log and state machine without the rest of the node.</summary>
 internal sealed class LogUnderTest : IAsyncDisposable
 {
     private readonly LogApplier _applier;
     private readonly LogAdapter _raft;
 
-    private LogUnderTest(string folder, long bytesPerFile, int entriesPerSnapshot)
+    private LogUnderTest(string directory, long bytesPerFile, int entriesPerSnapshot)
     {
-        (Folder, EntriesPerSnapshot) = (new DataDirectory(folder), entriesPerSnapshot);
+        (Folder, EntriesPerSnapshot) = (new DataDirectory(directory), entriesPerSnapshot);
         Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
         Voters = new VoterSet(Folder);
         Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, TimeProvider.System);
@@ -45,9 +45,9 @@ internal sealed class LogUnderTest : IAsyncDisposable
     public static ClusterMemberId Node(int number) => ClusterMemberId.FromEndPoint(new System.Net.IPEndPoint(0, number));
 
     public static async Task<LogUnderTest> OpenAsync(
-        string folder, long bytesPerFile = 64 << 20, int entriesPerSnapshot = int.MaxValue)
+        string directory, long bytesPerFile = 64 << 20, int entriesPerSnapshot = int.MaxValue)
     {
-        var log = new LogUnderTest(folder, bytesPerFile, entriesPerSnapshot);
+        var log = new LogUnderTest(directory, bytesPerFile, entriesPerSnapshot);
         try
         {
             await log._raft.InitializeAsync();
@@ -60,7 +60,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>An entry that changes nothing, with about this many bytes.</summary>
+    /// <summary>An entry of about this size that leaves the jobs unchanged.</summary>
     public static BinaryLogEntry EntryOf(long term, int size = 100) => new()
     {
         Content = new Entry { TimeMs = 1, Commands = { new Command { Release = new string('x', size) } } }.ToByteArray(),

@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>Tests that nothing a voter or its connection does harms the leader.</summary>
+/// <summary>A misbehaving voter or connection must not harm the leader.</summary>
 public sealed class PeerReplicatorTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
@@ -19,62 +19,63 @@ public sealed class PeerReplicatorTests : IDisposable
     [InlineData("connect")]
     [InlineData("send")]
     [InlineData("receive")]
-    public async Task No_error_of_a_connection_fails_the_log(string moment)
+    public async Task No_connection_error_fails_the_log(string stage)
     {
         await using LogUnderTest log = await LeadAsync();
         Exception[] errors =
         [
             new NotSupportedException(), new SocketException(), new CryptographicException(), new Win32Exception(),
-            new ArgumentException("disposed", nameof(moment)),
+            new ArgumentException("disposed", nameof(stage)),
         ];
         int attempts = 0;
-        using PeerReplicator follower = Follow(log, (_, _) =>
+        using PeerReplicator peer = StartPeer(log, (_, _) =>
         {
             Exception error = errors[(Interlocked.Increment(ref attempts) - 1) % errors.Length];
-            return moment == "connect"
+            return stage == "connect"
                 ? throw error
                 : new FramedConnection(new Connection(
-                    write: _ => Fail(moment == "send" ? error : null), read: () => throw error));
+                    write: _ => Fail(stage == "send" ? error : null), read: () => throw error));
         });
 
         await ClusterUnderTest.UntilAsync(
-            () => Volatile.Read(ref attempts) > errors.Length || log.Log.Failure is not null, "it has met every error");
+            () => Volatile.Read(ref attempts) > errors.Length || log.Log.Failure is not null, "every error was thrown");
         Assert.Null(log.Log.Failure);
     }
 
     [Fact]
-    public async Task An_answer_that_nobody_asked_for_only_ends_the_connection()
+    public async Task An_unsolicited_reply_only_closes_the_connection()
     {
         await using LogUnderTest log = await LeadAsync();
         int attempts = 0;
-        using PeerReplicator follower = Follow(log, (_, _) =>
+        using PeerReplicator peer = StartPeer(log, (_, _) =>
         {
             Interlocked.Increment(ref attempts);
-            int answers = 0;
-            return new FramedConnection(new Connection(_ => { }, () => answers++ switch { 0 => 2, 1 => 1, _ => null }));
+            int replies = 0;
+            return new FramedConnection(new Connection(_ => { }, () => replies++ switch { 0 => 2, 1 => 1, _ => null }));
         });
 
-        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref attempts) > 1 || log.Log.Failure is not null, "it is back");
+        await ClusterUnderTest.UntilAsync(
+            () => Volatile.Read(ref attempts) > 1 || log.Log.Failure is not null, "the leader has reconnected");
         Assert.Null(log.Log.Failure);
     }
 
     [Fact]
-    public async Task A_long_message_blocks_neither_its_caller_nor_a_thread_of_the_pool()
+    public async Task A_large_message_blocks_neither_its_caller_nor_the_thread_pool()
     {
         await using LogUnderTest log = await LeadAsync();
         var sender = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
-        int answers = 0;
-        using PeerReplicator follower = Follow(log, (_, _) => new FramedConnection(new Connection(
+        int replies = 0;
+        using PeerReplicator peer = StartPeer(log, (_, _) => new FramedConnection(new Connection(
             bytes => _ = bytes > 100_000 && sender.TrySetResult(Thread.CurrentThread.IsThreadPoolThread),
-            () => answers++ == 0 ? 1 : EndAfter(sender.Task))));
-        await ClusterUnderTest.UntilAsync(() => follower.IsStreaming, "the voter has answered");
+            () => replies++ == 0 ? 1 : CloseAfter(sender.Task))));
+        await ClusterUnderTest.UntilAsync(() => peer.IsStreaming, "the voter has replied");
 
         log.Log.Append(1, LogUnderTest.EntryOf(term: 1, size: 100_000).Content.ToArray(), proposed: null);
-        await Task.Run(follower.Send);
+        await Task.Run(peer.Send);
 
         Assert.False(await sender.Task);
 
-        static long? EndAfter(Task sent)
+        static long? CloseAfter(Task sent)
         {
             sent.Wait();
             return null;
@@ -91,13 +92,13 @@ public sealed class PeerReplicatorTests : IDisposable
         }
     }
 
-    private static PeerReplicator Follow(LogUnderTest log, EntryConnector connect)
+    private static PeerReplicator StartPeer(LogUnderTest log, EntryConnector connect)
     {
-        var follower = new PeerReplicator(
+        var peer = new PeerReplicator(
             "voter", 1, log.Log, connect, (_, _, _, _) => Task.FromResult(true), _ => { }, TimeProvider.System,
             NullLogger.Instance);
-        follower.Start();
-        return follower;
+        peer.Start();
+        return peer;
     }
 
     private async Task<LogUnderTest> LeadAsync()
@@ -107,8 +108,8 @@ public sealed class PeerReplicatorTests : IDisposable
         return log;
     }
 
-    /// <param name="write">Gets the size of each message.</param>
-    /// <param name="read">Returns the index in the next answer, or null to end the connection.</param>
+    /// <param name="write">Receives the size of each message.</param>
+    /// <param name="read">Returns the match index of the next reply, or null to close the connection.</param>
     private sealed class Connection(Action<int> write, Func<long?> read) : MemoryStream
     {
         public override void Write(byte[] buffer, int offset, int count) => write(count);
@@ -120,10 +121,10 @@ public sealed class PeerReplicatorTests : IDisposable
                 return 0;
             }
 
-            var answer = new MemoryStream(buffer, offset, count);
-            using var line = new FramedConnection(answer);
-            line.Send(new AppendReply { MatchIndex = index });
-            return (int)answer.Position;
+            var reply = new MemoryStream(buffer, offset, count);
+            using var connection = new FramedConnection(reply);
+            connection.Send(new AppendReply { MatchIndex = index });
+            return (int)reply.Position;
         }
     }
 }

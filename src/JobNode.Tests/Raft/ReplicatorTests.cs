@@ -5,7 +5,7 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>Tests the logs of several voters whose leaders send entries directly, without a network.</summary>
+/// <summary>Tests streaming replication, mostly on bare logs without a network.</summary>
 public sealed class ReplicatorTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
@@ -14,7 +14,7 @@ public sealed class ReplicatorTests : IDisposable
     [InlineData(3)]
     [InlineData(4)]
     [InlineData(5)]
-    public async Task What_is_committed_never_changes_whatever_is_lost_late_or_repeated(int voters)
+    public async Task Committed_entries_never_change_under_message_loss_delay_and_duplication(int voters)
     {
         int committed = 0;
         for (int seed = 1; seed <= 12; seed++)
@@ -34,32 +34,32 @@ public sealed class ReplicatorTests : IDisposable
     }
 
     [Fact]
-    public async Task Without_streams_jobs_are_accepted_all_the_same_and_the_streams_return()
+    public async Task Replication_falls_back_to_DotNext_until_the_streams_reconnect()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         for (int loss = 0; loss < 2; loss++)
         {
-            await UntilStreamsAsync(reachMajority: true);
+            await UntilStreamsAsync(reachQuorum: true);
             cluster.Network.RefusesPlainConnections = true;
             cluster.Network.Cut(cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen.Port);
             cluster.Network.Heal();
             await cluster.EnqueueAsync(0);
-            await UntilStreamsAsync(reachMajority: false);
+            await UntilStreamsAsync(reachQuorum: false);
             await cluster.EnqueueAsync(1);
             cluster.Network.RefusesPlainConnections = false;
         }
 
-        await UntilStreamsAsync(reachMajority: true);
+        await UntilStreamsAsync(reachQuorum: true);
 
-        Task UntilStreamsAsync(bool reachMajority) => ClusterUnderTest.UntilAsync(
+        Task UntilStreamsAsync(bool reachQuorum) => ClusterUnderTest.UntilAsync(
             () => cluster.Leader() is >= 0 and int leader
-                && cluster.Get<Replicator>(leader).StreamsToQuorum == reachMajority,
-            $"the streams {(reachMajority ? "reach" : "do not reach")} a majority");
+                && cluster.Get<Replicator>(leader).StreamsToQuorum == reachQuorum,
+            $"the streams {(reachQuorum ? "reach" : "do not reach")} a quorum");
     }
 
     [Fact]
-    public async Task An_entry_counts_once_a_majority_has_it()
+    public async Task An_entry_is_committed_once_a_quorum_has_it()
     {
         await using VotersUnderTest cluster = await VotersUnderTest.OpenAsync(5, Path.Combine(_root, "count"));
         LogUnderTest leader = cluster.Logs[0];
@@ -77,7 +77,7 @@ public sealed class ReplicatorTests : IDisposable
     }
 
     [Fact]
-    public async Task A_voter_stores_only_what_follows_its_last_entry_of_that_leader()
+    public async Task A_follower_appends_streamed_entries_only_after_an_entry_of_the_same_term()
     {
         await using LogUnderTest log = await LogUnderTest.OpenAsync(Path.Combine(_root, "follower"));
         await log.Raft.UpdateTermAsync(2, resetLastVote: true);
@@ -94,8 +94,8 @@ public sealed class ReplicatorTests : IDisposable
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
-    /// <summary>Voters that do at random what raft allows. Messages wait until they are delivered, perhaps late, twice or
-    /// never.</summary>
+    /// <summary>Voters that take random steps permitted by raft. Messages may be delayed, reordered, duplicated or
+    /// lost.</summary>
     private sealed class RandomVoters(VotersUnderTest voters, int seed)
     {
         private readonly Random _random = new(seed);
@@ -109,7 +109,7 @@ public sealed class ReplicatorTests : IDisposable
 
         public async Task StepAsync()
         {
-            // Mostly the last leader, so that something gets done.
+            // Favor the latest leader, so that the log makes progress.
             int one = _random.Next(4) > 0 ? _elected : _random.Next(Logs.Count);
             int other = _random.Next(Logs.Count);
             long term = Logs[one].Raft.Term;
@@ -119,8 +119,8 @@ public sealed class ReplicatorTests : IDisposable
                     one = _random.Next(Logs.Count);
                     int[] reachable = [.. Enumerable.Range(0, Logs.Count)
                         .Where(voter => voter != one && (Logs.Count < 5 || _random.Next(4) > 0))];
-                    int[] agreed = await voters.ElectAsync(one, reachable);
-                    _elected = agreed.Length > Logs.Count / 2 ? one : _elected;
+                    int[] granted = await voters.ElectAsync(one, reachable);
+                    _elected = granted.Length > Logs.Count / 2 ? one : _elected;
                     break;
                 case < 30:
                     try
@@ -129,7 +129,7 @@ public sealed class ReplicatorTests : IDisposable
                     }
                     catch (LeaderLostException)
                     {
-                        // It does not lead.
+                        // Not the leader.
                     }
 
                     break;
@@ -153,8 +153,8 @@ public sealed class ReplicatorTests : IDisposable
             }
         }
 
-        /// <summary>Compares what the logs have committed with what any of them had committed before.</summary>
-        public async Task CheckAsync(string moment)
+        /// <summary>Checks state machine safety: an index that any voter has committed keeps its term on all voters.</summary>
+        public async Task CheckAsync(string context)
         {
             foreach (LogUnderTest log in Logs)
             {
@@ -172,12 +172,13 @@ public sealed class ReplicatorTests : IDisposable
                         _committedTerms.Add(terms[i]);
                     }
 
-                    Assert.True(terms[i] == _committedTerms[i], $"{moment}: committed entry {i + 1} has changed");
+                    Assert.True(terms[i] == _committedTerms[i], $"{context}: committed entry {i + 1} has changed");
                 }
             }
         }
 
-        private bool Leads(int voter) => Logs[voter].Log is var log && log.CreateAppendRequest(log.Term, 0) is not null && log.LastIndex > 0;
+        private bool Leads(int voter) =>
+            Logs[voter].Log is var log && log.CreateAppendRequest(log.Term, 0) is not null && log.LastIndex > 0;
 
         private async Task DeliverAsync(int number)
         {
@@ -187,7 +188,7 @@ public sealed class ReplicatorTests : IDisposable
                 _inFlight.RemoveAt(number);
             }
 
-            await voters.DeliverAsync(from, to, message, isAnswerLost: _random.Next(5) == 0);
+            await voters.DeliverAsync(from, to, message, isReplyLost: _random.Next(5) == 0);
         }
     }
 }

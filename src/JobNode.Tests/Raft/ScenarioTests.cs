@@ -9,33 +9,32 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>
-/// Plays the files in <c>Scenarios</c>. A line at the margin is a step, and the lines below it say what happened: messages, and
-/// the logs that have changed. <c>RECORD=1 make test FILTER=Scenario</c> writes them anew.
-/// </summary>
+/// <summary>Runs the files in <c>Scenarios</c>. An unindented line is a step, and the indented lines below it are its expected
+/// output: messages, and the logs that changed. <c>RECORD=1 make test FILTER=Scenario</c> regenerates the output.</summary>
 public sealed class ScenarioTests : IDisposable
 {
-    private const string Folder = "src/JobNode.Tests/Raft/Scenarios";
+    private const string ScenarioDirectory = "src/JobNode.Tests/Raft/Scenarios";
 
     private const int EntriesPerSnapshot = 3;
 
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly StringBuilder _text = new();
-    private readonly Dictionary<int, string> _shown = [];
-    private readonly Queue<(int From, int To, AppendRequest Message)> _late = [];
+    private readonly Dictionary<int, string> _printed = [];
+    private readonly Queue<(int From, int To, AppendRequest Message)> _delayed = [];
     private readonly HashSet<int> _away = [];
     private readonly HashSet<int> _upgraded = [];
-    private readonly Dictionary<int, (string Address, AddressBook Book)> _places = [];
+    private readonly Dictionary<int, (string Address, AddressBook Book)> _addresses = [];
     private VotersUnderTest _voters = new("", 0);
 
     public static TheoryData<string> Files =>
-        [.. Directory.GetFiles(Repository.PathOf(Folder)).Select(path => Path.GetFileNameWithoutExtension(path)).Order()];
+        [.. Directory.GetFiles(Repository.PathOf(ScenarioDirectory))
+            .Select(path => Path.GetFileNameWithoutExtension(path)).Order()];
 
     [Theory]
     [MemberData(nameof(Files))]
-    public async Task Each_scenario_goes_as_it_is_written(string name)
+    public async Task Each_scenario_produces_its_recorded_output(string name)
     {
-        string path = Path.Combine(Repository.PathOf(Folder), $"{name}.txt");
+        string path = Path.Combine(Repository.PathOf(ScenarioDirectory), $"{name}.txt");
         string expected = await File.ReadAllTextAsync(path);
         foreach (string line in expected.Split('\n').Where(line => !line.StartsWith(' ')))
         {
@@ -43,114 +42,114 @@ public sealed class ScenarioTests : IDisposable
             if (line.Length > 0 && line[0] != '#')
             {
                 await PlayAsync(line.Split(' '));
-                await SettleAsync();
-                Show();
+                await QuiesceAsync();
+                PrintChanges();
             }
         }
 
-        string played = _text.ToString().TrimEnd() + "\n";
+        string actual = _text.ToString().TrimEnd() + "\n";
         if (Environment.GetEnvironmentVariable("RECORD") == "1")
         {
-            await File.WriteAllTextAsync(path, played);
+            await File.WriteAllTextAsync(path, actual);
         }
 
         await _voters.DisposeAsync();
-        Assert.Equal(expected, played);
+        Assert.Equal(expected, actual);
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
 
     private async Task PlayAsync(string[] step)
     {
-        // Voters are called 1, 2, 3 in the files.
-        int[] who = [.. step.Where(word => int.TryParse(word, out _)).Select(word => int.Parse(word) - 1)];
+        // The files number the voters from 1.
+        int[] nodes = [.. step.Where(word => int.TryParse(word, out _)).Select(word => int.Parse(word) - 1)];
         switch (step)
         {
             case ["voters", _]:
-                _voters = await VotersUnderTest.OpenAsync(who[0] + 1, _root);
+                _voters = await VotersUnderTest.OpenAsync(nodes[0] + 1, _root);
                 break;
             case ["voters", _, "with", "snapshots"]:
-                _voters = await VotersUnderTest.OpenAsync(who[0] + 1, _root, EntriesPerSnapshot);
+                _voters = await VotersUnderTest.OpenAsync(nodes[0] + 1, _root, EntriesPerSnapshot);
                 break;
             case ["join"]:
                 await _voters.AddAsync();
                 break;
             case ["away", ..]:
-                _away.UnionWith(who);
+                _away.UnionWith(nodes);
                 break;
             case ["back", ..]:
-                _away.ExceptWith(who);
+                _away.ExceptWith(nodes);
                 break;
             case ["elect", ..]:
-                int[] agreed = await _voters.ElectAsync(who[0], [.. Present()]);
-                Say($"votes for {who[0] + 1}: {string.Join(' ', agreed.Order().Select(voter => voter + 1))}");
-                await _voters.Logs[who[0]].Log.SyncAsync(_voters.Logs[who[0]].Log.LastIndex);
+                int[] granted = await _voters.ElectAsync(nodes[0], [.. Present()]);
+                Print($"votes for {nodes[0] + 1}: {string.Join(' ', granted.Order().Select(voter => voter + 1))}");
+                await _voters.Logs[nodes[0]].Log.SyncAsync(_voters.Logs[nodes[0]].Log.LastIndex);
                 break;
             case ["write", _, .. var names]:
                 foreach (string name in names)
                 {
-                    await WriteAsync(who[0], name);
+                    await WriteAsync(nodes[0], name);
                 }
 
                 break;
             case ["catch-up", ..]:
-                await _voters.CatchUpAsync(who[0], who[1]);
+                await _voters.CatchUpAsync(nodes[0], nodes[1]);
                 break;
             case ["change", ..]:
-                RaftLog changed = _voters.Logs[who[0]].Log;
+                RaftLog changed = _voters.Logs[nodes[0]].Log;
                 await changed.SyncAsync(changed.Append(
-                    changed.Term, [.. who[1..].Select(voter => (byte)voter)], proposed: null, isConfiguration: true));
+                    changed.Term, [.. nodes[1..].Select(voter => (byte)voter)], proposed: null, isConfiguration: true));
                 break;
             case ["count", ..]:
-                // While the voters change, DotNext counts, and the new ones count already.
-                RaftLog counted = _voters.Logs[who[0]].Log;
+                // DotNext commits a configuration entry. This step counts it against the new configuration.
+                RaftLog counted = _voters.Logs[nodes[0]].Log;
                 byte[] voters = counted.FindConfiguration(counted.LastIndex)!.Content.ToArray();
-                await _voters.Logs[who[0]].Raft.CommitAsync(
+                await _voters.Logs[nodes[0]].Raft.CommitAsync(
                     voters.Select(voter => _voters.Logs[voter].Log.LastIndex).Order().ElementAt((voters.Length - 1) / 2));
                 break;
             case ["send", ..]:
-                foreach (int other in Present().Where(other => other != who[0]))
+                foreach (int other in Present().Where(other => other != nodes[0]))
                 {
-                    await DeliverAsync(who[0], other, Next(who[0], other));
+                    await DeliverAsync(nodes[0], other, Next(nodes[0], other));
                 }
 
                 break;
             case ["delay", ..]:
-                _late.Enqueue((who[0], who[1], Next(who[0], who[1])));
-                Say($"{who[0] + 1} → {who[1] + 1} is on its way");
+                _delayed.Enqueue((nodes[0], nodes[1], Next(nodes[0], nodes[1])));
+                Print($"{nodes[0] + 1} → {nodes[1] + 1} is in flight");
                 break;
             case ["arrive"]:
-                (int from, int to, AppendRequest message) = _late.Dequeue();
+                (int from, int to, AppendRequest message) = _delayed.Dequeue();
                 await DeliverAsync(from, to, message);
                 break;
             case ["wipe", ..]:
-                await _voters.WipeAsync(who[0]);
+                await _voters.WipeAsync(nodes[0]);
                 break;
             case ["restore", ..]:
                 string backup = Path.Combine(_root, "backup");
                 await using (FileStream file = File.Create(backup))
                 {
-                    _voters.Logs[who[0]].Jobs.Freeze().State.Write(file);
+                    _voters.Logs[nodes[0]].Jobs.Freeze().State.Write(file);
                 }
 
-                string folder = Path.Combine(_root, "restored");
-                await OfflineData.RestoreAsync(backup, Path.Combine(folder, "0"));
+                string directory = Path.Combine(_root, "restored");
+                await OfflineData.RestoreAsync(backup, Path.Combine(directory, "0"));
                 await _voters.DisposeAsync();
-                _voters = await VotersUnderTest.OpenAsync(1, folder, EntriesPerSnapshot);
+                _voters = await VotersUnderTest.OpenAsync(1, directory, EntriesPerSnapshot);
                 break;
             case ["upgrade", ..]:
-                _upgraded.UnionWith(who);
+                _upgraded.UnionWith(nodes);
                 break;
             case ["report", ..]:
                 Report();
                 break;
             case ["start", _, "at", string address]:
-                var addresses = new AddressBook(_voters.Logs[who[0]].Folder, new NodeAddress(address, address, "", []));
+                var addresses = new AddressBook(_voters.Logs[nodes[0]].Folder, new NodeAddress(address, address, "", []));
                 addresses.LearnVoters([.. Enumerable.Range(0, _voters.Logs.Count).Select(_voters.NameOf)]);
-                _places[who[0]] = (address, addresses);
+                _addresses[nodes[0]] = (address, addresses);
                 break;
             case ["hear", ..]:
-                _places[who[0]].Book.Learn(_voters.NameOf(who[1]), _places[who[1]].Address);
+                _addresses[nodes[0]].Book.Learn(_voters.NameOf(nodes[1]), _addresses[nodes[1]].Address);
                 break;
             default:
                 Assert.Fail($"unknown step: {string.Join(' ', step)}");
@@ -170,11 +169,11 @@ public sealed class ScenarioTests : IDisposable
         }
         catch (LeaderLostException)
         {
-            Say($"{leader + 1} does not lead");
+            Print($"{leader + 1} is not the leader");
         }
     }
 
-    /// <summary>Returns what the leader sends after the last entry that the other one has.</summary>
+    /// <summary>Returns the leader's request for the entries after the follower's last index.</summary>
     private AppendRequest Next(int leader, int other)
     {
         RaftLog log = _voters.Logs[leader].Log;
@@ -184,12 +183,12 @@ public sealed class ScenarioTests : IDisposable
     private async Task DeliverAsync(int from, int to, AppendRequest message)
     {
         string content = string.Join(' ', message.Entries.Select(entry => NameOf(Entry.Parser.ParseFrom(entry))));
-        Say($"{from + 1} → {to + 1}  term {message.Term}, from {message.First} on: {content}; committed: {message.Committed}");
-        long stored = await _voters.DeliverAsync(from, to, message);
-        Say($"{to + 1} → {from + 1}  {(stored > 0 ? $"stored up to {stored}" : "nothing of this term")}");
+        Print($"{from + 1} → {to + 1}  term {message.Term}, from {message.First}: {content}; commit index {message.Committed}");
+        long match = await _voters.DeliverAsync(from, to, message);
+        Print($"{to + 1} → {from + 1}  {(match > 0 ? $"match index {match}" : "no match in this term")}");
     }
 
-    /// <summary>Says what the leader's report allows in the log.</summary>
+    /// <summary>Prints which features the leader's report allows.</summary>
     private void Report()
     {
         Member[] members = [.. _voters.Logs.Select((_, voter) => new Member
@@ -201,15 +200,15 @@ public sealed class ScenarioTests : IDisposable
         })];
         var report = new Report { Members = { members }, Totals = new Totals() };
         LogProtocol.Negotiate(report, learner: null, required: 0);
-        Say($"leases are {(report.Totals.Protocol >= LogProtocol.LeasesAndProofs ? "allowed"
-            : $"refused because of {report.Totals.Outdated}")}");
+        Print($"leases are {(report.Totals.Protocol >= LogProtocol.LeasesAndProofs ? "allowed"
+            : $"rejected because of {report.Totals.Outdated}")}");
         bool mayOldJoin = LogProtocol.MayJoin(new Member { Protocol = LogProtocol.LeasesAndProofs - 1 }, members);
-        Say($"a new voter needs version {(mayOldJoin ? "0.5" : "0.6")}");
+        Print($"a new voter needs version {(mayOldJoin ? "0.5" : "0.6")}");
     }
 
-    /// <summary>Waits until everything that is committed is applied and in snapshots, and lets changes of the voters take
-    /// effect.</summary>
-    private async Task SettleAsync()
+    /// <summary>Waits until all committed entries are applied and due snapshots are written, and activates applied
+    /// configurations.</summary>
+    private async Task QuiesceAsync()
     {
         foreach (LogUnderTest log in _voters.Logs)
         {
@@ -225,39 +224,39 @@ public sealed class ScenarioTests : IDisposable
         }
     }
 
-    private void Say(string what) => _text.Append("    ").Append(what).Append('\n');
+    private void Print(string what) => _text.Append("    ").Append(what).Append('\n');
 
-    /// <summary>Shows the logs that have changed: the term, and all entries after the snapshot, with a line after the last
-    /// committed one. Then, where each voter looks for the others.</summary>
-    private void Show()
+    /// <summary>Prints each log that changed: the current term, then the entries after the snapshot as name/term, with | after
+    /// the commit index. Then prints each address book that changed.</summary>
+    private void PrintChanges()
     {
         for (int voter = 0; voter < _voters.Logs.Count; voter++)
         {
             RaftLog log = _voters.Logs[voter].Log;
             long inSnapshot = _voters.Logs[voter].Jobs.Snapshot?.Index ?? 0;
-            string end(long index) => index == log.CommitIndex ? " |" : "";
+            string CommitMark(long index) => index == log.CommitIndex ? " |" : "";
             IEnumerable<string> entries = log.Read(inSnapshot + 1, log.LastIndex)!.Select(
-                entry => $"{(entry.IsConfiguration ? "change" : NameOf(entry.Commands))}/{entry.Term}{end(entry.Index)}");
-            string snapshot = inSnapshot > 0 ? $"(snapshot of {inSnapshot}){end(inSnapshot)} " : "";
-            ShowIfNew(voter, $"{voter + 1}: term {log.Term}  {snapshot}{string.Join(' ', entries)}".TrimEnd());
+                entry => $"{(entry.IsConfiguration ? "config" : NameOf(entry.Commands))}/{entry.Term}{CommitMark(entry.Index)}");
+            string snapshot = inSnapshot > 0 ? $"(snapshot of {inSnapshot}){CommitMark(inSnapshot)} " : "";
+            PrintIfChanged(voter, $"{voter + 1}: term {log.Term}  {snapshot}{string.Join(' ', entries)}".TrimEnd());
         }
 
-        foreach ((int voter, (_, AddressBook addresses)) in _places)
+        foreach ((int voter, (_, AddressBook addresses)) in _addresses)
         {
-            IEnumerable<string> others = _places.Keys.Where(other => other != voter).Order().Select(
+            IEnumerable<string> others = _addresses.Keys.Where(other => other != voter).Order().Select(
                 other => $"{other + 1} at {addresses.Find(_voters.NameOf(other)) ?? "an unknown address"}");
-            ShowIfNew(-1 - voter, $"{voter + 1} looks for {(others.Any() ? string.Join(", ", others) : "nobody")}");
+            PrintIfChanged(-1 - voter, $"{voter + 1} looks for {(others.Any() ? string.Join(", ", others) : "nobody")}");
         }
     }
 
-    private void ShowIfNew(int place, string line)
+    private void PrintIfChanged(int key, string line)
     {
-        if (_shown.GetValueOrDefault(place) != line)
+        if (_printed.GetValueOrDefault(key) != line)
         {
-            Say(_shown[place] = line);
+            Print(_printed[key] = line);
         }
     }
 
-    /// <summary>A leader begins its term with an entry that has no commands.</summary>
-    private static string NameOf(Entry entry) => entry.Commands.Count == 0 ? "start" : entry.Commands[0].Release;
+    /// <summary>A leader opens its term with a no-op entry, which has no commands.</summary>
+    private static string NameOf(Entry entry) => entry.Commands.Count == 0 ? "no-op" : entry.Commands[0].Release;
 }

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>The state and the clocks of a voter, whose log is a list that it shares with the others.</summary>
+/// <summary>A voter's state machine and clocks. Its log is a list shared with the other voters.</summary>
 internal sealed class SimulatedVoter
 {
     private readonly List<Entry> _log;
@@ -27,12 +27,12 @@ internal sealed class SimulatedVoter
 
     public JobTables Tables => _machine.Tables;
 
-    /// <summary>Whether all voters understand <see cref="LogProtocol.TimeJumps"/>.</summary>
+    /// <summary>Whether all voters support <see cref="LogProtocol.TimeJumps"/>.</summary>
     public bool MayMoveLeases { get; init; } = true;
 
     public void Restart() => (_machine, _applied, Clock) = (new(), 0, new EntryClock(new DebouncedClock(Wall)));
 
-    /// <returns>The outcome of the last command, if there was any.</returns>
+    /// <returns>The outcome of the last applied command, or null if there was nothing to apply.</returns>
     public Outcome? CatchUp()
     {
         Outcome? last = null;

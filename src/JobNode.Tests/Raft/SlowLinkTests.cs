@@ -47,7 +47,7 @@ public sealed class SlowLinkTests
     }
 
     [Fact]
-    public async Task Raft_does_not_send_entries_again_that_a_voter_got_directly()
+    public async Task DotNext_does_not_resend_streamed_entries()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -62,18 +62,18 @@ public sealed class SlowLinkTests
 
     [Theory]
     [InlineData(true, 1)]
-    [InlineData(false, 1_000_000)] // An earlier version gets a second for 10 KB.
-    public async Task A_transfer_has_no_timeout_while_it_makes_progress_but_ends_when_it_stalls(bool counts, long bytes)
+    [InlineData(false, 1_000_000)] // A voter that reports no progress is allowed one second per 10 KB.
+    public async Task A_transfer_times_out_only_when_it_stalls(bool reportsProgress, long bytes)
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         var time = new FakeTimeProvider();
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
-        using var voter = new Voter(() => counts ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
+        using var voter = new Voter(() => reportsProgress ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
         using var network = new ClusterNetwork(() => voter, cluster.Get<NodeAddress>(0), cluster.Get<AddressBook>(0), time);
         var watcher = new TransferWatcher(network, new AdaptiveElectionTimeout(), time);
 
-        // The voter answers at once, so everything happens on the thread that advances the clock.
+        // The fake voter responds synchronously, so everything runs on the thread that advances the clock.
         await Task.Run(async () =>
         {
             Task<bool> watch = watcher.WatchAsync(

@@ -8,17 +8,17 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>Tests that a voter needs memory for one state only, and still loses nothing if an installation fails.</summary>
+/// <summary>Installing a snapshot holds only one state in memory, and loses nothing if it fails.</summary>
 public sealed class SnapshotInstallTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
-    private string Folder => Path.Combine(_root, "node");
+    private string DataPath => Path.Combine(_root, "node");
 
     [Theory]
     [InlineData(3)]
     [InlineData(int.MaxValue)]
-    public async Task The_old_state_is_dropped_before_a_snapshot_is_read_and_rebuilt_if_that_is_damaged(int entriesPerSnapshot)
+    public async Task The_old_state_is_dropped_first_and_rebuilt_if_the_snapshot_is_corrupt(int entriesPerSnapshot)
     {
         await using LogUnderTest log = await OpenWithJobsAsync(entriesPerSnapshot);
         (long, UInt128) before = log.Jobs.Fingerprint();
@@ -34,26 +34,27 @@ public sealed class SnapshotInstallTests : IDisposable
     }
 
     [Fact]
-    public async Task A_transfer_that_breaks_off_or_ends_with_a_power_failure_changes_nothing()
+    public async Task A_transfer_interrupted_by_a_reset_or_a_power_failure_changes_nothing()
     {
         await using LogUnderTest log = await OpenWithJobsAsync(int.MaxValue);
         (long, UInt128) before = log.Jobs.Fingerprint();
         JobTables old = log.Jobs.Read(tables => tables);
         byte[] bytes = BytesOf(log);
 
-        await Assert.ThrowsAsync<IOException>(async () => await log.Raft.AppendAsync(new Transfer(bytes, breaksOff: true), 9));
+        await Assert.ThrowsAsync<IOException>(
+            async () => await log.Raft.AppendAsync(new Transfer(bytes, isInterrupted: true), 9));
 
         Assert.Same(old, log.Jobs.Read(tables => tables));
         Assert.Null(log.Log.Failure);
         Assert.Empty(Directory.GetFiles(log.Folder.Snapshots));
 
         string copy = Path.Combine(_root, "copy");
-        ClusterUnderTest.CopyFolder(Folder, copy);
+        ClusterUnderTest.CopyFolder(DataPath, copy);
         await File.WriteAllBytesAsync(Path.Combine(copy, "snapshots", "received"), bytes);
-        await using LogUnderTest afterwards = await LogUnderTest.OpenAsync(copy);
-        await afterwards.CommitAsync(5);
-        Assert.Equal(before, afterwards.Jobs.Fingerprint());
-        Assert.Empty(Directory.GetFiles(afterwards.Folder.Snapshots));
+        await using LogUnderTest reopened = await LogUnderTest.OpenAsync(copy);
+        await reopened.CommitAsync(5);
+        Assert.Equal(before, reopened.Jobs.Fingerprint());
+        Assert.Empty(Directory.GetFiles(reopened.Folder.Snapshots));
     }
 
     public void Dispose() => Directory.Delete(_root, recursive: true);
@@ -77,7 +78,7 @@ public sealed class SnapshotInstallTests : IDisposable
 
     private async Task<LogUnderTest> OpenWithJobsAsync(int entriesPerSnapshot)
     {
-        LogUnderTest log = await LogUnderTest.OpenAsync(Folder, bytesPerFile: 200, entriesPerSnapshot);
+        LogUnderTest log = await LogUnderTest.OpenAsync(DataPath, bytesPerFile: 200, entriesPerSnapshot);
         for (int index = 1; index <= 5; index++)
         {
             await AddJobAsync(log, index);
@@ -86,7 +87,7 @@ public sealed class SnapshotInstallTests : IDisposable
         return log;
     }
 
-    private sealed class Transfer(byte[] bytes, bool breaksOff = false) : IRaftLogEntry
+    private sealed class Transfer(byte[] bytes, bool isInterrupted = false) : IRaftLogEntry
     {
         public long Term => 1;
 
@@ -100,7 +101,7 @@ public sealed class SnapshotInstallTests : IDisposable
             where TWriter : IAsyncBinaryWriter
         {
             await writer.Invoke(bytes, token);
-            if (breaksOff)
+            if (isInterrupted)
             {
                 throw new IOException("the connection was reset");
             }

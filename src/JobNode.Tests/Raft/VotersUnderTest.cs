@@ -5,18 +5,18 @@ using JobNode.Storage;
 
 namespace JobNode.Tests.Raft;
 
-/// <summary>The logs of several voters without a network, and what DotNext and <see cref="Replicator"/> do with them.</summary>
-/// <param name="folder">Has a directory for each.</param>
-/// <param name="entriesPerSnapshot">After how many entries they write a snapshot.</param>
-internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : IAsyncDisposable
+/// <summary>The logs of several voters without a network. Stands in for DotNext and <see cref="Replicator"/>.</summary>
+/// <param name="folder">The parent of the voters' data directories.</param>
+/// <param name="entriesPerSnapshot">The number of entries between snapshots.</param>
+internal sealed class VotersUnderTest(string directory, int entriesPerSnapshot) : IAsyncDisposable
 {
-    private readonly Dictionary<(int Leader, long Term, string Voter), long> _stored = [];
+    private readonly Dictionary<(int Leader, long Term, string Voter), long> _matchIndexes = [];
 
     public List<LogUnderTest> Logs { get; } = [];
 
-    public static async Task<VotersUnderTest> OpenAsync(int count, string folder, int entriesPerSnapshot = int.MaxValue)
+    public static async Task<VotersUnderTest> OpenAsync(int count, string directory, int entriesPerSnapshot = int.MaxValue)
     {
-        var voters = new VotersUnderTest(folder, entriesPerSnapshot);
+        var voters = new VotersUnderTest(directory, entriesPerSnapshot);
         while (voters.Logs.Count < count)
         {
             await voters.AddAsync();
@@ -26,20 +26,20 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
         return voters;
     }
 
-    /// <summary>Adds a node that has no data and no vote.</summary>
+    /// <summary>Adds an empty node that is not a voter.</summary>
     public async Task AddAsync() => Logs.Add(await OpenAsync(Logs.Count));
 
     public string NameOf(int voter) => Logs[voter].Folder.VoterName!.Authority;
 
-    /// <summary>Lets a voter ask others for their votes. With a majority, it begins a new term as its leader.</summary>
-    /// <returns>Those that vote for it, itself included.</returns>
+    /// <summary>Runs an election among the reachable voters. If the candidate wins, it appends its no-op entry.</summary>
+    /// <returns>The voters that granted their vote, including the candidate.</returns>
     public async Task<int[]> ElectAsync(int candidate, IReadOnlyCollection<int> reachable)
     {
         LogUnderTest log = Logs[candidate];
         var id = LogUnderTest.Node(candidate);
         long term = await log.Raft.IncrementTermAsync(id);
         var last = (await LastTermOfAsync(log), log.Log.LastIndex);
-        List<int> agreed = [candidate];
+        List<int> granted = [candidate];
         foreach (int other in reachable.Where(other => other != candidate))
         {
             LogUnderTest voter = Logs[other];
@@ -53,19 +53,20 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
                 && last.CompareTo((await LastTermOfAsync(voter), voter.Log.LastIndex)) >= 0)
             {
                 await voter.Raft.UpdateVotedForAsync(id);
-                agreed.Add(other);
+                granted.Add(other);
             }
         }
 
-        if (agreed.Count > Logs.Count / 2)
+        if (granted.Count > Logs.Count / 2)
         {
             await log.Raft.AppendAsync(new EmptyLogEntry { Term = term });
         }
 
-        return [.. agreed];
+        return [.. granted];
     }
 
-    /// <summary>Sends what DotNext would: the entries that may be missing, or a snapshot if they are no longer there.</summary>
+    /// <summary>Catches up a follower as DotNext would: with the entries after its commit index, preceded by a snapshot if they
+    /// are compacted.</summary>
     public async Task CatchUpAsync(int leader, int follower)
     {
         long term = Logs[leader].Raft.Term;
@@ -92,26 +93,27 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
             new DotNext.IO.Log.LogEntryProducer<JournalEntry>(Logs[leader].Log.Read(next, last)!), next, skipCommitted: true);
     }
 
-    /// <summary>Delivers new entries that a leader has sent directly, and commits them there if the answer arrives.</summary>
-    /// <returns>The answer.</returns>
-    public async Task<long> DeliverAsync(int from, int to, AppendRequest message, bool isAnswerLost = false)
+    /// <summary>Delivers streamed entries. Unless the reply is lost, the leader then advances its commit index.</summary>
+    /// <returns>The follower's match index.</returns>
+    public async Task<long> DeliverAsync(int from, int to, AppendRequest message, bool isReplyLost = false)
     {
         long index = Logs[to].Log.HandleAppend(message);
-        if (!isAnswerLost)
+        if (!isReplyLost)
         {
             (int, long, string) key = (from, message.Term, NameOf(to));
-            _stored[key] = Math.Max(index, _stored.GetValueOrDefault(key));
-            Logs[from].Log.CommitByQuorum(message.Term, (_, voter) => _stored.GetValueOrDefault((from, message.Term, voter)));
+            _matchIndexes[key] = Math.Max(index, _matchIndexes.GetValueOrDefault(key));
+            Logs[from].Log.CommitByQuorum(
+                message.Term, (_, voter) => _matchIndexes.GetValueOrDefault((from, message.Term, voter)));
         }
 
         return index;
     }
 
-    /// <summary>Starts a voter again without its data. It is a new node then, with a new name, and not a voter.</summary>
+    /// <summary>Restarts a voter without its data, which makes it a non-voting node with a new name.</summary>
     public async Task WipeAsync(int voter)
     {
         await Logs[voter].DisposeAsync();
-        Directory.Delete(Path.Combine(folder, $"{voter}"), recursive: true);
+        Directory.Delete(Path.Combine(directory, $"{voter}"), recursive: true);
         Logs[voter] = await OpenAsync(voter);
     }
 
@@ -126,11 +128,12 @@ internal sealed class VotersUnderTest(string folder, int entriesPerSnapshot) : I
     private static async Task<long> LastTermOfAsync(LogUnderTest log) =>
         log.Log.LastIndex == 0 ? 0 : (await log.ReadTermsAsync())[^1];
 
-    /// <summary>With snapshots, each block gets a file of its own, because only whole files are deleted.</summary>
+    /// <summary>With snapshots enabled, each block gets its own segment, because compaction only deletes whole
+    /// segments.</summary>
     private async Task<LogUnderTest> OpenAsync(int voter)
     {
         LogUnderTest log = await LogUnderTest.OpenAsync(
-            Path.Combine(folder, $"{voter}"), bytesPerFile: Math.Min(64 << 20, entriesPerSnapshot), entriesPerSnapshot);
+            Path.Combine(directory, $"{voter}"), bytesPerFile: Math.Min(64 << 20, entriesPerSnapshot), entriesPerSnapshot);
         log.Folder.ResolveVoterName(new Uri("http://127.0.0.1/"));
         return log;
     }

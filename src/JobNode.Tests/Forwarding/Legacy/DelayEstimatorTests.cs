@@ -11,16 +11,16 @@ public sealed class DelayEstimatorTests
     private readonly FakeTimeProvider _time = new();
 
     [Fact]
-    public async Task The_pull_of_an_earlier_version_is_as_much_older_as_its_message_was_late()
+    public async Task A_legacy_pull_ages_by_the_delay_of_its_message()
     {
-        (LocalStream<Proposals> proposals, LocalStream<Outcomes> answers) = (new(), new());
+        (LocalStream<Proposals> proposals, LocalStream<Outcomes> replies) = (new(), new());
         using var ended = new CancellationTokenSource();
-        _ = CommandStreamServer.ServeAsync(AnswerWithAgeAsync, proposals, answers, _time, ended);
+        _ = CommandStreamServer.ServeAsync(ReplyWithAgeAsync, proposals, replies, _time, ended);
 
         Assert.Equal(0U, await PullAsync(sentSeconds: 100));
         _time.Advance(TimeSpan.FromSeconds(3));
 
-        // A thousandth may be due to the clocks.
+        // Up to 0.1% is attributed to clock drift.
         Assert.InRange(await PullAsync(sentSeconds: 100), 2_995U, 3_000U);
         Assert.Equal(0U, await PullAsync(sentSeconds: 103));
         await ended.CancelAsync();
@@ -29,22 +29,22 @@ public sealed class DelayEstimatorTests
         {
             var pull = new Command { Pull = new Pull { OpenMs = 0 } };
             await proposals.WriteAsync(new Proposals { SentSeconds = sentSeconds, Commands = { pull } }, ended.Token);
-            await answers.MoveNext(ended.Token);
-            return answers.Current.Outcomes_[0].Changed;
+            await replies.MoveNext(ended.Token);
+            return replies.Current.Outcomes_[0].Changed;
         }
     }
 
     [Fact]
-    public void Clocks_that_drift_apart_make_no_message_late()
+    public void Clock_drift_is_not_mistaken_for_delay()
     {
-        var transit = new DelayEstimator(_time);
+        var estimator = new DelayEstimator(_time);
         for (int second = 0; second < 100_000; second++)
         {
-            Assert.InRange(transit.Measure(second * 0.9999).TotalSeconds, 0, 0.0001);
+            Assert.InRange(estimator.Measure(second * 0.9999).TotalSeconds, 0, 0.0001);
             _time.Advance(TimeSpan.FromSeconds(1));
         }
     }
 
-    private static Task<IReadOnlyList<Outcome>> AnswerWithAgeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
+    private static Task<IReadOnlyList<Outcome>> ReplyWithAgeAsync(IReadOnlyList<Command> commands, CancellationToken token) =>
         Task.FromResult<IReadOnlyList<Outcome>>([.. commands.Select(pull => new Outcome { Changed = pull.Pull.OpenMs })]);
 }
