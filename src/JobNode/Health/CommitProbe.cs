@@ -3,22 +3,22 @@ using JobNode.Raft;
 namespace JobNode.Health;
 
 /// <summary>
-/// Measures how long a node's commands have gone unanswered, and decides when it sends a probe: a command that changes nothing.
-/// Without probes, an idle node could not know whether it can commit. An idle cluster of any size writes one or two entries per
+/// Measures how long a node's commands have gone without a reply, and decides when to send a probe (a no-op command). Without
+/// probes, an idle node could not tell whether it can commit. An idle cluster of any size writes one or two entries per
 /// <see cref="Interval"/>.
 /// </summary>
 internal sealed class CommitProbe
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(4);
 
-    /// <summary>Other nodes hear of a commit with the leader's next report.</summary>
+    /// <summary>Followers only learn of a commit from the leader's next report.</summary>
     private static readonly TimeSpan ReportDelay = TimeSpan.FromSeconds(2);
 
     private Sample _last;
     private TimeSpan _sinceReply;
     private TimeSpan _sinceCommit;
 
-    /// <summary>Only an answer resets it: a command that times out or loses its client does not.</summary>
+    /// <summary>Time spent waiting for a reply. Only a reply resets it, not a timeout or a client that disconnects.</summary>
     public TimeSpan Stall { get; private set; }
 
     /// <returns>Whether to send a probe now.</returns>
@@ -30,7 +30,7 @@ internal sealed class CommitProbe
         Stall = !hasReply && (now.Pending > 0 || Stall > TimeSpan.Zero) ? Stall + elapsed : TimeSpan.Zero;
         _last = now;
 
-        // The commits of others say nothing about this node's own path to the leader.
+        // Commits by other nodes do not prove that this node's own path to the leader works.
         bool isDue = _sinceCommit >= (now.IsLeader ? Interval : Interval + ReportDelay)
             || (now.Pending == 0 && (Stall > TimeSpan.Zero || _sinceReply >= Interval * Math.Max(1, now.Nodes)));
         _sinceCommit = isDue ? TimeSpan.Zero : _sinceCommit;

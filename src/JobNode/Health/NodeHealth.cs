@@ -11,7 +11,7 @@ using JobNode.Transport;
 
 namespace JobNode.Health;
 
-/// <summary>Monitors this node's disk, memory and log, and describes its state to the others.</summary>
+/// <summary>Monitors this node's disk, memory, CPU and log, and describes its state for heartbeats.</summary>
 internal sealed partial class NodeHealth(
     RaftLog log,
     ReplicatedJobs jobs,
@@ -28,14 +28,14 @@ internal sealed partial class NodeHealth(
     TimeProvider time,
     ILogger<NodeHealth> logger) : BackgroundService
 {
-    /// <summary>The warning of a node that has a leader, but whose commands get no answers.</summary>
-    public const string CannotCommit = "Nothing that this node sends to the leader is committed, so it can neither accept jobs "
+    /// <summary>The warning for a node that has a leader but gets no replies to its commands.</summary>
+    public const string CannotCommit = "The leader is not committing this node's commands, so it can neither accept jobs "
         + "nor deliver results. Check the disks of the voters, and the network between the nodes.";
 
-    /// <summary>Warnings are logged only if they persist, because some appear briefly at every start.</summary>
+    /// <summary>Only persistent warnings are logged, because some appear briefly on every startup.</summary>
     private const int SamplesBeforeLogged = 10;
 
-    /// <summary>A disk may be slow for moments, because of a backup for example.</summary>
+    /// <summary>Filters out short latency spikes, such as during a backup.</summary>
     private const int SamplesBeforeSlow = 5;
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
@@ -54,55 +54,57 @@ internal sealed partial class NodeHealth(
     /// <summary>The free space on the disk, as last measured.</summary>
     public long FreeBytes { get; private set; }
 
-    /// <summary>Whether writes to the disk have taken long for several seconds.</summary>
+    /// <summary>Whether write latency has been high for several seconds.</summary>
     public bool IsDiskSlow { get; private set; }
 
     /// <summary>Whether this process uses more memory than <c>--max-memory</c>.</summary>
     public bool IsMemoryLow { get; private set; }
 
-    /// <summary>The speed of the hash threads as a share of that at start.</summary>
+    /// <summary>The current hash rate as a fraction of the rate measured at startup.</summary>
     public double RelativeHashRate { get; set; } = 1;
 
     /// <summary>See <see cref="CpuContention"/>.</summary>
     public bool IsCpuLow { get; private set; }
 
-    /// <summary>What is wrong with this node, and what to do.</summary>
+    /// <summary>Current problems of this node, each with its remedy.</summary>
     public IReadOnlyList<string> Warnings =>
     [
         .. new[]
         {
             joiner.NotReadyReason,
             !stalls.IsDiskHung ? null
-                : $"The disk of {directory.Root} does not complete writes, so this voter stores nothing. Check the disk "
+                : $"The disk of {directory.Root} does not complete writes, so this voter cannot store entries. Check the disk "
                     + "('dmesg' may say more), or replace the machine.",
             stalls.CannotCommit && discovery.Current is not null ? CannotCommit : null,
             !IsDiskLow ? null
                 : $"The disk of {directory.Root} has less than {options.MinFreeDiskBytes >> 20} MiB left. Free some space: "
-                    + (voters.IsVoter ? "new jobs are refused while most voters are short of it."
+                    + (voters.IsVoter ? "new jobs are refused while most voters are low on disk space."
                         : "this node cannot replace a voter until then."),
 
-            // With a number that changes each second, it would never persist, and so not reach the log.
+            // The latency is rounded down, because a warning is logged only if its text stays the same.
             !IsDiskSlow ? null
-                : $"The disk of {directory.Root} needs more than "
-                    + $"{Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds} ms for a write, and new jobs "
+                : $"The disk of {directory.Root} needs more than {RoundedWriteLatencyMs} ms for a write, and new jobs "
                     + "wait for the disks of most voters. Find out what else is using it, or move the data to a faster one.",
             !IsMemoryLow ? null
                 : $"jobnode is using more than {_maxMemory >> 20} MiB of memory, so "
                     + (voters.IsVoter ? "new jobs are refused. Pull results, or use a larger machine."
                         : "this node refuses new jobs. Send them to another one, or use a larger machine."),
             !IsCpuLow ? null
-                : "Other programs leave jobnode little CPU time, so jobs are slow here, or go to other nodes. Stop those "
-                    + "programs, or give jobnode cores of its own.",
+                : "Other processes are starving jobnode of CPU time, so jobs run slowly here or move to other nodes. Stop "
+                    + "those processes, or give jobnode dedicated cores.",
             _legacyDataWarning,
         }.OfType<string>(),
         .. certificates.Warnings,
     ];
 
-    /// <summary>Without the memory that new jobs take first: what the collector holds but cannot return to the system, and free
-    /// slots between jobs.</summary>
+    /// <summary>The working set minus the memory that new jobs reuse first: free space in the GC heap that has not been returned
+    /// to the OS, and free slots in the job tables.</summary>
     private long MemoryInUse =>
         Environment.WorkingSet - GC.GetGCMemoryInfo().TotalCommittedBytes + GC.GetTotalMemory(forceFullCollection: false)
         - jobs.Read(tables => tables.FreeBytes);
+
+    private double RoundedWriteLatencyMs =>
+        Math.Floor(stalls.WriteLatency / Journal.SlowWriteLatency) * Journal.SlowWriteLatency.TotalMilliseconds;
 
     public Member Describe() => new()
     {
@@ -137,7 +139,7 @@ internal sealed partial class NodeHealth(
         var contention = new CpuContention(Math.Min(Threads, Environment.ProcessorCount));
         TimeSpan cpuTime = Environment.CpuUsage.TotalTime;
         var trimmer = new MemoryTrimmer(log, time);
-        var seen = new Dictionary<string, int>();
+        var warningAges = new Dictionary<string, int>();
         Task measuring = Task.CompletedTask;
         for (; ; await Task.Delay(SampleInterval, time, stoppingToken))
         {
@@ -151,7 +153,7 @@ internal sealed partial class NodeHealth(
 
             if (measuring.IsCompleted)
             {
-                // A network file system that hangs would block a pool thread even for this.
+                // Even this call can block on a hung network file system, so keep it off the thread pool.
                 await measuring;
                 measuring = DedicatedThread.RunAsync(MeasureFreeSpace);
             }
@@ -162,8 +164,8 @@ internal sealed partial class NodeHealth(
             cpuTime += used;
             contention.Sample(RelativeHashRate, used / SampleInterval);
             IsCpuLow = contention.IsHigh;
-            seen = Warnings.ToDictionary(warning => warning, warning => seen.GetValueOrDefault(warning) + 1);
-            foreach (string warning in seen.Keys.Where(warning => seen[warning] == SamplesBeforeLogged))
+            warningAges = Warnings.ToDictionary(warning => warning, warning => warningAges.GetValueOrDefault(warning) + 1);
+            foreach (string warning in warningAges.Keys.Where(warning => warningAges[warning] == SamplesBeforeLogged))
             {
                 LogWarning(logger, warning);
             }

@@ -8,10 +8,11 @@ using JobNode.Storage;
 namespace JobNode.Health;
 
 /// <summary>
-/// Observes whether this node makes progress (<see cref="StallTracker"/>), and makes a leader step down if it is itself the
-/// reason why nothing is committed. Its heartbeats would otherwise keep the healthy voters from electing another.
+/// Detects stalls on this node (<see cref="StallTracker"/>), and makes a leader step down if it is the reason why nothing
+/// commits. Otherwise its heartbeats would keep the healthy voters from electing a new leader.
 /// </summary>
-/// <remarks>Stalls are counted in ticks, so that a process that was suspended does not blame its disk or its leader.</remarks>
+/// <remarks>Stalls are measured in ticks, not elapsed time, so that a suspended process does not blame its disk or its leader
+/// when it resumes.</remarks>
 internal sealed partial class Watchdog(
     RaftNode raft,
     VoterSet voters,
@@ -43,7 +44,7 @@ internal sealed partial class Watchdog(
         using var ticks = new PeriodicTimer(TickInterval, time);
         while (await ticks.WaitForNextTickAsync(stoppingToken))
         {
-            // NodeCondition restarts a node whose log has failed.
+            // NodeHealth restarts a node whose log has failed.
             if (log is { IsOpen: true, Failure: null })
             {
                 await WatchDiskAsync();
@@ -56,7 +57,7 @@ internal sealed partial class Watchdog(
 
     private async Task WatchDiskAsync()
     {
-        // The log's write time grows as long as a write is running, be it of entries or of a vote.
+        // The reported latency keeps growing while a write (of entries or a vote) is in flight.
         TimeSpan writeLatency = log.WriteLatency;
         bool isGrowing = writeLatency > _lastWriteLatency && writeLatency > Journal.SlowWriteLatency;
         _lastWriteLatency = writeLatency;
@@ -69,7 +70,8 @@ internal sealed partial class Watchdog(
         }
     }
 
-    /// <summary>Follows the slowest disk of the voters. On an idle cluster, the probes keep the latencies current.</summary>
+    /// <summary>Scales the election timeout to the slowest voter's disk. On an idle cluster, the probes keep the latencies
+    /// current.</summary>
     private void AdaptElectionTimeout()
     {
         double slowest = monitor.Report?.Members.Where(member => !member.IsUnreachable)
@@ -97,14 +99,15 @@ internal sealed partial class Watchdog(
         }
     }
 
-    /// <summary>A leader that waits for other voters stays: one of them may be receiving a snapshot, which would start over.
-    /// </summary>
+    /// <summary>A leader that is only waiting for other voters does not step down: one of them may be receiving a snapshot, and
+    /// that transfer would restart.</summary>
     private async Task WatchLeadershipAsync()
     {
-        bool isStuck = _applied == log.AppliedIndex && discovery.IsSelf && stalls.PendingCommands > 0 && log.CommitIndex == log.LastIndex;
+        bool isStuck = _applied == log.AppliedIndex && discovery.IsSelf && stalls.PendingCommands > 0
+            && log.CommitIndex == log.LastIndex;
         (_applied, _applyStall) = (log.AppliedIndex, isStuck ? _applyStall + TickInterval : TimeSpan.Zero);
         string? reason = stalls.IsDiskHung ? "its disk does not complete writes"
-            : _applyStall >= stalls.Timeout ? "it does not execute the commands that are waiting"
+            : _applyStall >= stalls.Timeout ? "it is not applying pending commands"
             : null;
         if (reason is not null && raft.Leader == voters.Self && voters.Count > 1 && _steppingDown.IsCompleted)
         {
@@ -124,7 +127,7 @@ internal sealed partial class Watchdog(
         }
         catch (LogFailedException)
         {
-            // It is in VoterLog.Failure.
+            // Recorded in RaftLog.Failure.
         }
     }
 
@@ -132,15 +135,15 @@ internal sealed partial class Watchdog(
     {
         try
         {
-            // Every version knows this command, and no node has this id.
+            // A no-op that every version understands: no node has this ID.
             await router.SendAsync(new Command { Release = "probe" }, token);
         }
         catch (Exception error) when (error is NoQuorumException or OperationCanceledException)
         {
-            // The stall goes on, and so do the probes.
+            // The stall continues, so another probe will follow.
         }
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "This node gives up its leadership, because {Reason}", EventName = "LogSteppingDown")]
+    [LoggerMessage(1, LogLevel.Warning, "Stepping down as leader, because {Reason}", EventName = "LogSteppingDown")]
     private static partial void LogSteppingDown(ILogger logger, string reason);
 }

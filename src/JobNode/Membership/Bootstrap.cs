@@ -7,14 +7,14 @@ using JobNode.Transport;
 
 namespace JobNode.Membership;
 
-/// <summary>Finds the nodes with which this one can form a new cluster, and says what they are waiting for.</summary>
+/// <summary>Selects the members of a new cluster from <c>--peers</c>, and explains what is blocking its bootstrap.</summary>
 internal sealed class Bootstrap(
     ClusterNetwork network, PeerAuthFailures authFailures, DataDirectory directory, NodeAddress self, NodeOptions options)
 {
-    /// <summary>Addresses of the nodes with which this one would form a cluster, itself included; empty until known.</summary>
+    /// <summary>Cluster addresses of the bootstrap members; empty until they are known.</summary>
     public IReadOnlyList<string> Peers { get; private set; } = [];
 
-    /// <summary>Returns why this node cannot form a cluster with the others in <c>--peers</c> yet, or null.</summary>
+    /// <summary>Returns the reason why this node cannot bootstrap a cluster yet, or null if it can.</summary>
     public async Task<string?> FindBlockerAsync(string[] others, GreetReply?[] replies, CancellationToken token)
     {
         Peers = SelectPeers(others, replies);
@@ -22,7 +22,7 @@ internal sealed class Bootstrap(
             ?? (Peers.Count == 0 ? await DescribeUnreachableAsync(others, replies, token) : DescribeMismatch(replies));
     }
 
-    /// <summary>Returns the ids of the partners, in the same order on each of them.</summary>
+    /// <summary>Returns the node IDs of the bootstrap members, sorted so that all of them get the same list.</summary>
     public IReadOnlyList<string> IdsOf(GreetReply?[] replies) =>
     [
         .. replies.OfType<GreetReply>()
@@ -33,12 +33,11 @@ internal sealed class Bootstrap(
             .Order(StringComparer.Ordinal),
     ];
 
-    /// <summary>Returns the first nodes in <c>--peers</c>, which form a cluster together, or none if they are not known yet.
-    /// Their own addresses count, because the lists may use other names for them, or lack the node that was started with
-    /// it.</summary>
+    /// <summary>Returns the first nodes in <c>--peers</c>, or none if they are not known yet. Nodes are identified by their
+    /// advertised addresses, because a list may use aliases or omit the node that it was given to.</summary>
     private string[] SelectPeers(string[] others, GreetReply?[] replies)
     {
-        // Usually, all nodes have the same list with these addresses. Then the others need not run yet.
+        // Common case: all nodes share one list of advertised addresses, so the nodes further down it need not be running.
         string[] first = [.. self.Peers.Take(RaftSettings.BootstrapVoters)];
         if (self.Peers.Contains(self.Cluster)
             && first.All(peer => peer == self.Cluster || replies[Array.IndexOf(others, peer)]?.Address == peer))
@@ -58,7 +57,7 @@ internal sealed class Bootstrap(
         {
             if (rejected.TryGetValue(address, out string? rejection))
             {
-                return $"No contact with {address}: {rejection}";
+                return $"Cannot connect to {address}: {rejection}";
             }
 
             if (await network.IsApiPortAsync(address, token))
@@ -69,17 +68,17 @@ internal sealed class Bootstrap(
         }
 
         string[] needed = [.. self.Peers.Take(RaftSettings.BootstrapVoters).Where(unreachable.Contains)];
-        return $"Waiting for {string.Join(" and ", needed.Length > 0 ? needed : unreachable)} to form a cluster. Start jobnode there "
-            + "with the same --peers.";
+        return $"Waiting for {string.Join(" and ", needed.Length > 0 ? needed : unreachable)} to form a cluster. "
+            + "Start jobnode there with the same --peers.";
     }
 
-    /// <summary>A new cluster must not replace one that still has data.</summary>
+    /// <summary>Blocks the bootstrap if any peer has data: a new cluster must never replace an existing one.</summary>
     private static string? DescribeExistingCluster(GreetReply?[] replies) =>
         replies.FirstOrDefault(reply => reply?.IsMember == true) is not { } member ? null
             : member.NotReadyReason.Length > 0 ? $"{member.Address} reports: {member.NotReadyReason}"
             : $"{member.Address} belongs to a cluster that has no leader. Start the other nodes of that cluster.";
 
-    /// <summary>Returns why this node cannot form a cluster with its partners yet, or null.</summary>
+    /// <summary>Returns the reason why this node cannot bootstrap with <see cref="Peers"/>, or null if they all agree.</summary>
     private string? DescribeMismatch(GreetReply?[] replies)
     {
         GreetReply[] peers = [.. replies.OfType<GreetReply>()

@@ -10,9 +10,9 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>
-/// Forms or joins a cluster. The first nodes in <c>--peers</c> form a new one once they can all reach each other and are empty.
-/// Any other node joins an existing cluster as a worker, and the leader promotes it if a voter is missing. A node with data stays
-/// in its cluster, wherever it and the others are now.
+/// Bootstraps or joins a cluster. The first nodes in <c>--peers</c> bootstrap a new one once all of them are reachable and empty.
+/// Any other node joins as a worker, and the leader promotes it if it needs a voter. A node that has data stays in its cluster,
+/// even if its own address or those of its peers change.
 /// </summary>
 internal sealed partial class ClusterJoiner(
     VoterSet voters,
@@ -28,22 +28,23 @@ internal sealed partial class ClusterJoiner(
     NodeLifetime lifetime,
     ClusterIdentity identity,
     TimeProvider time,
-    IHostApplicationLifetime node,
+    IHostApplicationLifetime host,
     ILogger<ClusterJoiner> logger) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Only while a cluster is being formed: after a blackout, hundreds of workers may ask the same voters.</summary>
+    /// <summary>For bootstrap members only: after a power outage, hundreds of workers may be polling the same voters.</summary>
     private static readonly TimeSpan BootstrapPollInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Whether this node, if it ran alone, has asked its peers. Until then, it may be about to give up its cluster, and
-    /// no worker should be bound to that.</summary>
+    /// <summary>Whether a former single node has probed its peers. Until then it may still abandon its own cluster, so it must
+    /// not advertise itself as a leader to workers.</summary>
     private volatile bool _hasProbedPeers = self.Peers.All(peer => peer == self.Cluster);
 
-    /// <summary>The leader of the cluster that this node can only join once it has no more jobs, or null.</summary>
+    /// <summary>The leader of another cluster, which this node cannot join while it holds jobs; otherwise null.</summary>
     private volatile string? _leaderToJoin;
 
-    /// <summary>Whether this node should get rid of its jobs, and not accept new ones.</summary>
+    /// <summary>Whether this node must drain its jobs, and reject new ones, before it can join the cluster in
+    /// <c>--peers</c>.</summary>
     public bool MustDrainToJoin => _leaderToJoin is not null;
 
     /// <summary>Why this node is not part of a cluster yet, or null.</summary>
@@ -53,21 +54,24 @@ internal sealed partial class ClusterJoiner(
     /// <summary>Cluster addresses of the voters, according to this node's log; empty on a node without a log.</summary>
     public IReadOnlyList<string> VoterAddresses => [.. voters.Names.Select(addresses.AddressOf).Order()];
 
-    /// <summary>Whether another node was heard at the address of a voter.</summary>
-    public bool IsReplaced(string voter) => voters.Names.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
+    /// <summary>Whether a different node now responds at this voter's address.</summary>
+    public bool IsReplaced(string voter) =>
+        voters.Names.Any(name => addresses.AddressOf(name) == voter && addresses.Find(name) is null);
 
-    /// <summary>Whether <c>jobnode restore</c> or <c>recover</c> made the directory, and this node has not run since.</summary>
+    /// <summary>Whether this is the first start after <c>jobnode restore</c> or <c>jobnode recover</c>.</summary>
     private bool IsRestored => voters.IsEmpty && jobs.Snapshot is { Term: 0 };
 
-    /// <summary>Lets this node take part in raft, because it is about to become a voter. The log may not contain the others yet,
-    /// and raft refuses to vote for strangers. If the leader stepped down right after it gave this node a vote, they might need
-    /// it for a majority.</summary>
-    /// <returns>Why that is not possible yet, or null.</returns>
+    /// <summary>
+    /// Admits this node to raft ahead of its promotion, and seeds its voter set. Its log may not list the voters yet, and DotNext
+    /// grants no votes to unknown candidates. If the leader steps down right after the promotion, the others may need this node's
+    /// vote for a quorum.
+    /// </summary>
+    /// <returns>The reason for rejecting the admission, or null on success.</returns>
     public async Task<string?> AdmitAsync(string clusterId, IEnumerable<string> others, CancellationToken token)
     {
         if (!log.IsOpen || IsRestored)
         {
-            return log.IsOpen ? "it is about to found a cluster of its own" : "it is still reading its data";
+            return log.IsOpen ? "it is about to bootstrap its own cluster" : "it is still reading its data";
         }
 
         if (identity.IsForeign(clusterId))
@@ -90,7 +94,7 @@ internal sealed partial class ClusterJoiner(
     {
         if (discovery.MayFollow && await discovery.GreetAsync(leader, token) is { } reply && await IsOwnAsync(reply))
         {
-            lifetime.Restart("the cluster removed this voter while it was away, so it rejoins as a new one", archiveLog: true);
+            lifetime.Restart("the cluster removed this voter while it was down, so it rejoins as a new node", archiveLog: true);
         }
 
         async Task<bool> IsOwnAsync(GreetReply node) => discovery.IsOwn(node)
@@ -104,7 +108,7 @@ internal sealed partial class ClusterJoiner(
         string? duplicate = await FindDuplicateAsync(name, request.Address);
         if (duplicate is null)
         {
-            // It may have moved.
+            // Its address may have changed.
             addresses.Learn(name, request.Address);
         }
 
@@ -129,7 +133,7 @@ internal sealed partial class ClusterJoiner(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        await Task.Delay(Timeout.Infinite, node.ApplicationStarted).WaitAsync(stoppingToken)
+        await Task.Delay(Timeout.Infinite, host.ApplicationStarted).WaitAsync(stoppingToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stoppingToken.ThrowIfCancellationRequested();
         if (addresses.MovedFrom is { } previous
@@ -173,21 +177,21 @@ internal sealed partial class ClusterJoiner(
         }
     }
 
-    /// <summary>Finds the address of another node with this name: somebody may have copied a data directory to a new machine, and
-    /// then started the old one.</summary>
+    /// <summary>Returns the address of another live node with this name, or null. That happens when a data directory is copied to
+    /// a new machine and the old machine is started again.</summary>
     private async Task<string?> FindDuplicateAsync(string name, string address)
     {
         string? known = addresses.Find(name);
         return known is not null
             && known != address
-            && await discovery.GreetAsync(known, node.ApplicationStopping) is { } reply
+            && await discovery.GreetAsync(known, host.ApplicationStopping) is { } reply
             && reply.Address == known
             && VoterName.Of(reply.VoterName, reply.Address) == name
                 ? known
                 : null;
     }
 
-    /// <summary>Says what to do if so many voters have lost their data that no majority can ever be found.</summary>
+    /// <summary>Detects that too many voters have lost their data to ever form a quorum, and reports how to recover.</summary>
     private async Task WatchForLostQuorumAsync(CancellationToken token)
     {
         for (; ; await Task.Delay(PollInterval, time, token))
@@ -205,7 +209,7 @@ internal sealed partial class ClusterJoiner(
             bool isLost = empty > 0 && voters.Count - empty < quorum
                 && replies.Count(reply => voters.Contains(VoterName.Of(reply.VoterName, reply.Address))) + 1 < quorum;
             NotReadyReason = !isLost ? null
-                : $"{empty} of {voters.Count} voters came back without their data, so the cluster cannot go on by itself. This "
+                : $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
                     + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
                     + $"{directory.Root}', and start it again. The others will then join it.";
         }
@@ -220,7 +224,7 @@ internal sealed partial class ClusterJoiner(
             return;
         }
 
-        // Others may join this node. But if they hold jobs as well, somebody must decide which jobs to keep.
+        // Empty nodes can join this one. If they hold jobs too, the operator must decide whose jobs to keep.
         for (; voters.Count == 1; await Task.Delay(PollInterval, time, token))
         {
             GreetReply[] replies = [.. (await GreetAsync(others, token)).OfType<GreetReply>()];
@@ -243,18 +247,19 @@ internal sealed partial class ClusterJoiner(
 
         (NotReadyReason, _leaderToJoin) = (null, null);
 
-        // Of several nodes that ran alone, the first one stays. Otherwise, each would wait for the others.
+        // Tie-break between former single nodes: the lowest address keeps its cluster. Otherwise they would deadlock.
         bool ShouldJoinThis(GreetReply other) => other.IsAlone
             && other.Peers.Contains(self.Cluster)
             && string.CompareOrdinal(other.Address, self.Cluster) > 0;
     }
 
-    /// <summary>Forms a cluster with other empty nodes, or waits for the leader of an existing one, which then includes this node
-    /// by itself.</summary>
+    /// <summary>Bootstraps a cluster with other empty nodes, or returns once an existing cluster has a leader, which takes care
+    /// of promoting this node.</summary>
     private async Task JoinOrBootstrapAsync(string[] others, CancellationToken token)
     {
         bool isInList = !options.ComputeOnly && self.Peers.Take(RaftSettings.BootstrapVoters).Contains(self.Cluster);
-        for (; ; await Task.Delay(isInList || bootstrap.Peers.Contains(self.Cluster) ? BootstrapPollInterval : PollInterval, time, token))
+        TimeSpan Interval() => isInList || bootstrap.Peers.Contains(self.Cluster) ? BootstrapPollInterval : PollInterval;
+        for (; ; await Task.Delay(Interval(), time, token))
         {
             GreetReply?[] replies = await GreetAsync(others, token);
             if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
@@ -267,7 +272,7 @@ internal sealed partial class ClusterJoiner(
                 ?? replies.OfType<GreetReply>().Select(reply => reply.Leader).FirstOrDefault(leader => leader.Length > 0);
             if (leader is not null)
             {
-                // The others may have formed the cluster since they replied. Then the leader waits for this node.
+                // The peers may have bootstrapped since they replied, in which case the leader is waiting for this member.
                 NotReadyReason = null;
                 if (await discovery.GreetAsync(leader, token) is not { } reply)
                 {
@@ -291,10 +296,10 @@ internal sealed partial class ClusterJoiner(
         }
     }
 
-    /// <summary>Forms a cluster of the nodes with these ids, the first of which identifies it.</summary>
+    /// <summary>Bootstraps a cluster from these node IDs. The first one becomes the cluster ID.</summary>
     private async Task BootstrapAsync(IReadOnlyList<string> ids, CancellationToken token)
     {
-        // The sync must not block a pool thread.
+        // The setter calls fsync, which must not block a thread-pool thread.
         await DedicatedThread.RunAsync(() => directory.BootstrapIds = ids);
         log.SetClusterId(ids[0]);
         await voterStorage.SeedAsync(ids.Select(VoterName.Of), token);

@@ -73,7 +73,7 @@ internal sealed partial class ClusterMonitor(
             throw new RpcException(new Status(StatusCode.PermissionDenied, $"The leader rejects this node: {reason}"));
         }
 
-        // A deposed leader must not turn away a voter that it does not know yet.
+        // A deposed leader must not reject a voter that was promoted by its successor.
         if (node.IsVoter && !await raft.ReadBarrierAsync(token))
         {
             throw NotLeader();

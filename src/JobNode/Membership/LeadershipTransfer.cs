@@ -8,8 +8,8 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>
-/// Lets another voter lead. A leader that merely resigned would often win the next election, too. So it goes on standby: it still
-/// follows and votes, but does not stand for election.
+/// Transfers leadership to another voter. A leader that simply resigned would often win the next election, so it enters standby:
+/// it still follows and votes, but does not campaign.
 /// </summary>
 internal sealed class LeadershipTransfer(
     RaftNode raft,
@@ -20,20 +20,21 @@ internal sealed class LeadershipTransfer(
     NodeAddress self,
     NodeLifetime lifetime,
     TimeProvider time,
-    IHostApplicationLifetime node)
+    IHostApplicationLifetime host)
 {
-    /// <summary>Longer than elections usually take, but shorter than callers wait for a leader.</summary>
+    /// <summary>Longer than a typical election, but shorter than a request waits for a leader.</summary>
     private static readonly TimeSpan LeaderStandby = TimeSpan.FromSeconds(6);
 
-    /// <summary>Shorter, because the chosen voter cannot win if it lacks the latest entries.</summary>
+    /// <summary>Shorter, because the target cannot win if its log is behind, and another voter must then take over.</summary>
     private static readonly TimeSpan PeerStandby = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     private Task _standby = Task.CompletedTask;
 
-    /// <summary>Hands over leadership, if this node is the leader.</summary>
-    /// <param name="excluded">Cluster addresses of the voters that should not lead next; null for <see cref="FindUnfit"/>.</param>
+    /// <summary>Transfers leadership, if this node is the leader, and waits for the election.</summary>
+    /// <param name="excluded">Cluster addresses of the voters that must not campaign; null for those of
+    /// <see cref="FindUnfit"/>.</param>
     /// <returns>The next leader's cluster address, or null if no other voter took over in time.</returns>
     public async Task<string?> TransferAsync(IEnumerable<string>? excluded)
     {
@@ -42,23 +43,23 @@ internal sealed class LeadershipTransfer(
         return raft.Leader is { } next && next != voters.Self ? addresses.AddressOf(next) : null;
     }
 
-    /// <summary>As <see cref="TransferAsync"/>, but does not wait for the next leader.</summary>
+    /// <summary>Like <see cref="TransferAsync"/>, but does not wait for the next leader.</summary>
     public async Task StepDownAsync(IEnumerable<string>? excluded = null)
     {
         await Task.WhenAll((excluded ?? FindUnfit(monitor.Nodes, self.Cluster)).Select(RequestStandbyAsync));
         await StandByAsync(LeaderStandby);
     }
 
-    /// <summary>Goes on standby as a rival of the next leader, or because this node shuts down.</summary>
+    /// <summary>Enters standby, either to let the target of a transfer win or because this node is shutting down.</summary>
     public async Task StandByAsync()
     {
-        // Only the leader knows any.
+        // Empty on a follower: only the leader tracks the nodes.
         await Task.WhenAll(FindUnfit(monitor.Nodes, self.Cluster).Select(RequestStandbyAsync));
         await StandByAsync(PeerStandby);
     }
 
-    /// <summary>Finds the voters that should not lead next, because their disks are full or slow. If all are so, any may
-    /// lead.</summary>
+    /// <summary>Returns the voters that should not lead because of a full or slow disk, or none if that would exclude every
+    /// candidate.</summary>
     internal static string[] FindUnfit(IEnumerable<NodeInfo> nodes, string leader)
     {
         NodeInfo[] others = [.. nodes.Where(node =>
@@ -67,47 +68,46 @@ internal sealed class LeadershipTransfer(
             : [.. others.Where(node => node.HasUnhealthyDisk).Select(node => node.Member.Address)];
     }
 
-    /// <summary>Goes on standby until another node leads, or this time is over. A node that is shutting down stays on
-    /// standby.</summary>
+    /// <summary>Enters standby until another node leads or the duration elapses. A draining node never leaves standby.</summary>
     private async Task StandByAsync(TimeSpan duration)
     {
-        string? last = raft.Leader;
-        using var timeout = new TimeoutTokenSource(duration, time, node.ApplicationStopping);
+        string? previousLeader = raft.Leader;
+        using var timeout = new TimeoutTokenSource(duration, time, host.ApplicationStopping);
         try
         {
             await raft.EnterStandbyAsync(timeout.Token);
-            _standby = EndStandbyAsync(last, duration);
+            _standby = EndStandbyAsync(previousLeader, duration);
         }
         catch (OperationCanceledException)
         {
-            // Raft does one thing at a time, and may be waiting for the disk. A node that shuts down must not wait for it.
+            // DotNext serializes state transitions and may be blocked on the disk, which must not delay a shutdown.
         }
     }
 
-    private async Task EndStandbyAsync(string? last, TimeSpan duration)
+    private async Task EndStandbyAsync(string? previousLeader, TimeSpan duration)
     {
         long started = time.GetTimestamp();
-        while ((raft.Leader is not { } leader || leader == last) && time.GetElapsedTime(started) < duration)
+        while ((raft.Leader is not { } leader || leader == previousLeader) && time.GetElapsedTime(started) < duration)
         {
-            await Task.Delay(PollInterval, time, node.ApplicationStopping);
+            await Task.Delay(PollInterval, time, host.ApplicationStopping);
         }
 
         if (!lifetime.IsDraining)
         {
-            await raft.LeaveStandbyAsync(node.ApplicationStopping);
+            await raft.LeaveStandbyAsync(host.ApplicationStopping);
         }
     }
 
     private async Task RequestStandbyAsync(string voter)
     {
-        using TimeoutTokenSource timeout = network.CreateCallTimeout(node.ApplicationStopping);
+        using TimeoutTokenSource timeout = network.CreateCallTimeout(host.ApplicationStopping);
         try
         {
             await network.ClientOf(voter).StandByAsync(new StandByRequest(), cancellationToken: timeout.Token);
         }
         catch (RpcException)
         {
-            // It is down, or too old for this call. In the second case, it may win the election.
+            // Best effort: a voter that misses the request may win the election.
         }
     }
 }

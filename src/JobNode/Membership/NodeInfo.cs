@@ -6,10 +6,10 @@ namespace JobNode.Membership;
 /// <summary>What the leader knows about a node: its last heartbeat, and how long ago that was.</summary>
 internal sealed record NodeInfo(Member Member, TimeSpan SinceHeartbeat)
 {
-    /// <summary>Whether it has missed several heartbeats.</summary>
+    /// <summary>Whether the node has missed several heartbeats.</summary>
     public bool IsUnreachable => SinceHeartbeat > TimeSpan.FromSeconds(3);
 
-    /// <summary>Whether it would slow down or stall the cluster as its leader.</summary>
+    /// <summary>Whether the node would slow down or stall the cluster as its leader.</summary>
     public bool HasUnhealthyDisk =>
         Member.DiskLow || Member.IsStalled || Member.WriteSeconds > Journal.SlowWriteLatency.TotalSeconds;
 

@@ -5,7 +5,7 @@ namespace JobNode.Membership;
 
 internal static class ReportExtensions
 {
-    /// <summary>Returns a report without the workers, whose number has no limit.</summary>
+    /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
     public static Report Summarize(this Report report)
     {
         var summary = new Report
@@ -26,16 +26,14 @@ internal static class ReportExtensions
         return summary;
     }
 
-    /// <summary>Returns the report with the numbers of jobs as they are now, because callers of GET /status expect to see what
-    /// they have just done.</summary>
+    /// <summary>Returns a copy with current job counts.</summary>
     public static Report WithCurrentCounts(this Report report, JobTables tables)
     {
-        Report renewed = report.Clone();
-        renewed.SetCounts(tables, report.Running);
-        return renewed;
+        Report copy = report.Clone();
+        copy.SetCounts(tables, report.Running);
+        return copy;
     }
 
-    /// <summary>Sets the numbers of jobs.</summary>
     public static void SetCounts(this Report report, JobTables tables, ulong running)
     {
         ulong unfinished = (ulong)tables.Pending.Count;

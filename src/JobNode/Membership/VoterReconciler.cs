@@ -12,9 +12,9 @@ using JobNode.Transport;
 namespace JobNode.Membership;
 
 /// <summary>
-/// Keeps three voters while this node is the leader, or five if there are enough nodes: removes voters that are leaving, have
-/// lost their disk or have been silent for too long, and promotes workers. Makes one change at a time, and commits each before
-/// the next.
+/// Runs on the leader and maintains three voters, or five if there are enough nodes. It removes voters that are leaving, have
+/// lost their log or have been unreachable for too long, and promotes workers. Membership changes one node at a time: each change
+/// commits before the next one starts.
 /// </summary>
 internal sealed partial class VoterReconciler(
     RaftNode raft,
@@ -29,19 +29,18 @@ internal sealed partial class VoterReconciler(
     TimeProvider time,
     ILogger<VoterReconciler> logger) : ILeaderService
 {
-    /// <summary>After so many failed attempts to give a node a vote, the others get their turn.</summary>
+    /// <summary>After this many failed promotions, a candidate yields to the others.</summary>
     private const int AttemptsPerTurn = 3;
 
     private static readonly TimeSpan ReconcileInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AdmissionTimeout = TimeSpan.FromSeconds(20);
 
-    /// <summary>Ids of the nodes that have answered that they take part in raft. Their last reports may be older.</summary>
+    /// <summary>IDs of the nodes that have acknowledged their admission. Their last heartbeat may predate it.</summary>
     private readonly HashSet<string> _admitted = [];
 
-    /// <summary>Failed attempts since the last node got a vote, by node id.</summary>
+    /// <summary>Failed promotions since the last successful one, by node ID.</summary>
     private readonly Dictionary<string, int> _failures = [];
 
-    /// <summary>Looks for a change that is needed, again and again, as long as this node leads.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
         while (true)
@@ -52,8 +51,8 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    /// <summary>Returns the next change, or null if none is needed. The founders include the nodes that have just been admitted:
-    /// although they have reported that they have no log, they did not lose one.</summary>
+    /// <summary>Returns the next membership change, or null if none is needed. <paramref name="bootstrapIds"/> includes newly
+    /// admitted nodes: like bootstrap members, they may report an empty log without having lost one.</summary>
     internal static Change? Plan(
         IReadOnlyCollection<string> voters,
         IReadOnlyCollection<string> bootstrapIds,
@@ -74,7 +73,8 @@ internal sealed partial class VoterReconciler(
             .ThenBy(node => node.Member.Address, StringComparer.Ordinal)
             .FirstOrDefault();
 
-        // For example, three voters can lose one, but five of which two are silent cannot.
+        // Removing dead voters can raise fault tolerance: five voters with two down tolerate no further failure, but three voters
+        // tolerate one.
         int surviving = voters.Count(voter => !(Find(voter)?.SinceHeartbeat > replaceAfter));
         bool isSaferWithoutDead = surviving / 2 < voters.Count / 2;
         foreach (string voter in voters.Where(voter => voter != self))
@@ -84,8 +84,8 @@ internal sealed partial class VoterReconciler(
                 continue;
             }
 
-            // A voter may lose power before it has saved that it is one. If its address belongs to another node by now, a new
-            // leader knows only its name.
+            // A voter may crash before it has persisted its membership. If another node has taken over its address since, a new
+            // leader knows the voter only by name.
             bool isReplaced = node.IsUnreachable
                 ? nodes.Any(other => !other.IsUnreachable && other.Member.AwaitsAdmission
                     && (other.Member.Address == node.Member.Address || node.Member.Address == voter))
@@ -93,7 +93,7 @@ internal sealed partial class VoterReconciler(
             string? reason = isReplaced ? "it came back without its log"
                 : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
                 : node.SinceHeartbeat > replaceAfter && (candidate is not null || isSaferWithoutDead)
-                    ? $"it was silent for {node.SinceHeartbeat.TotalSeconds:0} seconds"
+                    ? $"it was unreachable for {node.SinceHeartbeat.TotalSeconds:0} seconds"
                 : null;
             if (reason is not null)
             {
@@ -114,7 +114,7 @@ internal sealed partial class VoterReconciler(
             return;
         }
 
-        // A change has no timeout. A transfer ends if it stalls, and an entry is committed unless leadership ends.
+        // No timeout is needed: a stalled catch-up aborts itself, and the entry commits unless leadership is lost.
         string address = change.Node.Address;
         try
         {
@@ -142,7 +142,7 @@ internal sealed partial class VoterReconciler(
 
     private async Task AddAsync(Member node, CancellationToken leading)
     {
-        // The attempt counts as failed until it has succeeded.
+        // Count the attempt as failed up front, so that exceptions are covered too.
         _failures[node.Id] = _failures.GetValueOrDefault(node.Id) + 1;
         voters.Learner = VoterName.Of(node);
         await AdmitAsync(node, leading);
@@ -158,26 +158,27 @@ internal sealed partial class VoterReconciler(
         LogNotAdded(logger, node.Address);
         if (raft.IsTermBehind)
         {
-            // The node rejects this leader, and DotNext ignores the term of a node without a vote. An election raises ours.
+            // The node rejects our stale term, and DotNext ignores the terms of non-voters. Force an election to raise ours.
             await raft.ResignAsync(leading);
         }
     }
 
-    /// <summary>Catching up may take hours. A removal cannot wait for that: the majority may depend on it.</summary>
+    /// <summary>Catching up can take hours, so it is aborted if a removal becomes necessary: the quorum may depend on
+    /// that.</summary>
     private async Task<bool> CatchUpAndAddAsync(Member node, CancellationToken leading)
     {
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(leading);
-        Task<bool> adding = raft.AddVoterAsync(new Uri(node.VoterName), end.Token);
+        using var cts = CancellationTokenSource.CreateLinkedTokenSource(leading);
+        Task<bool> adding = raft.AddVoterAsync(new Uri(node.VoterName), cts.Token);
         while (await Task.WhenAny(adding, Task.Delay(ReconcileInterval, time, CancellationToken.None)) != adding)
         {
-            await (Plan() is { RemovalReason: not null } ? end.CancelAsync() : GreetIfVoterUnreachableAsync());
+            await (Plan() is { RemovalReason: not null } ? cts.CancelAsync() : GreetIfVoterUnreachableAsync());
         }
 
         return await adding;
     }
 
-    /// <summary>Greets the others if a voter is silent. If all of them have moved while it could not be reached, it does not know
-    /// where they are.</summary>
+    /// <summary>Probes the peers while a voter is unreachable. If all other nodes changed their addresses while it was
+    /// partitioned, this is how it learns the new ones.</summary>
     private async Task GreetIfVoterUnreachableAsync()
     {
         if (monitor.Nodes.Any(node => node.IsUnreachable && node.Member.IsVoter))
@@ -186,7 +187,7 @@ internal sealed partial class VoterReconciler(
         }
     }
 
-    /// <summary>Lets an empty node take part in raft.</summary>
+    /// <summary>Admits an empty node to raft, so that it can catch up.</summary>
     private async Task AdmitAsync(Member node, CancellationToken token)
     {
         if (!node.AwaitsAdmission)
@@ -199,29 +200,29 @@ internal sealed partial class VoterReconciler(
             ClusterId = log.ClusterId,
             Voters = { voters.Uris.Select(voter => voter.ToString()) },
         };
-        using var end = new TimeoutTokenSource(AdmissionTimeout, time, token);
+        using var timeout = new TimeoutTokenSource(AdmissionTimeout, time, token);
         try
         {
-            await network.ClientOf(node.Address).AdmitAsync(request, cancellationToken: end.Token);
+            await network.ClientOf(node.Address).AdmitAsync(request, cancellationToken: timeout.Token);
             _admitted.Add(node.Id);
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.Unimplemented)
         {
-            await LegacyAdmission.SendAsync(monitor, VoterName.Of(node), log.ClusterId, time, end.Token);
+            await LegacyAdmission.SendAsync(monitor, VoterName.Of(node), log.ClusterId, time, timeout.Token);
         }
     }
 
-    [LoggerMessage(1, LogLevel.Information, "{Address} loses its vote, because {Reason}", EventName = "LogRemoval")]
+    [LoggerMessage(1, LogLevel.Information, "Removing voter {Address}, because {Reason}", EventName = "LogRemoval")]
     private static partial void LogRemoval(ILogger logger, string address, string reason);
 
-    [LoggerMessage(2, LogLevel.Warning, "{Address} has not caught up with the log, so it is not a voter yet; trying again",
+    [LoggerMessage(2, LogLevel.Warning, "{Address} has not caught up with the log, so it is not a voter yet; retrying",
         EventName = "LogNotAdded")]
     private static partial void LogNotAdded(ILogger logger, string address);
 
-    [LoggerMessage(3, LogLevel.Warning, "Changing the membership of {Address} failed: {Why}; trying again",
+    [LoggerMessage(3, LogLevel.Warning, "Changing the membership of {Address} failed: {Why}; retrying",
         EventName = "LogNotChanged")]
     private static partial void LogNotChanged(ILogger logger, string address, string why);
 
-    /// <summary>Takes the vote of a node for this reason, or gives it one if there is none.</summary>
+    /// <summary>A removal if it has a reason; otherwise a promotion.</summary>
     internal sealed record Change(Member Node, string? RemovalReason);
 }
