@@ -7,10 +7,11 @@ using Microsoft.CodeAnalysis.CSharp.Syntax;
 namespace JobNode.Tests.Documents;
 
 /// <summary>Delays, timeouts and elapsed time use a <see cref="TimeProvider"/>, so that tests can advance them.</summary>
-/// <remarks>Judged by syntax: the name of a provider must end with "time" or "clock".</remarks>
+/// <remarks>The check is syntactic: the name of a provider must end in "time" or "clock", and the first argument of
+/// <c>WaitAsync</c> counts as a duration if its name suggests one.</remarks>
 public sealed partial class ClockTests
 {
-    /// <summary>These measure or share the real processor.</summary>
+    /// <summary>These files measure or share real CPU time.</summary>
     private static readonly string[] Exempt = ["Hashing/", "Worker/HashPool.cs", "Cli/LocalHasher.cs"];
 
     [Fact]
@@ -25,21 +26,27 @@ public sealed partial class ClockTests
                from use in FindSystemClock(File.ReadAllText(path))
                select $"{file}:{use.GetLocation().GetLineSpan().StartLinePosition.Line + 1}: {use}",
         ];
-        Assert.True(found.Length == 0, $"Use the injected TimeProvider, or TimeLimit:\n{string.Join('\n', found)}");
+        Assert.True(found.Length == 0, $"Use the injected TimeProvider, or TimeoutTokenSource:\n{string.Join('\n', found)}");
     }
 
     [Theory]
-    [InlineData("await Task.Delay(Pause, token);", true)]
-    [InlineData("await Task.Delay(Pause, _time, token);", false)]
+    [InlineData("await Task.Delay(Interval, token);", true)]
+    [InlineData("await Task.Delay(Interval, _time, token);", false)]
     [InlineData("await Task.Delay(Timeout.Infinite, token);", false)]
-    [InlineData("await task.WaitAsync(patience, token);", true)]
-    [InlineData("await task.WaitAsync(patience, client.Time, token);", false)]
+    [InlineData("await task.WaitAsync(timeout, token);", true)]
+    [InlineData("await task.WaitAsync(timeout, client.Time, token);", false)]
+    [InlineData("await task.WaitAsync(RetryDelay, token);", true)]
+    [InlineData("await task.WaitAsync(backoff, token);", true)]
+    [InlineData("await task.WaitAsync(remaining, token);", true)]
+    [InlineData("await task.WaitAsync(TimeSpan.FromSeconds(1), token);", true)]
     [InlineData("await applier.WaitAsync(index, token);", false)]
-    [InlineData("var end = new CancellationTokenSource(Pause);", true)]
-    [InlineData("var end = new CancellationTokenSource(Pause, clock); end.CancelAfter(Pause);", false)]
-    [InlineData("var end = new CancellationTokenSource(); end.CancelAfter(Pause);", true)]
-    [InlineData("var end = CancellationTokenSource.CreateLinkedTokenSource(token); end.CancelAfter(Pause);", true)]
-    [InlineData("var ticks = new PeriodicTimer(Pause);", true)]
+    [InlineData("await waiters.WaitAsync(delayedJob, token);", false)]
+    [InlineData("await waiters.WaitAsync(lifetime.Id, token);", false)]
+    [InlineData("var cts = new CancellationTokenSource(Interval);", true)]
+    [InlineData("var cts = new CancellationTokenSource(Interval, clock); cts.CancelAfter(Interval);", false)]
+    [InlineData("var cts = new CancellationTokenSource(); cts.CancelAfter(Interval);", true)]
+    [InlineData("var cts = CancellationTokenSource.CreateLinkedTokenSource(token); cts.CancelAfter(Interval);", true)]
+    [InlineData("var ticks = new PeriodicTimer(Interval);", true)]
     [InlineData("var timer = new Timer(Tick);", true)]
     [InlineData("var watch = Stopwatch.StartNew();", true)]
     [InlineData("long now = Environment.TickCount64;", true)]
@@ -79,7 +86,9 @@ public sealed partial class ClockTests
     [GeneratedRegex("(time|clock)$", RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture)]
     private static partial Regex Clock();
 
-    [GeneratedRegex("time|patience|pause|interval|left", RegexOptions.IgnoreCase)]
+    [GeneratedRegex(
+        @"^TimeSpan\.|(time|timeout|delay|interval|backoff|duration|period|ttl|remaining|left)\b(?!\.)",
+        RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture)]
     private static partial Regex Duration();
 
     [GeneratedRegex(@"CreateLinkedTokenSource|new( CancellationTokenSource)?\(\)", RegexOptions.ExplicitCapture)]
