@@ -2,22 +2,22 @@ using System.Diagnostics;
 
 namespace JobNode.Tests.Cluster;
 
-/// <summary>One direction of the link between two nodes. All their connections share it.</summary>
+/// <summary>One direction of the link between two nodes, shared by all their connections.</summary>
 internal sealed class Bandwidth
 {
     private readonly Lock _lock = new();
-    private readonly long _began = Stopwatch.GetTimestamp();
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
     private TimeSpan _busyUntil;
     private long _bytes;
 
-    /// <summary>Null for no limit.</summary>
+    /// <summary>Null if unlimited.</summary>
     public long? BytesPerSecond { get; set; }
 
-    /// <summary>How many have been sent.</summary>
+    /// <summary>Total bytes sent.</summary>
     public long Bytes => Interlocked.Read(ref _bytes);
 
-    /// <summary>Queues bytes behind those that are on their way.</summary>
-    /// <returns>How long they take to arrive.</returns>
+    /// <summary>Queues bytes behind those in flight.</summary>
+    /// <returns>The time until they arrive.</returns>
     public TimeSpan Reserve(int bytes)
     {
         Interlocked.Add(ref _bytes, bytes);
@@ -28,14 +28,14 @@ internal sealed class Bandwidth
 
         lock (_lock)
         {
-            TimeSpan now = Stopwatch.GetElapsedTime(_began);
+            TimeSpan now = Stopwatch.GetElapsedTime(_startedAt);
             _busyUntil = (_busyUntil > now ? _busyUntil : now) + TimeSpan.FromSeconds((double)bytes / rate);
             return _busyUntil - now;
         }
     }
 }
 
-/// <summary>The caller's end of a connection over a link with limited bandwidth.</summary>
+/// <summary>The client end of a connection over a bandwidth-limited link.</summary>
 internal sealed class ThrottledStream(Stream inner, Bandwidth sent, Bandwidth received) : Stream
 {
     private const int PacketBytes = 4 << 10;

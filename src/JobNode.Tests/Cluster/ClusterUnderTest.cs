@@ -21,8 +21,7 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>
-/// Runs real nodes within the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses what it has not
-/// synced.
+/// Runs real nodes inside the test process. Each has a <see cref="SimulatedDisk"/>, so a power failure loses unsynced writes.
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
@@ -35,7 +34,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private readonly Node?[] _nodes;
     private readonly int _seed;
     private int _powerFailures;
-    private int _lives;
+    private int _incarnations;
 
     public ClusterUnderTest(int nodes, int seed = 0, Func<NodeOptions, int, NodeOptions>? adapt = null)
     {
@@ -65,7 +64,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public HttpClient Http { get; } = new();
 
-    /// <summary>The exceptions of nodes that have stopped by themselves.</summary>
+    /// <summary>The exceptions of nodes that stopped unexpectedly.</summary>
     public ConcurrentQueue<Exception?> Failures { get; } = new();
 
     public int Count => _nodes.Length;
@@ -75,7 +74,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public T Get<T>(int node)
         where T : notnull => NodeAt(node).App.Services.GetRequiredService<T>();
 
-    /// <summary>The disk of a running node, which can hang. Stopping the node releases it.</summary>
+    /// <summary>The disk of a running node. Stopping the node releases a hung disk.</summary>
     public SimulatedDisk DiskOf(int node) => NodeAt(node).Disk;
 
     public NodeOptions OptionsOf(int node) => _options[node];
@@ -85,9 +84,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <summary>Waits until each of these nodes sees exactly these nodes as the voters.</summary>
     public async Task UntilVotersAsync(params int[] nodes)
     {
-        string[] wanted = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
+        string[] expected = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
         await UntilAsync(
-            () => nodes.All(node => Get<ClusterJoiner>(node).VoterAddresses.SequenceEqual(wanted)),
+            () => nodes.All(node => Get<ClusterJoiner>(node).VoterAddresses.SequenceEqual(expected)),
             () => $"the voters are {string.Join(", ", wanted)}\n{Describe()}");
     }
 
@@ -99,10 +98,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public async Task StartAsync(int node)
     {
-        var folder = new DataDirectory(_options[node].DataDirectory);
-        var disk = new SimulatedDisk(folder.Root);
+        var directory = new DataDirectory(_options[node].DataDirectory);
+        var disk = new SimulatedDisk(directory.Root);
         WebApplication app = NodeApp.Create(
-            _options[node], folder, Kernel, Network.Of(_options[node].ClusterListen.Port));
+            _options[node], directory, Kernel, Network.Of(_options[node].ClusterListen.Port));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
             if (_nodes[node]?.App == app && disk.HasPower)
@@ -110,7 +109,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
                 Failures.Enqueue(NodeHost.FindFailure(app.Services));
             }
         });
-        _nodes[node] = new Node(app, folder, disk);
+        _nodes[node] = new Node(app, directory, disk);
         await app.StartAsync();
     }
 
@@ -123,8 +122,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Simulates a power failure of several nodes at once. <see cref="StartAsync(int)"/> restarts each with what it had
-    /// synced. If the cluster has a seed, random parts of the rest survive, too.</summary>
+    /// <summary>Cuts the power of several nodes at once. <see cref="StartAsync(int)"/> restarts a node with the data that it had
+    /// synced. With a nonzero seed, a random subset of the unsynced writes survives too.</summary>
     public async Task CrashAsync(params int[] nodes)
     {
         Interlocked.Increment(ref _powerFailures);
@@ -136,20 +135,20 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         Array.ForEach(nodes, node => _nodes[node]?.Disk.CutPower());
         await Task.WhenAll(nodes.Select(async node =>
         {
-            int lifetime = Interlocked.Increment(ref _lives);
+            int incarnation = Interlocked.Increment(ref _incarnations);
             if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
             {
                 await running.StopAsync();
                 using SimulatedDisk disk = running.Disk;
-                _options[node] = _options[node] with { DataDirectory = Path.Combine(_root, $"node{node}-life{lifetime}") };
-                disk.CopySurvivors(_options[node].DataDirectory, _seed == 0 ? null : new Random((_seed * 1_000) + lifetime));
+                _options[node] = _options[node] with { DataDirectory = Path.Combine(_root, $"node{node}-life{incarnation}") };
+                disk.CopySurvivors(_options[node].DataDirectory, _seed == 0 ? null : new Random((_seed * 1_000) + incarnation));
             }
         }));
     }
 
     public void Wipe(int node) => Directory.Delete(_options[node].DataDirectory, recursive: true);
 
-    /// <exception cref="HttpRequestException">It was refused, or the answer was lost.</exception>
+    /// <exception cref="HttpRequestException">The request was rejected, or the response was lost.</exception>
     public async Task<string> EnqueueAsync(
         int node, ulong iterations = 1, string body = "x", CancellationToken token = default) =>
         (await CallAsync(
@@ -161,7 +160,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     public async Task<ClusterStatus> StatusAsync(int node) =>
         (await Http.GetFromJsonAsync(Api(node, "/status"), ApiJson.Default.ClusterStatus))!;
 
-    /// <summary>The node that considers itself the leader.</summary>
+    /// <summary>The node that considers itself the leader, or -1.</summary>
     public int Leader() => Running.FirstOrDefault(node => Get<LeaderDiscovery>(node).IsSelf, -1);
 
     /// <returns>The leader.</returns>
@@ -172,7 +171,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         return leader;
     }
 
-    /// <summary>Waits until all running nodes say that all is well, and know each other.</summary>
+    /// <summary>Waits until all running nodes report a healthy cluster and know each other.</summary>
     public async Task UntilWellAsync()
     {
         foreach (int node in Running)
@@ -184,7 +183,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until all running voters have applied the same entries. Fails with their differences otherwise.</summary>
+    /// <summary>Waits until all running nodes have the same applied index and state digest, and fails if they never do.</summary>
     public async Task AssertEqualAsync()
     {
         string seen = "";
@@ -199,18 +198,18 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             () => $"all nodes have the same state ({seen})\n{Describe()}");
     }
 
-    public static Task UntilAsync(Func<bool> isSo, string belief) => UntilAsync(isSo, () => belief);
+    public static Task UntilAsync(Func<bool> condition, string expectation) => UntilAsync(condition, () => expectation);
 
-    public static async Task UntilAsync(Func<Task<bool>> isSo, Func<string> belief)
+    public static async Task UntilAsync(Func<Task<bool>> condition, Func<string> expectation)
     {
-        for (int left = 2400; !await isSo(); left--)
+        for (int left = 2400; !await condition(); left--)
         {
-            Assert.True(left > 0, $"within two minutes: {belief()}");
+            Assert.True(left > 0, $"within two minutes: {expectation()}");
             await Task.Delay(50);
         }
     }
 
-    /// <summary>What each node knows, for the message of a failed test.</summary>
+    /// <summary>Each node's view of the cluster, for failure messages.</summary>
     public string Describe() => string.Join('\n', Running.Select(node =>
     {
         try
@@ -227,8 +226,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         var log = Get<RaftLog>(node);
         return $"{_options[node].ClusterListen}: follows {Get<LeaderDiscovery>(node).Current} in term "
-            + $"{log.Term}; log {log.LastIndex}, committed "
-            + $"{log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; voters {string.Join(' ', Get<ClusterJoiner>(node).VoterAddresses)}"
+            + $"{log.Term}; log {log.LastIndex}, committed {log.CommitIndex}, applied {JobsOf(node).AppliedIndex}; "
+            + $"voters {string.Join(' ', Get<ClusterJoiner>(node).VoterAddresses)}"
             + $"{(Get<VoterSet>(node).IsEmpty ? ", awaits admission" : "")}; "
             + $"{string.Join(' ', Get<NodeHealth>(node).Warnings)} {log.Failure} "
             + NodeHost.FindFailure(NodeAt(node).App.Services);
@@ -243,9 +242,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     private Node NodeAt(int node) => _nodes[node] ?? throw new ObjectDisposedException($"node {node}");
 
-    private static Task UntilAsync(Func<bool> isSo, Func<string> belief) => UntilAsync(() => Task.FromResult(isSo()), belief);
+    private static Task UntilAsync(Func<bool> condition, Func<string> expectation) =>
+        UntilAsync(() => Task.FromResult(condition()), expectation);
 
-    /// <summary>Calls as clients should: while the cluster has no leader, the call is repeated with the same key.</summary>
+    /// <summary>Sends a request like a well-behaved client: on 503, it retries with the same idempotency key.</summary>
     public async Task<T> CallAsync<T>(
         HttpMethod method,
         int node,
@@ -259,42 +259,41 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         int failures = Volatile.Read(ref _powerFailures);
         for (int left = 10; ; left--)
         {
-            using var call = new HttpRequestMessage(method, Api(node, path));
-            call.Headers.Add(JobEndpoints.KeyHeader, key);
-            call.Content = new StringContent(body);
-            using HttpResponseMessage answer = await SendAsync(call, token);
+            using var request = new HttpRequestMessage(method, Api(node, path));
+            request.Headers.Add(JobEndpoints.KeyHeader, key);
+            request.Content = new StringContent(body);
+            using HttpResponseMessage response = await SendAsync(request, token);
             if (failures != Volatile.Read(ref _powerFailures))
             {
-                // A node runs on for a moment, but without power it could not have answered.
-                throw new HttpRequestException("the power failed before the answer arrived");
+                // A crashed node keeps running briefly, but a real one could not have responded.
+                throw new HttpRequestException("the power failed before the response arrived");
             }
 
-            if (answer.StatusCode != HttpStatusCode.ServiceUnavailable || left == 0)
+            if (response.StatusCode != HttpStatusCode.ServiceUnavailable || left == 0)
             {
-                return answer.IsSuccessStatusCode
-                    ? (await answer.Content.ReadFromJsonAsync(type, token))!
-                    : throw new HttpRequestException($"{await answer.Content.ReadAsStringAsync(token)}\n{Describe()}");
+                return response.IsSuccessStatusCode
+                    ? (await response.Content.ReadFromJsonAsync(type, token))!
+                    : throw new HttpRequestException($"{await response.Content.ReadAsStringAsync(token)}\n{Describe()}");
             }
 
             await Task.Delay(TimeSpan.FromSeconds(1), token);
         }
     }
 
-    private async Task<HttpResponseMessage> SendAsync(HttpRequestMessage call, CancellationToken token)
+    private async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken token)
     {
         try
         {
-            return await Http.SendAsync(call, token);
+            return await Http.SendAsync(request, token);
         }
         catch (SocketException error)
         {
-            // .NET throws this if the connection ends just after it was made.
+            // HttpClient throws this unwrapped if the connection is closed right after it was established.
             throw new HttpRequestException(error.Message, error);
         }
     }
 
-    /// <summary>Returns unique ports below the range that the system uses for clients, so that a restarted node finds its port
-    /// free.</summary>
+    /// <summary>Returns unique ports below the ephemeral range, so that a restarted node finds its port still free.</summary>
     public static int[] TakePorts(int count)
     {
         var ports = new List<int>();
@@ -317,8 +316,9 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     /// <summary>
-    /// Copies files before directories, because the file that says how far the log reaches is at the top level. If the journal
-    /// gets a new file meanwhile, copies it again, because the one before it may already name the new one.
+    /// Copies the data directory of a running node. Files go before subdirectories, because the file that records the end of the
+    /// log is at the top level. If the journal rolls over meanwhile, it is copied again: the previous segment may already refer
+    /// to the new one.
     /// </summary>
     public static void CopyFolder(string from, string to)
     {
@@ -334,10 +334,10 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
         while (Path.GetFileName(from) == "journal" && Directory.GetFiles(from).Except(files).Any());
 
-        // The journal comes before the snapshots, because a snapshot makes parts of the journal unnecessary.
-        foreach (string folder in Directory.GetDirectories(from).Order(StringComparer.Ordinal))
+        // Copy the journal before the snapshots, because a new snapshot lets the node delete journal segments.
+        foreach (string directory in Directory.GetDirectories(from).Order(StringComparer.Ordinal))
         {
-            CopyFolder(folder, Path.Combine(to, Path.GetFileName(folder)));
+            CopyFolder(directory, Path.Combine(to, Path.GetFileName(directory)));
         }
     }
 
@@ -371,8 +371,8 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Copies a file from its end to its start. The node writes and syncs in the other direction, so the copy has no
-    /// block without those before it, as after a power failure.</summary>
+    /// <summary>Copies a file back to front. The node writes and syncs front to back, so the copy never has a block without its
+    /// predecessors, just as after a power failure.</summary>
     private static void CopyJournal(string from, string to)
     {
         const int Page = 4096;
@@ -386,16 +386,16 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         File.WriteAllBytes(to, bytes);
     }
 
-    private sealed record Node(WebApplication App, DataDirectory Folder, SimulatedDisk Disk)
+    private sealed record Node(WebApplication App, DataDirectory Data, SimulatedDisk Disk)
     {
         public async Task StopAsync()
         {
             Disk.Release();
 
-            // As in NodeHost, a part that does not end within the time limit is disposed of anyway.
+            // As in NodeHost, a service that does not stop within the timeout is disposed anyway.
             await App.StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await App.DisposeAsync();
-            Folder.Dispose();
+            Data.Dispose();
         }
     }
 }

@@ -8,42 +8,42 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cluster;
 
-/// <summary>What a node notices if its disk has changed or lost something.</summary>
+/// <summary>A node detects corrupt and missing data on its disk.</summary>
 public sealed class CorruptionTests : IDisposable
 {
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
 
-    /// <summary>So that no test waits for the real one.</summary>
+    /// <summary>Avoids waiting for real syncs.</summary>
     private readonly SimulatedDisk _disk;
 
     public CorruptionTests() => _disk = new SimulatedDisk(_root);
 
-    private string Folder => Path.Combine(_root, "node");
+    private string DataPath => Path.Combine(_root, "node");
 
     [Fact]
-    public async Task Any_changed_bit_of_a_journal_that_was_closed_is_noticed()
+    public async Task Any_bit_flip_in_a_closed_journal_is_detected()
     {
         await WriteAsync();
-        string file = Directory.GetFiles(Path.Combine(Folder, "journal")).Single();
+        string file = Directory.GetFiles(Path.Combine(DataPath, "journal")).Single();
         byte[] intact = await File.ReadAllBytesAsync(file);
         int end = JournalTests.FindLastWrite(intact);
         var random = new Random(1);
         for (int i = 0; i < 50; i++)
         {
-            byte[] damaged = [.. intact];
-            damaged[random.Next(end)] ^= (byte)(1 << random.Next(8));
-            await File.WriteAllBytesAsync(file, damaged);
-            await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(Folder));
+            byte[] corrupt = [.. intact];
+            corrupt[random.Next(end)] ^= (byte)(1 << random.Next(8));
+            await File.WriteAllBytesAsync(file, corrupt);
+            await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(DataPath));
         }
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_changed_bit_in_what_was_just_acknowledged_is_noticed_after_a_crash(bool isNextWaiting)
+    public async Task A_bit_flip_in_the_last_acknowledged_entry_is_detected_after_a_crash(bool isNextWaiting)
     {
-        // With a clock that stands still, no write is slow, and no later block confirms this one.
-        using var journal = new Journal(Folder, _ => { }, time: new FakeTimeProvider());
+        // With a frozen clock no write counts as slow, so no later block confirms this one.
+        using var journal = new Journal(DataPath, _ => { }, time: new FakeTimeProvider());
         var entry = new JournalEntry(1, 1, isConfiguration: false, new byte[100]);
         journal.Add(entry);
         _disk.Hang();
@@ -57,11 +57,11 @@ public sealed class CorruptionTests : IDisposable
         _disk.Release();
         await acknowledged;
         string copy = Path.Combine(_root, "copy");
-        ClusterUnderTest.CopyFolder(Folder, copy);
+        ClusterUnderTest.CopyFolder(DataPath, copy);
         string file = Directory.GetFiles(copy).Single();
-        byte[] damaged = await File.ReadAllBytesAsync(file);
-        damaged[JournalTests.FindLastWrite(damaged) - 5] ^= 1;
-        await File.WriteAllBytesAsync(file, damaged);
+        byte[] corrupt = await File.ReadAllBytesAsync(file);
+        corrupt[JournalTests.FindLastWrite(corrupt) - 5] ^= 1;
+        await File.WriteAllBytesAsync(file, corrupt);
 
         Assert.Throws<IntegrityException>(() => Journal.Read(copy, _ => { }, mayBeNew: false));
     }
@@ -69,52 +69,52 @@ public sealed class CorruptionTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_journal_that_has_disappeared_is_damage_and_not_a_new_node(bool isEmpty)
+    public async Task A_missing_journal_counts_as_corruption_and_not_as_a_new_node(bool isEmpty)
     {
         await WriteAsync();
-        Directory.Delete(Path.Combine(Folder, "journal"), recursive: true);
+        Directory.Delete(Path.Combine(DataPath, "journal"), recursive: true);
         if (isEmpty)
         {
-            Directory.CreateDirectory(Path.Combine(Folder, "journal"));
+            Directory.CreateDirectory(Path.Combine(DataPath, "journal"));
         }
 
-        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(Folder));
-        await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(Folder, default));
+        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(DataPath));
+        await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(DataPath, default));
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(-1)]
-    public async Task A_missing_file_of_the_journal_is_noticed_even_if_it_was_the_newest(int missing)
+    public async Task A_missing_journal_segment_is_detected_even_if_it_was_the_newest(int missing)
     {
         await WriteAsync(bytesPerFile: 1_000);
-        string[] files = [.. Directory.GetFiles(Path.Combine(Folder, "journal")).Order()];
+        string[] files = [.. Directory.GetFiles(Path.Combine(DataPath, "journal")).Order()];
         Assert.InRange(files.Length, 3, 100);
         File.Delete(files[missing < 0 ? ^1 : missing]);
 
-        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(Folder));
+        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(DataPath));
     }
 
     [Fact]
-    public async Task A_missing_snapshot_is_noticed_although_the_journal_is_empty()
+    public async Task A_missing_snapshot_is_detected_although_the_journal_is_empty()
     {
-        await using (LogUnderTest log = await LogUnderTest.OpenAsync(Folder))
+        await using (LogUnderTest log = await LogUnderTest.OpenAsync(DataPath))
         {
             SnapshotFile snapshot = SnapshotFile.Write(_root, 7, 1, log.Jobs.Freeze().State.Write);
             await log.Raft.AppendAsync(snapshot, 7);
         }
 
-        Directory.Delete(Path.Combine(Folder, "snapshots"), recursive: true);
-        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(Folder));
+        Directory.Delete(Path.Combine(DataPath, "snapshots"), recursive: true);
+        await Assert.ThrowsAsync<IntegrityException>(() => LogUnderTest.OpenAsync(DataPath));
     }
 
     [Fact]
     public async Task A_snapshot_that_has_changed_on_the_disk_is_not_sent_and_soon_replaced()
     {
-        // More than are appended while the test waits.
+        // More entries than the test appends while it waits.
         const int Entries = 3_000;
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder, entriesPerSnapshot: Entries);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath, entriesPerSnapshot: Entries);
         await log.AppendAsync(1, [.. Enumerable.Repeat(1L, Entries)]);
         await log.CommitAsync(Entries);
         await ClusterUnderTest.UntilAsync(() => log.Jobs.Snapshot is not null, "there is a snapshot");
@@ -129,7 +129,7 @@ public sealed class CorruptionTests : IDisposable
         await Assert.ThrowsAsync<IntegrityException>(
             async () => await first.WriteToAsync(DotNext.IO.IAsyncBinaryWriter.Create(Stream.Null, new byte[100]), default));
 
-        // An entry begins no snapshot while the thread of the last one is still ending.
+        // No new snapshot starts until the previous one's thread has exited, so keep appending.
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
@@ -162,53 +162,53 @@ public sealed class CorruptionTests : IDisposable
     }
 
     [Fact]
-    public async Task What_is_left_of_damaged_data_can_be_recovered()
+    public async Task The_intact_part_of_corrupt_data_can_be_recovered()
     {
         await WriteAsync(bytesPerFile: 1_000);
-        string middle = Directory.GetFiles(Path.Combine(Folder, "journal")).Order().ElementAt(2);
+        string middle = Directory.GetFiles(Path.Combine(DataPath, "journal")).Order().ElementAt(2);
         byte[] bytes = await File.ReadAllBytesAsync(middle);
         bytes[40] ^= 1;
         await File.WriteAllBytesAsync(middle, bytes);
 
-        string said = await OfflineData.RecoverAsync(Folder, apply: true, default);
-        Assert.Contains("which may not be all", said, StringComparison.Ordinal);
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder);
+        string output = await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        Assert.Contains("which may not be all", output, StringComparison.Ordinal);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath);
     }
 
     [Fact]
-    public void A_changed_bit_in_the_list_of_voters_is_noticed_and_does_not_rename_this_node()
+    public void A_bit_flip_in_the_list_of_voters_is_detected_and_does_not_rename_this_node()
     {
-        using var folder = new DataDirectory(Folder);
-        byte[] written = Encoding.ASCII.GetBytes($"\n{VoterName.Of(folder.NodeId)}\n{VoterName.Of("0123456789abcdef")}");
-        File.WriteAllBytes(folder.SavedVoters, written);
-        folder.VerifyVoters();
-        folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-        folder.WriteVoters(written);
-        folder.VerifyVoters();
-        byte[] list = File.ReadAllBytes(folder.SavedVoters);
+        using var directory = new DataDirectory(DataPath);
+        byte[] written = Encoding.ASCII.GetBytes($"\n{VoterName.Of(directory.NodeId)}\n{VoterName.Of("0123456789abcdef")}");
+        File.WriteAllBytes(directory.SavedVoters, written);
+        directory.VerifyVoters();
+        directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+        directory.WriteVoters(written);
+        directory.VerifyVoters();
+        byte[] list = File.ReadAllBytes(directory.SavedVoters);
         for (int bit = 0; bit < 8 * written.Length; bit++)
         {
             list[bit / 8] ^= (byte)(1 << (bit % 8));
-            File.WriteAllBytes(folder.SavedVoters, list);
-            folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
-            Assert.Equal(VoterName.Of(folder.NodeId), folder.VoterName);
-            Assert.Throws<IntegrityException>(folder.VerifyVoters);
+            File.WriteAllBytes(directory.SavedVoters, list);
+            directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+            Assert.Equal(VoterName.Of(directory.NodeId), directory.VoterName);
+            Assert.Throws<IntegrityException>(directory.VerifyVoters);
             list[bit / 8] ^= (byte)(1 << (bit % 8));
         }
     }
 
     [Fact]
-    public void A_changed_bit_in_the_known_addresses_gives_none_that_cannot_be_called()
+    public void A_bit_flip_in_the_known_addresses_never_yields_a_malformed_address()
     {
-        using var folder = new DataDirectory(Folder);
-        folder.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
+        using var directory = new DataDirectory(DataPath);
+        directory.ResolveVoterName(new Uri("http://10.0.0.1:5001/"));
         const string Known = "node-0123456789abcdef 3 10.0.0.2:5001";
         for (int bit = 0; bit < 8 * Known.Length; bit++)
         {
             byte[] bytes = Encoding.ASCII.GetBytes(Known);
             bytes[bit / 8] ^= (byte)(1 << (bit % 8));
-            File.WriteAllBytes(Path.Combine(Folder, "known-voters"), bytes);
-            var addresses = new AddressBook(folder, new NodeAddress("10.0.0.1:5001", "", "", []));
+            File.WriteAllBytes(Path.Combine(DataPath, "known-voters"), bytes);
+            var addresses = new AddressBook(directory, new NodeAddress("10.0.0.1:5001", "", "", []));
             Assert.All(
                 addresses.VoterAddresses,
                 address => Assert.True(Uri.TryCreate($"http://{address}/", UriKind.Absolute, out _), address));
@@ -216,28 +216,28 @@ public sealed class CorruptionTests : IDisposable
     }
 
     [Fact]
-    public void A_log_that_was_set_aside_on_a_full_disk_is_still_there_once_there_is_space()
+    public void Archiving_a_log_can_be_retried_after_a_full_disk_without_losing_it()
     {
-        using var folder = new DataDirectory(Folder);
-        folder.WriteLogMarker();
-        string oldId = folder.NodeId;
-        string obstacle = Path.Combine(Folder, "node-id.new");
-        Directory.CreateDirectory(obstacle);
-        Assert.ThrowsAny<Exception>(() => folder.Archive());
-        Directory.Delete(obstacle);
+        using var directory = new DataDirectory(DataPath);
+        directory.WriteLogMarker();
+        string oldId = directory.NodeId;
+        string blocker = Path.Combine(DataPath, "node-id.new");
+        Directory.CreateDirectory(blocker);
+        Assert.ThrowsAny<Exception>(() => directory.Archive());
+        Directory.Delete(blocker);
 
-        folder.Archive();
+        directory.Archive();
 
-        Assert.NotEqual(oldId, folder.NodeId);
-        string aside = Assert.Single(Directory.GetDirectories(Folder, "set-aside-*"));
-        Assert.Equal(oldId, File.ReadAllText(Path.Combine(aside, "node-id")));
-        Assert.True(File.Exists(Path.Combine(aside, Path.GetFileName(folder.LogMarker))));
+        Assert.NotEqual(oldId, directory.NodeId);
+        string archive = Assert.Single(Directory.GetDirectories(DataPath, "set-aside-*"));
+        Assert.Equal(oldId, File.ReadAllText(Path.Combine(archive, "node-id")));
+        Assert.True(File.Exists(Path.Combine(archive, Path.GetFileName(directory.LogMarker))));
     }
 
     [Fact]
     public void A_sync_that_fails_is_reported()
     {
-        // The kernel cannot sync a device like this one.
+        // fsync fails on this device with EINVAL.
         using FileStream device = File.OpenWrite("/dev/null");
 
         var error = Assert.Throws<SyncFailedException>(() => DurableFile.Sync(device));
@@ -252,7 +252,7 @@ public sealed class CorruptionTests : IDisposable
 
     private async Task WriteAsync(long bytesPerFile = 64 << 20)
     {
-        await using LogUnderTest log = await LogUnderTest.OpenAsync(Folder, bytesPerFile);
+        await using LogUnderTest log = await LogUnderTest.OpenAsync(DataPath, bytesPerFile);
         for (int index = 1; index <= 20; index++)
         {
             await log.AppendAsync(index, 1);

@@ -5,8 +5,8 @@ using JobNode.Transport;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>
-/// Randomly loses and delays messages between nodes in the test process. A lost message may have arrived, and only its answer
-/// is lost.
+/// Randomly drops and delays messages between in-process nodes. Either the request or the response may be dropped, so a failed
+/// call may still have taken effect.
 /// </summary>
 internal sealed class FaultyNetwork(int seed)
 {
@@ -14,46 +14,45 @@ internal sealed class FaultyNetwork(int seed)
     private readonly ConcurrentDictionary<(int From, int To), CancellationTokenSource> _links = new();
     private readonly ConcurrentDictionary<(int From, int To), Bandwidth> _bandwidths = new();
 
-    /// <summary>Share of messages that are lost.</summary>
+    /// <summary>The fraction of messages that are dropped.</summary>
     public double Loss { get; set; }
 
-    /// <summary>Longest delay of a message, in milliseconds.</summary>
+    /// <summary>The maximum delay of a message, in milliseconds.</summary>
     public int DelayMs { get; set; }
 
-    /// <summary>Calls to this path fail; null for none.</summary>
+    /// <summary>Requests to this path fail; null for none.</summary>
     public string? BrokenPath { get; set; }
 
-    /// <summary>Whether no new plain connections can be opened.</summary>
+    /// <summary>Whether new framed (non-HTTP) connections are rejected.</summary>
     public bool RefusesPlainConnections { get; set; }
 
-    /// <summary>The cluster port of a node that accepts calls and never answers; null for none.</summary>
+    /// <summary>The cluster port of a node that accepts requests but never responds; null for none.</summary>
     public int? Silent { get; set; }
 
-    /// <summary>The cluster port of a node that falls silent with the next snapshot for it; null for none.</summary>
+    /// <summary>The cluster port of a node that stops responding when it is next sent a snapshot; null for none.</summary>
     public int? SilentFromSnapshot { get; set; }
 
-    /// <summary>Whether the next node that sends a snapshot vanishes in the middle of it. The receiver does not learn that it is
-    /// gone.</summary>
+    /// <summary>Whether the next node to send a snapshot disappears midway, without closing its connection.</summary>
     public bool VanishesWithSnapshot { get; set; }
 
-    /// <summary>Whether any node has begun to send a snapshot.</summary>
+    /// <summary>Whether any node has started to send a snapshot.</summary>
     public bool HasSentSnapshot { get; private set; }
 
-    /// <summary>The connections of the node with this cluster port.</summary>
+    /// <summary>Returns the hooks for the outgoing connections of the node with this cluster port.</summary>
     public NetworkHooks Of(int from) => new(
         inner =>
         {
             ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult<Stream>(
                 Throttle(from, connection.InitialRequestMessage.RequestUri!.Port, connection.PlaintextStream));
-            return new Wire(this, from, inner);
+            return new FaultyHandler(this, from, inner);
         },
-        (port, inner) => new PlainLine(this, from, port, Throttle(from, port, inner)));
+        (port, inner) => new FaultyStream(this, from, port, Throttle(from, port, inner)));
 
     /// <summary>Limits each direction of the link between the nodes with these cluster ports, until <see cref="Heal"/>.</summary>
     public void Limit(int one, int other, long bytesPerSecond) =>
         BandwidthOf(one, other).BytesPerSecond = BandwidthOf(other, one).BytesPerSecond = bytesPerSecond;
 
-    /// <summary>How many bytes the node with this cluster port has been sent.</summary>
+    /// <summary>Total bytes sent to the node with this cluster port.</summary>
     public long BytesTo(int port) => _bandwidths.Where(link => link.Key.To == port).Sum(link => link.Value.Bytes);
 
     public void Cut(int port)
@@ -105,7 +104,7 @@ internal sealed class FaultyNetwork(int seed)
         }
     }
 
-    private sealed class Wire(FaultyNetwork network, int from, HttpMessageHandler inner) : DelegatingHandler(inner)
+    private sealed class FaultyHandler(FaultyNetwork network, int from, HttpMessageHandler inner) : DelegatingHandler(inner)
     {
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
@@ -113,19 +112,19 @@ internal sealed class FaultyNetwork(int seed)
             CancellationToken link = network._links.GetOrAdd(
                 (from, request.RequestUri!.Port), _ => new CancellationTokenSource()).Token;
 
-            // Not disposed, because a stream continues after its headers have arrived.
-            var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
+            // Not disposed, because a streaming response outlives this method.
+            var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
             bool isRaft = request.RequestUri.AbsolutePath.StartsWith("/cluster-consensus", StringComparison.Ordinal);
-            double luck = isRaft ? network.Next() : 1;
+            double roll = isRaft ? network.Next() : 1;
             try
             {
                 bool isSnapshot = isRaft && request.Headers.GetValues("X-Raft-Message-Type").Contains("InstallSnapshot");
                 if (isSnapshot && network.VanishesWithSnapshot)
                 {
-                    var half = new HalfContent(request.Content!);
-                    request.Content = half;
+                    var truncated = new TruncatedContent(request.Content!);
+                    request.Content = truncated;
                     Task<HttpResponseMessage> sending = base.SendAsync(request, CancellationToken.None);
-                    if (await Task.WhenAny(sending, half.Sent) == sending)
+                    if (await Task.WhenAny(sending, truncated.Sent) == sending)
                     {
                         return await sending;
                     }
@@ -135,7 +134,7 @@ internal sealed class FaultyNetwork(int seed)
                     network.HasSentSnapshot = true;
                 }
 
-                if (luck < network.Loss / 2 || request.RequestUri.AbsolutePath == network.BrokenPath)
+                if (roll < network.Loss / 2 || request.RequestUri.AbsolutePath == network.BrokenPath)
                 {
                     throw new HttpRequestException("lost");
                 }
@@ -145,29 +144,30 @@ internal sealed class FaultyNetwork(int seed)
                     network.Silent = network.SilentFromSnapshot;
                 }
 
-                if (link.IsCancellationRequested || from == network.Silent || request.RequestUri.Port == network.Silent)
+                if (link.IsCancellationRequested || from == network.Silent
+                    || request.RequestUri.Port == network.Silent)
                 {
                     network.HasSentSnapshot |= isSnapshot;
-                    await Task.Delay(Timeout.Infinite, either.Token);
+                    await Task.Delay(Timeout.Infinite, linked.Token);
                 }
 
                 if (isRaft && network.DelayMs > 0)
                 {
-                    await Task.Delay((int)(network.Next() * network.DelayMs), either.Token);
+                    await Task.Delay((int)(network.Next() * network.DelayMs), linked.Token);
                 }
 
-                HttpResponseMessage response = await base.SendAsync(request, either.Token);
-                if (luck < network.Loss || link.IsCancellationRequested)
+                HttpResponseMessage response = await base.SendAsync(request, linked.Token);
+                if (roll < network.Loss || link.IsCancellationRequested)
                 {
                     response.Dispose();
-                    throw new HttpRequestException("the answer was lost");
+                    throw new HttpRequestException("the response was lost");
                 }
 
                 if (!isRaft)
                 {
-                    // A stream may last longer than the connection.
-                    Stream answers = await response.Content.ReadAsStreamAsync(either.Token);
-                    var content = new StreamContent(new Answers(answers, either.Token));
+                    // The link may be cut while the response is still streaming.
+                    Stream body = await response.Content.ReadAsStreamAsync(linked.Token);
+                    var content = new StreamContent(new ResponseStream(body, linked.Token));
                     foreach ((string name, IEnumerable<string> values) in response.Content.Headers)
                     {
                         content.Headers.Add(name, values);
@@ -185,13 +185,13 @@ internal sealed class FaultyNetwork(int seed)
         }
     }
 
-    /// <summary>A message whose last byte is never sent.</summary>
-    private sealed class HalfContent : HttpContent
+    /// <summary>A request body whose last byte is never sent.</summary>
+    private sealed class TruncatedContent : HttpContent
     {
         private readonly HttpContent _whole;
         private readonly TaskCompletionSource _sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-        public HalfContent(HttpContent whole)
+        public TruncatedContent(HttpContent whole)
         {
             _whole = whole;
             foreach ((string name, IEnumerable<string> values) in whole.Headers)
@@ -200,7 +200,7 @@ internal sealed class FaultyNetwork(int seed)
             }
         }
 
-        /// <summary>Ends when all but that byte is sent.</summary>
+        /// <summary>Completes once all other bytes are sent.</summary>
         public Task Sent => _sent.Task;
 
         protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context)
@@ -216,8 +216,8 @@ internal sealed class FaultyNetwork(int seed)
             (length = _whole.Headers.ContentLength ?? -1) >= 0;
     }
 
-    /// <summary>The rest of an answer, which never arrives if the connection is cut.</summary>
-    private sealed class Answers(Stream inner, CancellationToken link) : Stream
+    /// <summary>A response body that fails as soon as the link is cut.</summary>
+    private sealed class ResponseStream(Stream inner, CancellationToken link) : Stream
     {
         public override bool CanRead => true;
 
@@ -235,10 +235,10 @@ internal sealed class FaultyNetwork(int seed)
 
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
+            using var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
             try
             {
-                return await inner.ReadAsync(buffer, either.Token);
+                return await inner.ReadAsync(buffer, linked.Token);
             }
             catch (OperationCanceledException cut) when (!cancellationToken.IsCancellationRequested)
             {
@@ -263,8 +263,8 @@ internal sealed class FaultyNetwork(int seed)
         }
     }
 
-    /// <summary>A plain connection. Its messages may be late, and it ends if one is lost.</summary>
-    private sealed class PlainLine : Stream
+    /// <summary>A framed connection. Its messages may be delayed, and dropping one breaks the connection.</summary>
+    private sealed class FaultyStream : Stream
     {
         private readonly FaultyNetwork _network;
         private readonly int _from;
@@ -272,7 +272,7 @@ internal sealed class FaultyNetwork(int seed)
         private readonly Stream _inner;
         private readonly CancellationTokenSource _cut;
 
-        public PlainLine(FaultyNetwork network, int from, int to, Stream inner)
+        public FaultyStream(FaultyNetwork network, int from, int to, Stream inner)
         {
             CancellationToken link = network._links.GetOrAdd((from, to), _ => new CancellationTokenSource()).Token;
             if (network.RefusesPlainConnections || link.IsCancellationRequested)
@@ -300,20 +300,22 @@ internal sealed class FaultyNetwork(int seed)
         }
 
         private int DelayMs =>
-            _from == _network.Silent || _to == _network.Silent ? Timeout.Infinite : (int)(_network.Next() * _network.DelayMs);
+            _from == _network.Silent || _to == _network.Silent
+                ? Timeout.Infinite
+                : (int)(_network.Next() * _network.DelayMs);
 
         public override int Read(byte[] buffer, int offset, int count)
         {
             int read = _inner.Read(buffer, offset, count);
             _cut.Token.WaitHandle.WaitOne(DelayMs);
-            return UnlessLost(read);
+            return ThrowIfLost(read);
         }
 
         public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
         {
             int read = await _inner.ReadAsync(buffer, cancellationToken);
             await Task.WhenAny(Task.Delay(DelayMs, _cut.Token)).WaitAsync(cancellationToken);
-            return UnlessLost(read);
+            return ThrowIfLost(read);
         }
 
         public override void Write(byte[] buffer, int offset, int count) => _inner.Write(buffer, offset, count);
@@ -333,9 +335,9 @@ internal sealed class FaultyNetwork(int seed)
             base.Dispose(disposing);
         }
 
-        private int UnlessLost(int read) =>
+        private int ThrowIfLost(int read) =>
             _cut.IsCancellationRequested || (_network.Loss > 0 && _network.Next() < _network.Loss)
-                ? throw new IOException("an answer was lost")
+                ? throw new IOException("a reply was lost")
                 : read;
     }
 }

@@ -8,8 +8,8 @@ using Xunit.Abstractions;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>
-/// Plays the ways in which people change a cluster: more nodes, other addresses, other machines, and back. Each begins with
-/// accepted jobs, and ends with all of them on all voters.
+/// End-to-end scenarios of operators changing a cluster: adding nodes, changing addresses, moving to other machines, and back.
+/// Each starts with accepted jobs and ends with all of them on every voter.
 /// </summary>
 public sealed class JourneyTests(ITestOutputHelper output)
 {
@@ -59,7 +59,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_voter_that_was_cut_off_finds_the_leader_that_has_moved_meanwhile()
+    public async Task A_voter_that_was_partitioned_finds_the_leader_that_has_moved_meanwhile()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -76,7 +76,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
             await cluster.Get<LeadershipTransfer>(0).TransferAsync([]);
         }
 
-        // Until then, the leader still looks for the others, and would tell this one.
+        // Wait until the leader has stopped searching for its peers, which would reveal its address to the partitioned voter.
         await cluster.EnqueueAsync(1);
         await Task.Delay(1_000);
         cluster.Network.Heal();
@@ -85,7 +85,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task A_voter_that_was_cut_off_is_found_by_the_others_if_all_of_them_have_moved_meanwhile()
+    public async Task A_voter_that_was_partitioned_is_found_by_the_others_if_all_of_them_have_moved_meanwhile()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -101,7 +101,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.EnqueueAsync(1);
 
-        // Until then, they still look for the others, and would tell this one.
+        // Wait until they have stopped searching for their peers, which would reveal their addresses to the partitioned voter.
         await Task.Delay(1_000);
         cluster.Network.Heal();
 
@@ -114,10 +114,10 @@ public sealed class JourneyTests(ITestOutputHelper output)
     [Fact]
     public Task The_voters_swap_their_addresses() => RestartAllAsync(cluster =>
     {
-        HostPort[] places = [.. Enumerable.Range(0, 3).Select(node => cluster.OptionsOf(node).ClusterListen)];
+        HostPort[] addresses = [.. Enumerable.Range(0, 3).Select(node => cluster.OptionsOf(node).ClusterListen)];
         for (int node = 0; node < 3; node++)
         {
-            cluster.Change(node, options => options with { ClusterListen = places[(node + 1) % 3] });
+            cluster.Change(node, options => options with { ClusterListen = addresses[(node + 1) % 3] });
         }
     });
 
@@ -134,7 +134,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(3);
         await cluster.StartAsync(1);
 
-        // If that took seconds, the leader has taken the new node for the silent voter without its disk, and replaced it.
+        // If the restart took several seconds, the leader mistook the new node for the wiped voter and promoted it instead.
         await cluster.UntilWellAsync();
         await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).VoterAddresses.Contains($"{old}") ? 3 : 1, 2);
     }
@@ -151,7 +151,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(3);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLifetime>(3).FatalError?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
+            () => cluster.Get<NodeLifetime>(3).FatalError?.Contains("the same data", StringComparison.Ordinal) == true,
+            "it reports the duplicate");
         await cluster.StopAsync(3);
         await journey.EndAsync(0, 1, 2);
     }
@@ -170,7 +171,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(1);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<NodeLifetime>(1).FatalError?.Contains("the same data", StringComparison.Ordinal) == true, "it says so");
+            () => cluster.Get<NodeLifetime>(1).FatalError?.Contains("the same data", StringComparison.Ordinal) == true,
+            "it reports the duplicate");
         await cluster.StopAsync(1);
         await journey.EndAsync(0, 2, 3);
     }
@@ -314,7 +316,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(2);
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.All(
-                node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains("jobnode recover", StringComparison.Ordinal) == true),
+                node => cluster.Get<ClusterJoiner>(node).NotReadyReason
+                    ?.Contains("jobnode recover", StringComparison.Ordinal) == true),
             "all nodes say that the others have the jobs");
     }
 
@@ -330,26 +333,26 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
     private static Task StopAsync(ClusterUnderTest cluster) => Task.WhenAll(cluster.Running.ToArray().Select(cluster.StopAsync));
 
-    /// <summary>Gives stopped nodes new addresses, and writes them into the lists of all nodes, as people do.</summary>
+    /// <summary>Gives stopped nodes new addresses and updates <c>--peers</c> on all nodes, as an operator would.</summary>
     private static void Move(ClusterUnderTest cluster, params int[] nodes)
     {
         int[] ports = ClusterUnderTest.TakePorts(nodes.Length);
         for (int i = 0; i < nodes.Length; i++)
         {
             HostPort old = cluster.OptionsOf(nodes[i]).ClusterListen;
-            HostPort place = old with { Port = ports[i] };
-            cluster.Change(nodes[i], options => options with { ClusterListen = place });
+            HostPort address = old with { Port = ports[i] };
+            cluster.Change(nodes[i], options => options with { ClusterListen = address });
             for (int node = 0; node < cluster.Count; node++)
             {
                 cluster.Change(node, options => options with
                 {
-                    Peers = [.. options.Peers.Select(peer => peer == old ? place : peer)],
+                    Peers = [.. options.Peers.Select(peer => peer == old ? address : peer)],
                 });
             }
         }
     }
 
-    /// <summary>Counts the jobs that were accepted on the way, and checks them at the end.</summary>
+    /// <summary>Records the jobs accepted during a scenario, and verifies them at the end.</summary>
     private sealed class Journey(ClusterUnderTest cluster, ITestOutputHelper output)
     {
         private readonly List<string> _accepted = [];
@@ -370,7 +373,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         public async Task EnqueueAsync(int node) => _accepted.Add(await cluster.EnqueueAsync(node));
 
-        /// <summary>Starts the nodes that are not running, and expects these as voters with all the jobs.</summary>
+        /// <summary>Starts any of these nodes that are stopped, and asserts that they become the voters and hold all
+        /// jobs.</summary>
         public async Task EndAsync(params int[] voters)
         {
             await Task.WhenAll(voters.Except(cluster.Running).ToArray().Select(cluster.StartAsync));
@@ -383,9 +387,9 @@ public sealed class JourneyTests(ITestOutputHelper output)
                     $"node {voter} has all {_accepted.Count} jobs");
             }
 
-            string[] there = [.. (await cluster.PullAsync(voters[0], 100)).Select(job => job.Id).Order()];
-            output.WriteLine($"{_accepted.Count} jobs accepted, {there.Length} there at the end");
-            Assert.Equal(_accepted.Order(), there);
+            string[] pulled = [.. (await cluster.PullAsync(voters[0], 100)).Select(job => job.Id).Order()];
+            output.WriteLine($"{_accepted.Count} jobs accepted, {pulled.Length} there at the end");
+            Assert.Equal(_accepted.Order(), pulled);
         }
     }
 }

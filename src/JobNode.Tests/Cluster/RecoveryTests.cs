@@ -4,20 +4,20 @@ using JobNode.Membership;
 
 namespace JobNode.Tests.Cluster;
 
-/// <summary>Tests that a cluster goes on, whatever happens to one of its voters.</summary>
+/// <summary>A cluster stays available, whatever happens to one of its voters.</summary>
 public sealed class RecoveryTests : IDisposable
 {
-    private readonly ManualResetEventSlim _mayEnd = new();
+    private readonly ManualResetEventSlim _unblock = new();
 
     [Fact]
-    public async Task A_leader_whose_raft_is_stuck_holds_up_nobody()
+    public async Task A_leader_whose_raft_is_stuck_does_not_block_the_cluster()
     {
         await using var cluster = new ClusterUnderTest(5);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
         int stuck = await cluster.WaitForLeaderAsync();
 
-        // It takes messages, but waits within the call that ends its leadership.
-        cluster.Get<IRaftCluster>(stuck).LeadershipToken.Register(_mayEnd.Wait);
+        // The leader still accepts messages, but blocks in a callback while it steps down.
+        cluster.Get<IRaftCluster>(stuck).LeadershipToken.Register(_unblock.Wait);
         _ = Task.Run(() => cluster.Get<IRaftCluster>(stuck).ResignAsync(default).AsTask());
 
         int leader = stuck;
@@ -28,51 +28,52 @@ public sealed class RecoveryTests : IDisposable
             async () => await cluster.StatusAsync(stuck) is { Node.Role: not "leader" } status && status.Leader == address,
             () => "the old leader follows the new one");
         await cluster.EnqueueAsync(stuck);
-        using (HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(stuck, "/jobs")))
+        using (HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(stuck, "/jobs")))
         {
-            Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
         }
 
         await Task.WhenAll(cluster.StartAsync(3), cluster.StartAsync(4));
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).VoterAddresses.Count == 5) == 4, "two more nodes vote");
+            () => cluster.Running.Count(node => cluster.Get<ClusterJoiner>(node).VoterAddresses.Count == 5) == 4,
+            "two more nodes are promoted");
         await cluster.StopAsync(leader);
         await cluster.EnqueueAsync(3);
-        _mayEnd.Set();
+        _unblock.Set();
     }
 
     [Fact]
     public async Task A_voter_whose_leader_vanishes_in_the_middle_of_a_snapshot_votes_for_the_next_one()
     {
         await using ClusterUnderTest cluster = WithSmallLogs();
-        int late = await StopVoterAsync(cluster);
+        int lagging = await StopVoterAsync(cluster);
         cluster.Network.VanishesWithSnapshot = true;
-        await cluster.StartAsync(late);
+        await cluster.StartAsync(lagging);
         await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
-        await cluster.EnqueueAsync(late);
+        await cluster.EnqueueAsync(lagging);
     }
 
     [Fact]
     public async Task A_node_that_leads_without_a_majority_does_not_call_itself_the_leader_even_while_it_sends_a_snapshot()
     {
         await using ClusterUnderTest cluster = WithSmallLogs();
-        int late = await StopVoterAsync(cluster);
-        cluster.Network.SilentFromSnapshot = cluster.OptionsOf(late).ClusterListen.Port;
-        await cluster.StartAsync(late);
+        int lagging = await StopVoterAsync(cluster);
+        cluster.Network.SilentFromSnapshot = cluster.OptionsOf(lagging).ClusterListen.Port;
+        await cluster.StartAsync(lagging);
         await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 
         int leader = await cluster.WaitForLeaderAsync();
-        await cluster.StopAsync(3 - late - leader);
+        await cluster.StopAsync(3 - lagging - leader);
         await ClusterUnderTest.UntilAsync(
             async () => await cluster.StatusAsync(leader) is { Leader: null, Node.Role: "voter" },
             () => "the leader knows that it lost its majority");
-        using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(leader, "/jobs"));
-        Assert.Equal(HttpStatusCode.ServiceUnavailable, answer.StatusCode);
+        using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(leader, "/jobs"));
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
     }
 
     [Fact]
-    public async Task A_node_that_cannot_reach_the_leader_refuses_reads_instead_of_trying_for_ever()
+    public async Task A_node_that_cannot_reach_the_leader_rejects_reads_instead_of_retrying_forever()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -80,33 +81,33 @@ public sealed class RecoveryTests : IDisposable
         int other = (leader + 1) % 3;
         cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port, cluster.OptionsOf(other).ClusterListen.Port);
 
-        // The others may elect a leader that this node can reach. In any case, there is an answer.
-        using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(other, "/jobs"));
-        Assert.True(answer.StatusCode is HttpStatusCode.OK or HttpStatusCode.ServiceUnavailable, $"{answer.StatusCode}");
+        // The others may elect a leader that this node can reach. Either way, the request must not hang.
+        using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(other, "/jobs"));
+        Assert.True(response.StatusCode is HttpStatusCode.OK or HttpStatusCode.ServiceUnavailable, $"{response.StatusCode}");
     }
 
     public void Dispose()
     {
-        _mayEnd.Set();
-        _mayEnd.Dispose();
+        _unblock.Set();
+        _unblock.Dispose();
     }
 
     private static ClusterUnderTest WithSmallLogs() =>
         new(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20, JournalSegmentBytes = 1_000 });
 
-    /// <summary>Stops a voter, and waits until the others no longer have the entries that it lacks.</summary>
+    /// <summary>Stops a follower, and writes until the others have compacted the entries that it lacks.</summary>
     private static async Task<int> StopVoterAsync(ClusterUnderTest cluster)
     {
         await cluster.StartAsync();
         int leader = await cluster.WaitForLeaderAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
-        int late = (leader + 1) % 3;
-        await cluster.StopAsync(late);
+        int lagging = (leader + 1) % 3;
+        await cluster.StopAsync(lagging);
         for (int job = 0; job < 100; job++)
         {
             await cluster.EnqueueAsync(leader);
         }
 
-        return late;
+        return lagging;
     }
 }

@@ -5,7 +5,7 @@ using JobNode.Storage;
 
 namespace JobNode.Tests.Cluster;
 
-/// <summary>Tests that a restored backup becomes a new cluster, and never mixes with another one.</summary>
+/// <summary>A restored backup becomes a new cluster, and never merges with another one.</summary>
 public sealed class RestoreTests : IDisposable
 {
     private readonly string _backup = Path.GetTempFileName();
@@ -41,8 +41,9 @@ public sealed class RestoreTests : IDisposable
         await cluster.StartAsync(0);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(0).NotReadyReason?.Contains("already have another cluster", StringComparison.Ordinal) == true,
-            "it says so");
+            () => cluster.Get<ClusterJoiner>(0).NotReadyReason
+                ?.Contains("already have another cluster", StringComparison.Ordinal) == true,
+            "it reports the other cluster");
         await cluster.EnqueueAsync(2);
         Assert.Equal(3, cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
         await ClusterUnderTest.UntilAsync(

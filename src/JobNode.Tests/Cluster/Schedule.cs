@@ -17,7 +17,7 @@ internal enum Fault
     ForeignCluster,
 }
 
-/// <summary>A cluster under load, and the series of faults that a seed chooses for it.</summary>
+/// <summary>A cluster under load, and a sequence of faults derived from a seed.</summary>
 internal sealed class Schedule : IAsyncDisposable
 {
     private const int Clients = 6;
@@ -31,11 +31,11 @@ internal sealed class Schedule : IAsyncDisposable
     private readonly ConcurrentBag<string> _accepted = [];
     private readonly List<PulledJob> _pulled = [];
 
-    /// <summary>Copies of calls that are still on their way. Their clients have gone on, so nobody reads the answers.</summary>
-    private readonly Queue<Func<Task>> _lateCopies = new();
+    /// <summary>Delayed duplicates of requests. Their clients have moved on, so nobody reads the responses.</summary>
+    private readonly Queue<Func<Task>> _delayedRequests = new();
 
-    /// <param name="seed">Chooses the faults, and what the network and the disks lose.</param>
-    /// <param name="only">The only kind of fault, or null for all.</param>
+    /// <param name="seed">Determines the faults, and what the network and the disks lose.</param>
+    /// <param name="only">The only kind of fault to inject, or null for all kinds.</param>
     public Schedule(int seed, Fault? only)
     {
         (_random, _only) = (new Random(seed), only);
@@ -46,7 +46,7 @@ internal sealed class Schedule : IAsyncDisposable
             (options, _) => nodes == 3 ? options : options with { EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
     }
 
-    public List<Fault> Inflicted { get; } = [];
+    public List<Fault> Injected { get; } = [];
 
     private int AnyNode => _random.Next(_cluster.Count);
 
@@ -64,14 +64,14 @@ internal sealed class Schedule : IAsyncDisposable
         for (int left = _random.Next(1, 4); left > 0; left--)
         {
             await Task.Delay(_random.Next(100, 800));
-            Inflicted.Add(_only ?? s_faults[_random.Next(s_faults.Length)]);
-            await InflictAsync(Inflicted[^1]);
+            Injected.Add(_only ?? s_faults[_random.Next(s_faults.Length)]);
+            await InjectAsync(Injected[^1]);
         }
 
         await _end.CancelAsync();
         await Task.WhenAll(clients);
         await _cluster.WaitForLeaderAsync();
-        await DeliverLateCopiesAsync();
+        await DeliverDelayedAsync();
         await _cluster.EnqueueAsync(AnyNode, body: "last");
         await UntilAllVoteAsync();
         await _cluster.AssertEqualAsync();
@@ -80,7 +80,7 @@ internal sealed class Schedule : IAsyncDisposable
             _pulled.AddRange(some);
         }
 
-        // No two calls have the same body.
+        // Every request has a unique body, so equal results mean a duplicated job.
         Assert.Equal(_pulled.DistinctBy(job => job.Result).Count(), _pulled.Count);
         string[] lost = [.. _accepted.Except(_pulled.Select(job => job.Id))];
         Assert.True(lost.Length == 0, $"{lost.Length} of {_accepted.Count} accepted jobs are lost");
@@ -100,9 +100,9 @@ internal sealed class Schedule : IAsyncDisposable
 
     private int[] AllOr(int node) => _random.Next(3) == 0 ? [.. _cluster.Running] : [node];
 
-    private Task LastAsync() => Task.Delay(_random.Next(200, 1500));
+    private Task HoldFaultAsync() => Task.Delay(_random.Next(200, 1500));
 
-    private async Task InflictAsync(Fault fault)
+    private async Task InjectAsync(Fault fault)
     {
         await (fault switch
         {
@@ -111,7 +111,7 @@ internal sealed class Schedule : IAsyncDisposable
             Fault.LossyNetwork => LoseMessagesAsync(),
             Fault.HungDisk => HangDisksAsync(AllOr(LeaderOrAnyNode)),
             Fault.LimitedBandwidth => LimitBandwidthAsync(LeaderOrAnyNode),
-            Fault.LateDelivery => HoldBackCallsAsync(),
+            Fault.LateDelivery => DelayRequestsAsync(),
             Fault.RestartDuringJoin => RestartDuringJoinAsync(AnyNode),
             _ => ReplaceByForeignClusterAsync(LeaderOrAnyNode),
         });
@@ -128,25 +128,26 @@ internal sealed class Schedule : IAsyncDisposable
     private Task CutOffLeaderAsync()
     {
         _cluster.Network.Cut(PortOf(Math.Max(0, _cluster.Leader())));
-        return LastAsync();
+        return HoldFaultAsync();
     }
 
     private Task LoseMessagesAsync()
     {
         _cluster.Network.Loss = 0.2;
         _cluster.Network.DelayMs = 100;
-        return LastAsync();
+        return HoldFaultAsync();
     }
 
-    /// <summary>With a single hung disk, the other nodes must go on. The disks come back, or lose their power.</summary>
+    /// <summary>The cluster must stay available with a single hung disk. Afterward the disks either recover or lose
+    /// power.</summary>
     private async Task HangDisksAsync(int[] nodes)
     {
         await UntilAllVoteAsync();
         Array.ForEach(nodes, node => _cluster.DiskOf(node).Hang());
-        await LastAsync();
+        await HoldFaultAsync();
         if (nodes is [int only] && IsHeads())
         {
-            _accepted.Add(await _cluster.EnqueueAsync((only + 1) % _cluster.Count, body: $"hung {Inflicted.Count}"));
+            _accepted.Add(await _cluster.EnqueueAsync((only + 1) % _cluster.Count, body: $"hung {Injected.Count}"));
         }
 
         if (IsHeads())
@@ -165,39 +166,39 @@ internal sealed class Schedule : IAsyncDisposable
             _cluster.Network.Limit(PortOf(node), PortOf(other), bytesPerSecond);
         }
 
-        return LastAsync();
+        return HoldFaultAsync();
     }
 
     /// <summary>
-    /// A client repeats calls that are held up on their way, gets its answers, and goes on. The first copies arrive at once, or
-    /// after the other faults. The pull that found nothing must not take the result then, nor the enqueue add a second job.
+    /// A client retries delayed requests, gets its responses and moves on. The originals arrive either right away or after the
+    /// other faults. By then, a pull that found nothing must not consume a result, and an enqueue must not add a second job.
     /// </summary>
-    private async Task HoldBackCallsAsync()
+    private async Task DelayRequestsAsync()
     {
-        string name = $"late-{Inflicted.Count}";
+        string name = $"late-{Injected.Count}";
         Task<List<PulledJob>> PullAsync(string key) => _cluster.CallAsync(
             HttpMethod.Post, AnyNode, $"/pullCompleted?top=1&batch={name}", ApiJson.Default.ListPulledJob, key: key);
         Task<EnqueuedJob> PutAsync(string body) => _cluster.CallAsync(
             HttpMethod.Put, AnyNode, $"/enqueue?iterations=1&batch={name}", ApiJson.Default.EnqueuedJob, body, key: body);
 
-        // The first pull finds nothing, the second one a result, and another result is left for the copies.
+        // The first pull finds nothing, the second finds a result, and one more result is left for the duplicates to find.
         foreach (string round in (string[])[$"{name}-a", $"{name}-b"])
         {
             _pulled.AddRange(await PullAsync($"once:{round}"));
             _accepted.Add((await PutAsync(round)).Id);
-            _lateCopies.Enqueue(() => PullAsync($"once:{round}"));
-            _lateCopies.Enqueue(() => PutAsync(round));
+            _delayedRequests.Enqueue(() => PullAsync($"once:{round}"));
+            _delayedRequests.Enqueue(() => PutAsync(round));
         }
 
         if (IsHeads())
         {
-            await DeliverLateCopiesAsync();
+            await DeliverDelayedAsync();
         }
     }
 
-    private async Task DeliverLateCopiesAsync()
+    private async Task DeliverDelayedAsync()
     {
-        while (_lateCopies.TryDequeue(out Func<Task>? deliver))
+        while (_delayedRequests.TryDequeue(out Func<Task>? deliver))
         {
             await deliver();
         }
@@ -224,7 +225,8 @@ internal sealed class Schedule : IAsyncDisposable
         await UntilAllVoteAsync();
     }
 
-    /// <summary>While a node is away, another cluster runs at its address. Neither may take the other's jobs or orders.</summary>
+    /// <summary>While a node is down, another cluster runs at its address. Neither may accept the other's jobs or
+    /// commands.</summary>
     private async Task ReplaceByForeignClusterAsync(int node)
     {
         await UntilAllVoteAsync();
@@ -234,18 +236,18 @@ internal sealed class Schedule : IAsyncDisposable
         {
             await foreign.StartAsync();
             string own = await foreign.EnqueueAsync(0, body: "foreign");
-            await LastAsync();
-            _accepted.Add(await _cluster.EnqueueAsync((node + 1) % _cluster.Count, body: $"own {Inflicted.Count}"));
+            await HoldFaultAsync();
+            _accepted.Add(await _cluster.EnqueueAsync((node + 1) % _cluster.Count, body: $"own {Injected.Count}"));
 
             Assert.Equal([own], (await foreign.PullAsync(0, 4096)).Select(job => job.Id));
-            Assert.False(foreign.Get<NodeLifetime>(0).WillArchiveLog, "the foreign node gives up its data");
+            Assert.False(foreign.Get<NodeLifetime>(0).WillArchiveLog, "the foreign node archived its data");
             Assert.DoesNotContain(_cluster.Running, other => _cluster.Get<NodeLifetime>(other).WillArchiveLog);
         }
 
         await _cluster.StartAsync(node);
     }
 
-    /// <summary>The addresses alone would not tell a new node from the one that it replaces.</summary>
+    /// <summary>Also compares voter names, because a new node has the same address as the one that it replaces.</summary>
     private async Task UntilAllVoteAsync()
     {
         await _cluster.UntilVotersAsync([.. _cluster.Running]);
@@ -259,15 +261,15 @@ internal sealed class Schedule : IAsyncDisposable
     private async Task EnqueueAsync(int client)
     {
         CancellationToken end = _end.Token;
-        for (int call = 0; !end.IsCancellationRequested; call++)
+        for (int request = 0; !end.IsCancellationRequested; request++)
         {
             try
             {
-                _accepted.Add(await _cluster.EnqueueAsync(client % _cluster.Count, body: $"{client} {call}", token: end));
+                _accepted.Add(await _cluster.EnqueueAsync(client % _cluster.Count, body: $"{client} {request}", token: end));
             }
             catch (Exception error) when (error is HttpRequestException or OperationCanceledException or IOException)
             {
-                // It was refused, or the answer was lost and it may have been accepted. A node that is down refuses at once.
+                // Rejected, or the response was lost and the outcome is unknown. Back off, because a stopped node fails at once.
                 await Task.Delay(10, CancellationToken.None);
             }
         }

@@ -4,17 +4,17 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Cluster;
 
 /// <summary>
-/// Tests three nodes under load, or five that write snapshots all the time, with a random series of faults. Afterwards, every
-/// node must have every accepted job exactly once. SEEDS=1000 runs that many schedules, SEED=7 runs a single one, and
-/// FAULT=HungDisk uses only that <see cref="Fault"/>.
+/// Injects random faults into a loaded cluster: three nodes, or five that snapshot constantly. Afterward, every node must hold
+/// every accepted job exactly once. SEEDS=1000 runs that many schedules, SEED=7 runs a single one, and FAULT=HungDisk injects
+/// only that <see cref="Fault"/>.
 /// </summary>
 [Collection(nameof(ManyClusters))]
 public sealed class ScheduleTests
 {
-    private const int AtOnce = 12;
+    private const int Parallelism = 12;
 
-    /// <summary>Each group is a test, so that no test comes near the hang timeout on a slow machine.</summary>
-    private const int GroupSize = 2 * AtOnce;
+    /// <summary>Each group is a separate test, so that none approaches the hang timeout on a slow machine.</summary>
+    private const int GroupSize = 2 * Parallelism;
 
     public static TheoryData<int, int> Groups => int.TryParse(Environment.GetEnvironmentVariable("SEED"), out int seed)
         ? new() { { seed, 1 } }
@@ -27,7 +27,7 @@ public sealed class ScheduleTests
         IEnumerable<int> seeds = Enumerable.Range(firstSeed, count);
         Fault? only = Environment.GetEnvironmentVariable("FAULT") is { } name ? Enum.Parse<Fault>(name, ignoreCase: true) : null;
         var failures = new ConcurrentQueue<string>();
-        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = AtOnce }, async (seed, _) =>
+        await Parallel.ForEachAsync(seeds, new ParallelOptions { MaxDegreeOfParallelism = Parallelism }, async (seed, _) =>
         {
             await using var schedule = new Schedule(seed, only);
             try
@@ -36,7 +36,7 @@ public sealed class ScheduleTests
             }
             catch (Exception error)
             {
-                failures.Enqueue($"SEED={seed} ({string.Join(", ", schedule.Inflicted)}): {error}");
+                failures.Enqueue($"SEED={seed} ({string.Join(", ", schedule.Injected)}): {error}");
             }
         });
         Assert.True(failures.IsEmpty, string.Join('\n', failures));

@@ -6,7 +6,7 @@ namespace JobNode.Tests.Cluster;
 
 public sealed class WaitingPullTests
 {
-    /// <summary>The fourth node has no log.</summary>
+    /// <summary>The fourth node is a worker, so it has no log.</summary>
     [Fact]
     public async Task A_pull_waits_at_any_node_for_a_result_from_any_node()
     {
@@ -47,7 +47,7 @@ public sealed class WaitingPullTests
     }
 
     [Fact]
-    public async Task The_next_result_reaches_a_pull_that_another_one_was_faster_than()
+    public async Task A_pull_that_lost_the_race_for_a_result_gets_the_next_one()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -68,7 +68,7 @@ public sealed class WaitingPullTests
     }
 
     [Fact]
-    public async Task A_pull_whose_lease_has_ended_waits_for_results_with_the_same_key_and_without_the_log()
+    public async Task A_pull_whose_lease_has_ended_can_wait_with_the_same_key_without_growing_the_log()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
@@ -90,8 +90,8 @@ public sealed class WaitingPullTests
     private static async Task<List<PulledJob>> PullAsync(
         ClusterUnderTest cluster, int node, string query, string? key = null)
     {
-        using var call = new HttpRequestMessage(HttpMethod.Post, cluster.Api(node, $"/pullCompleted?top=10&{query}"));
-        call.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
-        return (await cluster.Http.SendAsync(call)).Read(ApiJson.Default.ListPulledJob);
+        using var request = new HttpRequestMessage(HttpMethod.Post, cluster.Api(node, $"/pullCompleted?top=10&{query}"));
+        request.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
+        return (await cluster.Http.SendAsync(request)).Read(ApiJson.Default.ListPulledJob);
     }
 }

@@ -6,7 +6,9 @@ using CommandLine = JobNode.Cli.CommandLine;
 
 namespace JobNode.Tests.Documents;
 
-/// <summary>Checks that everything named in the documents exists, except in the changelog, which names removed things.</summary>
+/// <summary>
+/// Everything that the docs mention exists. The changelog is exempt, because it also mentions what was removed.
+/// </summary>
 public sealed partial class DocumentTests
 {
     private static readonly Dictionary<string, string> Pages = Directory
@@ -33,14 +35,14 @@ public sealed partial class DocumentTests
     }
 
     [Fact]
-    public void Command_lines_are_understood()
+    public void Command_lines_parse()
     {
-        string[] lines = [.. Pages.Values.SelectMany(CodeOf).SelectMany(code => Calls().Matches(code))
+        string[] lines = [.. Pages.Values.SelectMany(CodeOf).SelectMany(code => Invocations().Matches(code))
             .Select(match => Variables().Replace(match.Groups["line"].Value.Trim(), "x"))];
         Assert.Contains("drain --leave", lines);
-        Assert.All(lines, line => Assert.True(IsUnderstood(line), $"jobnode {line}"));
-        Assert.False(IsUnderstood("drain --leaves"));
-        Assert.False(IsUnderstood("drains"));
+        Assert.All(lines, line => Assert.True(Parses(line), $"jobnode {line}"));
+        Assert.False(Parses("drain --leaves"));
+        Assert.False(Parses("drains"));
     }
 
     [Fact]
@@ -66,7 +68,7 @@ public sealed partial class DocumentTests
     }
 
     [Fact]
-    public void Licences_of_all_packages_are_listed()
+    public void Licenses_of_all_packages_are_listed()
     {
         string thirdParty = Pages[Repository.PathOf("THIRD-PARTY.md")];
         string packages = File.ReadAllText(Repository.PathOf("Directory.Packages.props"));
@@ -75,8 +77,8 @@ public sealed partial class DocumentTests
             name => Assert.Matches($@"(?<![\w.]){Regex.Escape(name)}(?![\w.]*\w)", thirdParty));
     }
 
-    /// <summary>Also accepts a verb without its required arguments.</summary>
-    private static bool IsUnderstood(string line)
+    /// <summary>Also accepts a bare command without its required arguments.</summary>
+    private static bool Parses(string line)
     {
         ParseResult parsed = Program.Parse(line);
         return parsed.CommandResult.Command != Program
@@ -87,11 +89,11 @@ public sealed partial class DocumentTests
     private static IEnumerable<string> FlagsOf(Command command) =>
         command.Options.Select(option => option.Name).Concat(command.Subcommands.SelectMany(FlagsOf));
 
-    /// <summary>Derives anchors from headings as code hosting sites do.</summary>
+    /// <summary>Derives anchors from headings the way GitHub does.</summary>
     private static IEnumerable<string> AnchorsOf(string text) => Headings().Matches(text)
         .Select(match => NotInAnchors().Replace(match.Groups["text"].Value.ToLowerInvariant(), "").Replace(' ', '-'));
 
-    /// <summary>The lines of code blocks, and code within sentences.</summary>
+    /// <summary>The lines of code blocks, and inline code spans.</summary>
     private static IEnumerable<string> CodeOf(string text) => text.Replace("\\\n", "").Split("```").Index()
         .SelectMany(part => part.Index % 2 == 1
             ? part.Item.Split('\n')
@@ -106,13 +108,13 @@ public sealed partial class DocumentTests
     [GeneratedRegex(@"[^\w\- ]")]
     private static partial Regex NotInAnchors();
 
-    /// <summary>In back quotes, or indented by four.</summary>
+    /// <summary>Code in backticks, or indented by four spaces.</summary>
     [GeneratedRegex("`(?<code>[^`\n]+)`|^ {4}(?<code>.+)$", RegexOptions.ExplicitCapture | RegexOptions.Multiline)]
     private static partial Regex Spans();
 
     /// <summary>Excludes comments, file names, and the user name after sudo -u.</summary>
     [GeneratedRegex(@"(?<!#.*|-u |[\w./-])jobnode (?<line>[a-z][^;|&)#>]*)", RegexOptions.ExplicitCapture)]
-    private static partial Regex Calls();
+    private static partial Regex Invocations();
 
     [GeneratedRegex(@"\$\w+")]
     private static partial Regex Variables();

@@ -38,7 +38,8 @@ public sealed partial class FolderTests
     public void DotNext_is_used_from_one_folder() => Assert.Equal(
         ["Storage/JournalEntry.cs", "Storage/Legacy/LegacyLog.cs", "Storage/SnapshotFile.cs"],
         Folders.SelectMany(FilesIn)
-            .Where(file => !file.StartsWith("Raft/DotNext/", StringComparison.Ordinal) && Read(file).Contains("using DotNext.Net"))
+            .Where(file => !file.StartsWith("Raft/DotNext/", StringComparison.Ordinal))
+            .Where(file => Read(file).Contains("using DotNext.Net"))
             .Order(StringComparer.Ordinal));
 
     [Fact]

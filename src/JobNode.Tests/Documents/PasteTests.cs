@@ -6,11 +6,11 @@ namespace JobNode.Tests.Documents;
 
 public sealed partial class PasteTests
 {
-    /// <summary>Interactive zsh, for example, has no comments, and refuses an unquoted question mark.</summary>
+    /// <summary>Interactive zsh, for example, does not recognize comments, and rejects an unquoted question mark.</summary>
     [ProgramFact("dash", "zsh")]
     public async Task Commands_mean_the_same_in_every_shell()
     {
-        DirectoryInfo folder = Directory.CreateTempSubdirectory();
+        DirectoryInfo directory = Directory.CreateTempSubdirectory();
         try
         {
             IEnumerable<string> pages = new[] { ".", "docs", "clients" }
@@ -20,16 +20,16 @@ public sealed partial class PasteTests
                 foreach (Match block in Blocks().Matches(await File.ReadAllTextAsync(page)))
                 {
                     await File.WriteAllTextAsync(
-                        Path.Combine(folder.FullName, $"{Path.GetFileName(page)}:{block.Index}"), block.Groups["code"].Value);
+                        Path.Combine(directory.FullName, $"{Path.GetFileName(page)}:{block.Index}"), block.Groups["code"].Value);
                 }
             }
 
-            // Every command only notes its arguments. Those that are part of the shell cannot.
+            // Every external command is replaced by a stub that records its arguments. Shell builtins cannot be stubbed.
             string output = await Shell.RunAsync($$"""
-                cd {{folder.FullName}}
+                cd {{directory.FullName}}
                 mkdir -p commands data .aws/jobnode-eu-central-1
                 touch data/file .aws/jobnode-eu-central-1/env
-                # In the background, commands might be killed before they have noted anything.
+                # Run background commands in the foreground, or they might be killed before recording anything.
                 sed -i "s|/var/lib/jobnode/|$PWD/data/|; s| &\$||" *:*
                 install /dev/stdin note <<<$'#!/bin/sh\necho "$(printf "<%s> " "${0##*/}" "$@")" >>"$NOTES"'
                 for name in $(grep -ohE '[a-z][a-z0-9-]+' *:* | sort -u); do ln -s ../note "commands/$name"; done
@@ -54,11 +54,11 @@ public sealed partial class PasteTests
         }
         finally
         {
-            folder.Delete(recursive: true);
+            directory.Delete(recursive: true);
         }
     }
 
-    /// <summary>Those marked as sh, and paragraphs that are indented and begin with a command.</summary>
+    /// <summary>Fenced sh blocks, and indented code blocks.</summary>
     [GeneratedRegex(
         @"^ *```sh\n(?<code>(.*\n)*?) *```|(?<=^\n)(?<code>( {4}[ -~]+\n)+)",
         RegexOptions.Multiline | RegexOptions.ExplicitCapture)]

@@ -15,8 +15,8 @@ using CommandLine = JobNode.Cli.CommandLine;
 namespace JobNode.Tests.Documents;
 
 /// <summary>
-/// Compares everything that scripts, programs, alerts and dashboards can depend on with <c>promise.txt</c>. <c>make
-/// promise</c> adds what is new.
+/// Checks the public surface that scripts, clients, alerts and dashboards can depend on against <c>promise.txt</c>. <c>make
+/// promise</c> adds new entries.
 /// </summary>
 [Collection(OneNode.Metrics)]
 public sealed partial class PromiseTests
@@ -25,7 +25,7 @@ public sealed partial class PromiseTests
 
     private static readonly string[] Promised = System.IO.File.ReadAllLines(Repository.PathOf(File));
 
-    /// <summary>JSON that the command line itself makes. The rest is that of the API.</summary>
+    /// <summary>JSON types that the CLI defines itself. All other output comes from the API.</summary>
     private static readonly (string Verb, JsonTypeInfo Json)[] Lines =
     [
         ("backup", CliJson.Default.SavedBackup),
@@ -52,17 +52,17 @@ public sealed partial class PromiseTests
             .Concat(Lines.SelectMany(line => line.Json.Properties
                 .Select(field => $"field jobnode {line.Verb} --json {field.Name}")))
             .Concat(await FieldsAsync(cluster))];
-        string[] gone = [];
+        string[] missing = [];
         HashSet<string> metrics = [];
-        for (int left = 60; left > 0 && (adds || left == 60 || gone.Length > 0); left--)
+        for (int left = 60; left > 0 && (adds || left == 60 || missing.Length > 0); left--)
         {
-            // Some metrics appear only after a call was refused or memory was collected.
-            using HttpResponseMessage refused = await cluster.Http.GetAsync(cluster.Api(0, "/jobs/none"));
+            // Some metrics appear only after a rejected request or a garbage collection.
+            using HttpResponseMessage rejected = await cluster.Http.GetAsync(cluster.Api(0, "/jobs/none"));
             GC.Collect();
             metrics.UnionWith(Metrics().Matches(await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics")))
                 .Select(metric => $"metric {metric.Groups["name"].Value}"));
-            gone = [.. Promised.Except(offered).Except(metrics)];
-            await Task.Delay(adds || gone.Length > 0 ? 250 : 0);
+            missing = [.. Promised.Except(offered).Except(metrics)];
+            await Task.Delay(adds || missing.Length > 0 ? 250 : 0);
         }
 
         if (adds)
@@ -72,9 +72,9 @@ public sealed partial class PromiseTests
         }
 
         Assert.True(
-            gone.Length == 0,
-            "Users depend on what is gone. Keep it working, with a warning that names its successor, for as long as versions are "
-            + $"supported, and only then delete its line from {File}:\n{string.Join('\n', gone)}");
+            missing.Length == 0,
+            "Users depend on these removed items. Keep each working, with a warning that names its successor, while its version "
+            + $"is supported, and only then delete its line from {File}:\n{string.Join('\n', missing)}");
     }
 
     private static IEnumerable<string> OfCommand(Command command)
@@ -93,7 +93,7 @@ public sealed partial class PromiseTests
             .Concat(command.Subcommands.SelectMany(OfCommand));
     }
 
-    /// <summary>Includes those that <c>/openapi.json</c> does not describe, but not the files of the dashboard.</summary>
+    /// <summary>Includes routes that <c>/openapi.json</c> omits, but not the static files of the dashboard.</summary>
     private static IEnumerable<string> RoutesOf(ClusterUnderTest cluster) => cluster.Get<EndpointDataSource>(0).Endpoints
         .OfType<RouteEndpoint>()
         .Where(route => !InternalRoutes().IsMatch(route.RoutePattern.RawText!))
@@ -108,12 +108,12 @@ public sealed partial class PromiseTests
         fields.AddRange(ApiJson.Default.ProblemView.Properties.Select(field => $"field of problems: {field.Name}"));
         foreach ((string path, JsonNode? methods) in api["paths"]!.AsObject())
         {
-            foreach ((string method, JsonNode? call) in methods!.AsObject())
+            foreach ((string method, JsonNode? operation) in methods!.AsObject())
             {
                 string route = $"{method.ToUpperInvariant()} {path}";
-                fields.AddRange((call!["parameters"]?.AsArray() ?? [])
+                fields.AddRange((operation!["parameters"]?.AsArray() ?? [])
                     .Select(parameter => $"parameter {route} {parameter!["in"]} {parameter["name"]}"));
-                foreach ((_, JsonNode? content) in call["responses"]?["200"]?["content"]?.AsObject() ?? [])
+                foreach ((_, JsonNode? content) in operation["responses"]?["200"]?["content"]?.AsObject() ?? [])
                 {
                     AddFields(content!["schema"], api, $"field {route} ", fields);
                 }

@@ -9,11 +9,11 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Health;
 
-/// <summary>What the remaining nodes of an unhealthy cluster report in <c>jobnode status</c> and on the page.</summary>
+/// <summary>What the remaining nodes of an unhealthy cluster report in <c>jobnode status</c> and on the dashboard.</summary>
 public sealed class HealthTests
 {
     [Fact]
-    public async Task A_dead_leader_is_named_at_every_other_node_by_an_address_that_clients_can_use()
+    public async Task A_dead_leader_is_reported_by_every_other_node_with_its_API_address()
     {
         await using ClusterUnderTest cluster = await StartAsync();
         int dead = await cluster.WaitForLeaderAsync();
@@ -21,7 +21,7 @@ public sealed class HealthTests
 
         foreach (int node in cluster.Running)
         {
-            await UntilSaidAsync(
+            await WaitForVerdictAsync(
                 cluster, node, "One more loss stops the cluster", $"No word from {cluster.OptionsOf(dead).Listen}.");
         }
     }
@@ -34,10 +34,10 @@ public sealed class HealthTests
         int[] nodes = [.. cluster.Running];
         foreach (int node in nodes)
         {
-            await UntilSaidAsync(cluster, node, "No word from");
+            await WaitForVerdictAsync(cluster, node, "No word from");
         }
 
-        // Look all the time, because each moment in which it is forgotten is short.
+        // Poll continuously, because any window in which it is missing would be short.
         for (var watch = Stopwatch.StartNew(); watch.Elapsed < TimeSpan.FromSeconds(3);)
         {
             foreach (int node in nodes)
@@ -48,14 +48,14 @@ public sealed class HealthTests
     }
 
     [Fact]
-    public async Task The_last_voter_names_those_that_it_cannot_reach()
+    public async Task The_last_voter_lists_the_unreachable_ones()
     {
         await using ClusterUnderTest cluster = await StartAsync();
         await cluster.StopAsync(0);
         await cluster.StopAsync(1);
 
         string lost = $"{cluster.OptionsOf(0).Listen} and {cluster.OptionsOf(1).Listen}";
-        await UntilSaidAsync(cluster, 2, "Stopped. Only 1 of 3 voters", $"No word from {lost}.");
+        await WaitForVerdictAsync(cluster, 2, "Stopped. Only 1 of 3 voters", $"No word from {lost}.");
     }
 
     [Fact]
@@ -65,30 +65,30 @@ public sealed class HealthTests
             (options, node) => node == 1 ? options with { MinFreeDiskBytes = long.MaxValue } : options);
         foreach (int node in cluster.Running)
         {
-            await UntilSaidAsync(cluster, node, "Needs attention.", $"{cluster.OptionsOf(1).Listen}: The disk of");
+            await WaitForVerdictAsync(cluster, node, "Needs attention.", $"{cluster.OptionsOf(1).Listen}: The disk of");
         }
     }
 
     [Fact]
-    public async Task A_node_that_starts_over_again_and_again_is_reported_by_the_other_nodes_too()
+    public async Task A_node_in_a_restart_loop_is_reported_by_the_other_nodes_too()
     {
         await using ClusterUnderTest cluster = await StartAsync();
         cluster.Get<NodeLifetime>(1).Restart("the log failed: No space left on device", archiveLog: false);
         foreach (int node in cluster.Running)
         {
-            await UntilSaidAsync(
+            await WaitForVerdictAsync(
                 cluster, node, "One more loss stops the cluster", $"{cluster.OptionsOf(1).Listen} had to start over");
         }
     }
 
     [Fact]
-    public async Task One_full_disk_does_not_keep_new_jobs_out_but_two_do()
+    public async Task New_jobs_are_rejected_with_two_full_disks_but_not_with_one()
     {
         static NodeOptions WithFullDisk(NodeOptions options) => options with { MinFreeDiskBytes = long.MaxValue };
         await using ClusterUnderTest cluster = await StartAsync((options, node) => node == 1 ? WithFullDisk(options) : options);
         foreach (int node in cluster.Running)
         {
-            await UntilSaidAsync(cluster, node, $"{cluster.OptionsOf(1).Listen}: The disk of");
+            await WaitForVerdictAsync(cluster, node, $"{cluster.OptionsOf(1).Listen}: The disk of");
             await cluster.EnqueueAsync(node);
         }
 
@@ -97,22 +97,22 @@ public sealed class HealthTests
         await cluster.StartAsync(2);
         foreach (int node in cluster.Running)
         {
-            HttpResponseMessage answer = null!;
+            HttpResponseMessage response = null!;
             await ClusterUnderTest.UntilAsync(
                 async () =>
                 {
-                    answer = await cluster.Http.PutAsync(cluster.Api(node, "/enqueue?iterations=3"), new StringContent("x"));
-                    return answer.StatusCode == HttpStatusCode.InsufficientStorage;
+                    response = await cluster.Http.PutAsync(cluster.Api(node, "/enqueue?iterations=3"), new StringContent("x"));
+                    return response.StatusCode == HttpStatusCode.InsufficientStorage;
                 },
-                () => $"node {node} refuses jobs, instead of answering {answer.StatusCode}");
-            await OneNode.AssertProblemAsync(answer, 507, "disk-low");
+                () => $"node {node} rejects jobs instead of returning {response.StatusCode}");
+            await OneNode.AssertProblemAsync(response, 507, "disk-low");
         }
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Nodes_that_refuse_each_other_give_the_reason_instead_of_the_advice_to_restart(bool isRestarted)
+    public async Task Nodes_that_reject_each_other_report_why_instead_of_advising_a_restart(bool isRestarted)
     {
         string[] files = [.. Enumerable.Range(0, 3).Select(_ => Path.GetTempFileName())];
         Array.ForEach(files, file => File.WriteAllText(file, "the-first-of-the-tokens"));
@@ -132,13 +132,13 @@ public sealed class HealthTests
         }
 
         const string Reason = ": it has a different join token. Use the same --join-token-file on all nodes.";
-        await UntilSaidAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
-        await UntilSaidAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
+        await WaitForVerdictAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
+        await WaitForVerdictAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
 
         // A node that has just started does not know the API addresses of the others yet.
         string[] others = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node)).Select(
             options => isRestarted ? $"{options.ClusterListen} (cluster port)" : $"{options.Listen}")];
-        await UntilSaidAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)}{Reason}");
+        await WaitForVerdictAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)}{Reason}");
         Array.ForEach(files, File.Delete);
     }
 
@@ -155,7 +155,7 @@ public sealed class HealthTests
         await cluster.StartAsync();
         foreach (int node in cluster.Running)
         {
-            await UntilSaidAsync(cluster, node, "Starting.", "is the API port of a node. Use its cluster port");
+            await WaitForVerdictAsync(cluster, node, "Starting.", "is the API port of a node. Use its cluster port");
         }
     }
 
@@ -184,7 +184,7 @@ public sealed class HealthTests
         return cluster;
     }
 
-    private static async Task UntilSaidAsync(ClusterUnderTest cluster, int node, params string[] parts)
+    private static async Task WaitForVerdictAsync(ClusterUnderTest cluster, int node, params string[] parts)
     {
         Verdict verdict = null!;
         await ClusterUnderTest.UntilAsync(

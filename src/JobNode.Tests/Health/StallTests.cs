@@ -11,11 +11,11 @@ using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Health;
 
-/// <summary>Nodes that cannot commit say so, and a leader that is the cause makes way.</summary>
+/// <summary>A node that cannot commit reports it, and a leader that causes the stall steps down.</summary>
 public sealed class StallTests
 {
     [Fact]
-    public async Task The_other_voters_go_on_if_the_disk_of_the_leader_hangs_and_it_forwards_calls_to_them()
+    public async Task A_leader_whose_disk_hangs_steps_down_and_forwards_requests_to_its_successor()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -87,7 +87,7 @@ public sealed class StallTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_stalled_node_says_so_with_or_without_a_leader(bool hasLeader)
+    public void A_stalled_node_reports_it_with_or_without_a_leader(bool hasLeader)
     {
         ClusterStatus status = TestStatus.StatusOf(TestStatus.Node("a", "leader"), TestStatus.Node("b"), TestStatus.Node("c"));
         status = status with { Node = status.Node with { Stalled = true }, Leader = hasLeader ? "a" : null };
@@ -98,8 +98,8 @@ public sealed class StallTests
         ClusterUnderTest.UntilAsync(
             async () =>
             {
-                using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(node, "/readyz"));
-                return answer.StatusCode == expected;
+                using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, "/readyz"));
+                return response.StatusCode == expected;
             },
-            () => $"/readyz answers {expected}");
+            () => $"/readyz returns {expected}");
 }

@@ -4,27 +4,27 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Changes the state of nodes behind their backs, as a bug or faulty memory would.</summary>
+/// <summary>Corrupts the in-memory state of voters, as a bug or faulty RAM would.</summary>
 public sealed class DigestCheckTests
 {
     [Fact]
-    public async Task A_voter_with_other_data_is_named_until_it_has_copied_that_of_the_others()
+    public async Task A_diverged_voter_is_reported_until_its_data_is_replaced()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         await cluster.UntilWellAsync();
         int odd = (await cluster.WaitForLeaderAsync() + 1) % 3;
-        Falsify(cluster, odd);
-        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
+        Corrupt(cluster, odd);
+        await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
 
-        // It also shows while the cluster is busy, and after a restart.
+        // Divergence is also detected under load, and after a restart.
         await cluster.StopAsync(odd);
         await cluster.StartAsync(odd);
         await cluster.UntilWellAsync();
-        Falsify(cluster, odd);
+        Corrupt(cluster, odd);
         Task busy = EnqueueAsync(cluster, seconds: 3);
-        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
+        await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
         await busy;
 
         await ReplaceDataAsync(cluster, odd);
@@ -33,26 +33,27 @@ public sealed class DigestCheckTests
     }
 
     [Fact]
-    public async Task If_all_voters_differ_the_others_copy_the_data_of_the_leader_one_after_the_other()
+    public async Task If_all_voters_diverge_the_followers_are_resynced_from_the_leader_one_at_a_time()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilWellAsync();
         int leader = await cluster.WaitForLeaderAsync();
         (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
-        Falsify(cluster, first);
-        Falsify(cluster, second, by: 2);
-        await UntilSaidAsync(cluster, "it is not clear which is right. Clients have got the answers of the leader");
+        Corrupt(cluster, first);
+        Corrupt(cluster, second, by: 2);
+        await WaitForVerdictAsync(cluster, "it is not clear which is right. Clients have got the answers of the leader");
 
         await ReplaceDataAsync(cluster, first);
-        await UntilSaidAsync(cluster, $"The data of {cluster.OptionsOf(second).Listen} differs from that of most voters. On");
+        await WaitForVerdictAsync(
+            cluster, $"The data of {cluster.OptionsOf(second).Listen} differs from that of most voters. On");
         await ReplaceDataAsync(cluster, second);
         await cluster.UntilWellAsync();
         await cluster.AssertEqualAsync();
     }
 
     [Fact]
-    public async Task Neither_restarts_nor_snapshots_nor_new_leaders_nor_idle_times_raise_a_false_alarm()
+    public async Task Restarts_snapshots_elections_and_idle_periods_raise_no_false_alarm()
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
         await cluster.StartAsync();
@@ -61,7 +62,7 @@ public sealed class DigestCheckTests
         Task<int> watching = CountAlarmsAsync(cluster, end.Token);
         for (int round = 0; round < 3; round++)
         {
-            // The next leader, too, was away for longer than the log reaches back.
+            // The stopped node falls behind the retained log, so later leaders have been restored from a snapshot.
             int node = await cluster.WaitForLeaderAsync();
             await cluster.StopAsync(node);
             await cluster.WaitForLeaderAsync();
@@ -75,7 +76,7 @@ public sealed class DigestCheckTests
         Assert.Equal(0, await watching);
     }
 
-    private static void Falsify(ClusterUnderTest cluster, int node, ulong by = 1) =>
+    private static void Corrupt(ClusterUnderTest cluster, int node, ulong by = 1) =>
         cluster.JobsOf(node).Read(tables => tables.DifferentResults += by);
 
     private static async Task ReplaceDataAsync(ClusterUnderTest cluster, int node)
@@ -106,7 +107,7 @@ public sealed class DigestCheckTests
         return alarms;
     }
 
-    private static async Task UntilSaidAsync(ClusterUnderTest cluster, string part)
+    private static async Task WaitForVerdictAsync(ClusterUnderTest cluster, string part)
     {
         foreach (int node in cluster.Running)
         {

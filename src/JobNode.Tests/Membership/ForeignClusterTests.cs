@@ -11,7 +11,7 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Two clusters never mix, although one knows the addresses of the other.</summary>
+/// <summary>Two clusters never merge, even if one knows the other's addresses.</summary>
 public sealed class ForeignClusterTests
 {
     [Fact]
@@ -39,11 +39,11 @@ public sealed class ForeignClusterTests
 
         Assert.False(cluster.Get<NodeLifetime>(1).WillArchiveLog);
         Assert.False(cluster.Get<LeaderDiscovery>(1).MayFollow);
-        await AssertRefusedAsync(cluster, from: 1, to: 0);
+        await AssertRejectedAsync(cluster, from: 1, to: 0);
     }
 
     [Fact]
-    public async Task A_worker_does_not_follow_another_cluster_that_has_got_the_address_of_its_leader()
+    public async Task A_worker_does_not_follow_another_cluster_that_took_over_the_address_of_its_leader()
     {
         await using var cluster = new ClusterUnderTest(2, adapt: (options, node) => options with
         {
@@ -61,29 +61,30 @@ public sealed class ForeignClusterTests
             async () => (await cluster.StatusAsync(1)).Verdict.ToString().Contains("another cluster", StringComparison.Ordinal),
             () => "the worker says so");
 
-        await AssertRefusedAsync(cluster, from: 1, to: 0);
-        Assert.NotNull(await cluster.Get<ClusterJoiner>(1).AdmitAsync(cluster.Get<RaftLog>(0).ClusterId, [], CancellationToken.None));
+        await AssertRejectedAsync(cluster, from: 1, to: 0);
+        Assert.NotNull(
+            await cluster.Get<ClusterJoiner>(1).AdmitAsync(cluster.Get<RaftLog>(0).ClusterId, [], CancellationToken.None));
         Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).ReadFullReport()?.Members ?? [], member => !member.IsVoter);
     }
 
     [Fact]
-    public async Task A_node_of_an_earlier_version_is_judged_by_its_founders_or_its_name()
+    public async Task A_legacy_node_is_identified_by_its_bootstrap_IDs_or_its_name()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
         var identity = cluster.Get<ClusterIdentity>(0);
 
-        Assert.Equal((true, false), Judge(new() { BootstrapIds = { identity.Id, "b" } }));
-        Assert.Equal((false, true), Judge(new() { BootstrapIds = { "a", "b" } }));
-        Assert.Equal((true, false), Judge(new() { VoterName = cluster.Get<DataDirectory>(0).VoterName!.ToString() }));
-        Assert.Equal((false, false), Judge(new() { VoterName = "http://node-b/" }));
+        Assert.Equal((true, false), Classify(new() { BootstrapIds = { identity.Id, "b" } }));
+        Assert.Equal((false, true), Classify(new() { BootstrapIds = { "a", "b" } }));
+        Assert.Equal((true, false), Classify(new() { VoterName = cluster.Get<DataDirectory>(0).VoterName!.ToString() }));
+        Assert.Equal((false, false), Classify(new() { VoterName = "http://node-b/" }));
 
-        (bool IsOwn, bool IsForeign) Judge(GreetReply node) =>
+        (bool IsOwn, bool IsForeign) Classify(GreetReply node) =>
             (cluster.Get<LeaderDiscovery>(0).IsOwn(node), identity.IsForeign(node));
     }
 
-    private static async Task AssertRefusedAsync(ClusterUnderTest cluster, int from, int to)
+    private static async Task AssertRejectedAsync(ClusterUnderTest cluster, int from, int to)
     {
         Nodes.NodesClient other = cluster.Get<ClusterNetwork>(from).ClientOf(cluster.OptionsOf(to).ClusterListen.ToString());
         await Assert.ThrowsAsync<RpcException>(async () => await other.ShareLogbookAsync(new EventHistoryData()));

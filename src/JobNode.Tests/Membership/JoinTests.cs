@@ -7,13 +7,13 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Tests that a node gets its vote, whatever happened to it or to others while they joined.</summary>
+/// <summary>A joining node is eventually promoted, despite its own failures or those of other candidates.</summary>
 public sealed class JoinTests
 {
     [Theory]
     [InlineData(0)]
     [InlineData(3)] // Version 0.8.2 raised the term of such a node with each start.
-    public async Task A_node_that_restarts_while_it_joins_a_single_voter_keeps_its_term_and_gets_a_vote(long term)
+    public async Task A_node_that_restarts_while_it_joins_a_single_voter_keeps_its_term_and_is_promoted(long term)
     {
         HostPort? first = null;
         await using var cluster = new ClusterUnderTest(2, adapt: (options, node) =>
@@ -23,10 +23,10 @@ public sealed class JoinTests
         });
         await cluster.StartAsync(0);
         await cluster.WaitForLeaderAsync();
-        (string history, string name) = (cluster.Get<RaftLog>(0).ClusterId, $"{cluster.Get<DataDirectory>(0).VoterName}");
+        (string clusterId, string name) = (cluster.Get<RaftLog>(0).ClusterId, $"{cluster.Get<DataDirectory>(0).VoterName}");
         await cluster.StopAsync(0);
         await cluster.StartAsync(1);
-        Assert.Null(await cluster.Get<ClusterJoiner>(1).AdmitAsync(history, [name], default));
+        Assert.Null(await cluster.Get<ClusterJoiner>(1).AdmitAsync(clusterId, [name], default));
         await cluster.Get<RaftLog>(1).VoteAsync(term, []);
 
         await cluster.StopAsync(1);
@@ -42,7 +42,7 @@ public sealed class JoinTests
     [InlineData(2, 0, "b")]
     [InlineData(3, 0, "c")]
     [InlineData(3, 3, "b")]
-    public void A_node_that_fails_to_catch_up_does_not_keep_out_the_others(int failuresOfB, int failuresOfC, string next)
+    public void A_node_that_fails_to_catch_up_does_not_block_other_candidates(int failuresOfB, int failuresOfC, string next)
     {
         NodeInfo[] nodes = [.. ((string[])["a", "b", "c"]).Select(id => new NodeInfo(
             new Member { Id = id, Address = id, VoterName = $"{VoterName.Of(id)}" }, TimeSpan.Zero))];

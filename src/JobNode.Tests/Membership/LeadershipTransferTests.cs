@@ -11,7 +11,7 @@ namespace JobNode.Tests.Membership;
 public sealed class LeadershipTransferTests
 {
     [Fact]
-    public async Task Each_transfer_lets_another_voter_lead_and_the_wanted_one_if_it_was_named()
+    public async Task A_transfer_elects_another_voter_or_the_requested_one()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -19,15 +19,15 @@ public sealed class LeadershipTransferTests
         {
             await cluster.UntilWellAsync();
             int before = await cluster.WaitForLeaderAsync();
-            string? wanted = round < 3 ? null : cluster.OptionsOf((before + 1) % 3).Listen.ToString();
+            string? target = round < 3 ? null : cluster.OptionsOf((before + 1) % 3).Listen.ToString();
 
             string detail = (await cluster.Http.PostAsync(
-                cluster.Api(round % 3, wanted is null ? "/transfer" : $"/transfer?to={wanted}"), null)).Read(ApiJson.Default.Done)
+                cluster.Api(round % 3, target is null ? "/transfer" : $"/transfer?to={target}"), null)).Read(ApiJson.Default.Done)
                 .Detail;
 
             int after = await cluster.WaitForLeaderAsync();
             Assert.NotEqual(before, after);
-            Assert.Equal($"{wanted ?? cluster.OptionsOf(after).Listen.ToString()} is the leader now.", detail);
+            Assert.Equal($"{target ?? cluster.OptionsOf(after).Listen.ToString()} is the leader now.", detail);
         }
     }
 
@@ -36,9 +36,9 @@ public sealed class LeadershipTransferTests
     [InlineData("leader slow well", "b")]
     [InlineData("leader slow full", "")]
     [InlineData("full well well", "")]
-    [InlineData("leader slow well worker:full silent:full", "b")]
-    public void A_voter_whose_disk_is_full_or_slow_does_not_lead_next_if_there_is_another(string nodes, string weak) =>
-        Assert.Equal(weak, string.Join(' ', LeadershipTransfer.FindUnfit(
+    [InlineData("leader slow well worker:full unreachable:full", "b")]
+    public void A_voter_whose_disk_is_full_or_slow_does_not_lead_next_if_there_is_another(string nodes, string unfit) =>
+        Assert.Equal(unfit, string.Join(' ', LeadershipTransfer.FindUnfit(
             nodes.Split(' ').Select((node, number) => new NodeInfo(
                 new Member
                 {
@@ -47,7 +47,7 @@ public sealed class LeadershipTransferTests
                     DiskLow = node.EndsWith("full", StringComparison.Ordinal),
                     WriteSeconds = node == "slow" ? 0.5 : 0.001,
                 },
-                TimeSpan.FromSeconds(node.StartsWith("silent", StringComparison.Ordinal) ? 9 : 0))),
+                TimeSpan.FromSeconds(node.StartsWith("unreachable", StringComparison.Ordinal) ? 9 : 0))),
             leader: "a")));
 
     [Fact]

@@ -14,16 +14,16 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Membership;
 
-/// <summary>Tests how nodes join and leave a cluster, and are replaced.</summary>
+/// <summary>How nodes join and leave a cluster, and how they are replaced.</summary>
 public sealed class MembershipTests
 {
     [Fact]
-    public async Task After_failed_elections_two_voters_elect_a_leader_although_the_third_never_answers()
+    public async Task After_failed_elections_two_voters_elect_a_leader_although_the_third_is_unresponsive()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        int silent = await cluster.WaitForLeaderAsync();
-        int port = cluster.OptionsOf(silent).ClusterListen.Port;
+        int unreachable = await cluster.WaitForLeaderAsync();
+        int port = cluster.OptionsOf(unreachable).ClusterListen.Port;
 
         cluster.Network.Silent = port;
         cluster.Network.Cut(port);
@@ -33,7 +33,7 @@ public sealed class MembershipTests
 
         await ClusterUnderTest.UntilAsync(
             () => cluster.Running.Any(
-                node => node != silent && !cluster.Get<IRaftCluster>(node).LeadershipToken.IsCancellationRequested),
+                node => node != unreachable && !cluster.Get<IRaftCluster>(node).LeadershipToken.IsCancellationRequested),
             "another voter leads");
     }
 
@@ -54,7 +54,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task A_fourth_node_is_a_worker_without_a_log_but_answers_calls()
+    public async Task A_fourth_node_is_a_worker_without_a_log_but_serves_requests()
     {
         await using ClusterUnderTest cluster = FirstAndJoiners(4);
         await cluster.StartAsync();
@@ -85,7 +85,8 @@ public sealed class MembershipTests
         if (leaderVersion == "0.6")
         {
             string name = cluster.Get<DataDirectory>(worker).VoterName!.Authority;
-            await LegacyAdmission.SendAsync(cluster.Get<ClusterMonitor>(leader), name, log.ClusterId, TimeProvider.System, default);
+            await LegacyAdmission.SendAsync(
+                cluster.Get<ClusterMonitor>(leader), name, log.ClusterId, TimeProvider.System, default);
         }
         else
         {
@@ -93,9 +94,10 @@ public sealed class MembershipTests
                 log.ClusterId, voters.Uris.Select(voter => voter.ToString()), default));
         }
 
-        // Raft refuses to vote for others.
+        // DotNext only votes for candidates that it knows.
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<IRaftCluster>(worker).Members.Select(MemberNames.NameOf).Order().SequenceEqual(voters.Names.Order()),
+            () => cluster.Get<IRaftCluster>(worker).Members.Select(MemberNames.NameOf).Order()
+                .SequenceEqual(voters.Names.Order()),
             "the node knows the voters");
     }
 
@@ -135,7 +137,7 @@ public sealed class MembershipTests
         await cluster.StopAsync(2);
         cluster.Wipe(2);
 
-        // Only one of three voters has the log. A wiped one must not complete the majority.
+        // Only one of the three voters is up with its log. The wiped one must not count toward a quorum.
         await cluster.StartAsync(2);
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.StatusAsync(0)).Node.State == "noQuorum", () => "the survivor has no majority");
@@ -149,32 +151,32 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public void A_founder_that_is_still_forming_the_cluster_keeps_its_vote()
+    public void A_member_that_is_still_bootstrapping_is_not_removed()
     {
-        Member founder = NodeAt("b");
-        founder.AwaitsAdmission = true;
-        VoterReconciler.Change? PlanWith(params string[] founders) => VoterReconciler.Plan(
-            ["node-a", "node-b"], founders, [new(founder, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5));
+        Member member = NodeAt("b");
+        member.AwaitsAdmission = true;
+        VoterReconciler.Change? PlanWith(params string[] bootstrapIds) => VoterReconciler.Plan(
+            ["node-a", "node-b"], bootstrapIds, [new(member, TimeSpan.Zero)], "node-a", TimeSpan.FromMinutes(5));
         Assert.Null(PlanWith("a", "b"));
         Assert.NotNull(PlanWith("a", "c")!.RemovalReason);
     }
 
     [Fact]
-    public async Task A_voter_that_was_away_for_long_gets_a_snapshot()
+    public async Task A_voter_that_falls_behind_the_log_gets_a_snapshot()
     {
         await using var cluster = new ClusterUnderTest(
             3, adapt: (options, _) => options with { EntriesPerSnapshot = 20, JournalSegmentBytes = 1_000 });
         await cluster.StartAsync();
         for (int round = 0; round < 5; round++)
         {
-            int away = (await cluster.WaitForLeaderAsync() + 1) % 3;
-            await cluster.StopAsync(away);
+            int lagging = (await cluster.WaitForLeaderAsync() + 1) % 3;
+            await cluster.StopAsync(lagging);
             for (int job = 0; job < 50; job++)
             {
-                await cluster.EnqueueAsync((away + 1) % 3);
+                await cluster.EnqueueAsync((lagging + 1) % 3);
             }
 
-            await cluster.StartAsync(away);
+            await cluster.StartAsync(lagging);
             await cluster.AssertEqualAsync();
         }
     }
@@ -184,21 +186,21 @@ public sealed class MembershipTests
     [InlineData(3, 5, 0, "d")]
     [InlineData(4, 5, 0, "e")]
     [InlineData(5, 6, 0, null)]
-    [InlineData(5, 5, 1, null)] // The others can still lose one.
-    [InlineData(5, 5, 2, "d")] // The others cannot, but as three voters they could.
+    [InlineData(5, 5, 1, null)] // The remaining four still tolerate a failure.
+    [InlineData(5, 5, 2, "d")] // The remaining three tolerate a failure only once the dead voters are removed.
     [InlineData(4, 4, 1, "d")]
     [InlineData(3, 3, 1, null)]
-    public void The_number_of_voters_follows_the_number_of_nodes(int voters, int nodes, int silent, string? changed)
+    public void The_number_of_voters_follows_the_number_of_nodes(int voters, int nodes, int unreachable, string? changed)
     {
         string[] names = ["a", "b", "c", "d", "e", "f"];
         NodeInfo[] known = [.. names[..nodes].Select((name, i) => new NodeInfo(
-            NodeAt(name), i >= voters - silent && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
+            NodeAt(name), i >= voters - unreachable && i < voters ? TimeSpan.FromHours(1) : TimeSpan.Zero))];
         string[] voterNames = [.. names[..voters].Select(name => $"node-{name}")];
         Assert.Equal(changed, VoterReconciler.Plan(voterNames, [], known, "node-a", TimeSpan.FromMinutes(5))?.Node.Address);
     }
 
     [Fact]
-    public async Task A_worker_replaces_a_voter_that_stays_away()
+    public async Task A_worker_replaces_a_voter_that_stays_down()
     {
         await using ClusterUnderTest cluster = FirstAndJoiners(
             4, (options, _) => options with { ReplaceAfter = TimeSpan.FromSeconds(1) });
@@ -226,7 +228,7 @@ public sealed class MembershipTests
         cluster.Change(1, options => options with { Peers = [cluster.OptionsOf(0).ClusterListen, options.ClusterListen] });
         await cluster.StartAsync(1);
 
-        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).WillArchiveLog, "it starts over as a new node");
+        await ClusterUnderTest.UntilAsync(() => cluster.Get<NodeLifetime>(1).WillArchiveLog, "it restarts as a new node");
     }
 
     [Fact]
@@ -244,15 +246,16 @@ public sealed class MembershipTests
         await cluster.StartAsync(1);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true, "it stays out");
+            () => cluster.Get<ClusterJoiner>(1).NotReadyReason?.Contains("holds jobs", StringComparison.Ordinal) == true,
+            "it stays out");
         NodeStatus node = (await cluster.StatusAsync(1)).Node;
         Assert.Equal("starting", node.State);
         Assert.Contains("holds jobs", string.Join('\n', node.Warnings), StringComparison.Ordinal);
 
-        // More jobs would keep it out.
-        HttpResponseMessage refusal = await cluster.Http.PutAsync(
+        // Accepting more jobs would keep it from ever joining.
+        HttpResponseMessage rejection = await cluster.Http.PutAsync(
             cluster.Api(1, "/enqueue?iterations=3"), new StringContent("x"));
-        await OneNode.AssertProblemAsync(refusal, 503, "not-ready", "holds jobs");
+        await OneNode.AssertProblemAsync(rejection, 503, "not-ready", "holds jobs");
     }
 
     [Fact]
@@ -270,11 +273,11 @@ public sealed class MembershipTests
         }
 
         await cluster.StartAsync();
-        int[] WhoSays(string advice) => [.. cluster.Running.Where(
+        int[] NodesAdvising(string advice) => [.. cluster.Running.Where(
             node => cluster.Get<ClusterJoiner>(node).NotReadyReason?.Contains(advice, StringComparison.Ordinal) == true)];
         int[] joining = [];
         await ClusterUnderTest.UntilAsync(
-            () => (joining = WhoSays("To join it")).Length == 2 && WhoSays("To let them join this node").Length == 1,
+            () => (joining = NodesAdvising("To join it")).Length == 2 && NodesAdvising("To let them join this node").Length == 1,
             "they agree");
         foreach (int node in joining)
         {
@@ -289,7 +292,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task Nodes_that_were_started_with_different_lists_say_so()
+    public async Task Nodes_that_were_started_with_different_peer_lists_report_it()
     {
         await using var cluster = new ClusterUnderTest(2);
         cluster.Change(1, options => options with { Peers = [.. options.Peers, new HostPort("127.0.0.1", 1)] });
@@ -297,7 +300,8 @@ public sealed class MembershipTests
         await cluster.StartAsync();
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.Get<ClusterJoiner>(0).NotReadyReason?.Contains("was started with --peers", StringComparison.Ordinal) == true,
+            () => cluster.Get<ClusterJoiner>(0).NotReadyReason
+                ?.Contains("was started with --peers", StringComparison.Ordinal) == true,
             "the difference is named");
     }
 
@@ -317,7 +321,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task A_survivor_is_checked_and_recovered_and_a_wiped_node_gets_a_vote_even_without_new_jobs()
+    public async Task A_survivor_is_checked_and_recovered_and_a_wiped_node_is_promoted_even_without_new_jobs()
     {
         await using ClusterUnderTest cluster = FirstAndJoiners(2);
         await cluster.StartAsync(0);
@@ -328,9 +332,9 @@ public sealed class MembershipTests
         await cluster.StopAsync(0);
         await cluster.StopAsync(1);
 
-        string folder = cluster.OptionsOf(0).DataDirectory;
-        Assert.Contains("is intact: 1 jobs", await OfflineData.CheckAsync(folder, default), StringComparison.Ordinal);
-        await OfflineData.RecoverAsync(folder, apply: true, default);
+        string directory = cluster.OptionsOf(0).DataDirectory;
+        Assert.Contains("is intact: 1 jobs", await OfflineData.CheckAsync(directory, default), StringComparison.Ordinal);
+        await OfflineData.RecoverAsync(directory, apply: true, default);
         cluster.Wipe(1);
         await cluster.StartAsync();
 
@@ -342,7 +346,7 @@ public sealed class MembershipTests
         new() { Address = address, Id = address, VoterName = VoterName.Of(address).ToString() };
 
     /// <summary>Waits until all nodes but one are voters.</summary>
-    /// <returns>The other one.</returns>
+    /// <returns>The remaining worker.</returns>
     private static async Task<int> WaitForWorkerAsync(ClusterUnderTest cluster)
     {
         int[] workers = [];

@@ -43,7 +43,8 @@ public sealed class OldNodeTests
         await cluster.StartAsync(0);
         var lifetime = cluster.Get<NodeLifetime>(0);
 
-        cluster.Get<ClusterMonitor>(0).OnReport("10.0.0.9:5001", new Report { Members = { new Member(OldNode()) { IsLeader = true } } });
+        cluster.Get<ClusterMonitor>(0).OnReport(
+            "10.0.0.9:5001", new Report { Members = { new Member(OldNode()) { IsLeader = true } } });
 
         Assert.Contains(Advice, lifetime.FatalError);
         Assert.True(lifetime.Stopping.IsCancellationRequested);
