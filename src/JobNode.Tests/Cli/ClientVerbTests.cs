@@ -23,7 +23,7 @@ public sealed class ClientVerbTests
         node.Status = node.Status with { Leader = null };
         run = await node.RunAsync("status");
         Assert.Equal(4, run.Code);
-        Assert.StartsWith("Choosing a leader.", run.Output, StringComparison.Ordinal);
+        Assert.StartsWith("Electing a leader.", run.Output, StringComparison.Ordinal);
         run = await node.RunAsync($"cancel {Id}");
         Assert.Equal(4, run.Code);
         Assert.Contains("Title: Detail.", run.Errors, StringComparison.Ordinal);
@@ -50,8 +50,8 @@ public sealed class ClientVerbTests
 
         mayRespond.Set();
         Assert.Equal(4, await run);
-        Assert.StartsWith($"jobnode: waiting for {node.Address}, which has no leader. Choosing a leader.", errors.ToString());
-        Assert.Equal(0, (await node.RunAsync("top")).Output.IndexOf("Choosing a leader.", StringComparison.Ordinal));
+        Assert.StartsWith($"jobnode: waiting for {node.Address}, which has no leader. Electing a leader.", errors.ToString());
+        Assert.Equal(0, (await node.RunAsync("top")).Output.IndexOf("Electing a leader.", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -72,11 +72,11 @@ public sealed class ClientVerbTests
     public async Task Events_are_listed_with_their_time_and_the_node_that_saw_them()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => System.Text.Json.JsonSerializer.Serialize(
-            new PastDay([new("2026-12-21T03:00:00.000Z", "lost", "12ab", "c does not answer", "a:5000")], []),
+            new PastDay([new("2026-12-21T03:00:00.000Z", "lost", "12ab", "c is unreachable", "a:5000")], []),
             ApiJson.Default.PastDay));
         string time = Terminal.ToLocalTime("2026-12-21T03:00:00.000Z", "yyyy-MM-dd HH:mm:ss");
         Assert.Equal(
-            $"TIME                 SEEN BY  EVENT\n{time}  a:5000   c does not answer\n",
+            $"TIME                 SEEN BY  EVENT\n{time}  a:5000   c is unreachable\n",
             string.Join('\n', (await node.RunAsync("events --last 12h")).Output.Split('\n').Select(line => line.TrimEnd())));
         Assert.Equal("GET /events?last=43200s ", Assert.Single(node.Calls));
         Assert.StartsWith("{\"events\":[{\"time\":\"2026", (await node.RunAsync("events --json")).Output);

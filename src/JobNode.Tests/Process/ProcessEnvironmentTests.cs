@@ -79,7 +79,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
     [BinaryTheory]
     [InlineData("exec NODE >LOG", "TERM", "it got a signal")]
     [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
-    [InlineData("exec NODE >LOG", "XCPU", "it has used up its processor time")]
+    [InlineData("exec NODE >LOG", "XCPU", "it has used up its CPU time")]
     [InlineData("exec script -qc 'exec NODE >LOG' /dev/null >/dev/null", "KILL", "its terminal was closed")]
     public async Task A_node_logs_why_it_is_stopping(string command, string signal, string reason)
     {
