@@ -1,9 +1,9 @@
 namespace JobNode.Scheduler;
 
-/// <summary>The rules by which workers get jobs that wait, make room for others, and pass jobs on to faster ones.</summary>
+/// <summary>Placement, preemption and migration of jobs.</summary>
 internal static class Assignment
 {
-    /// <summary>Assigns as many jobs as the workers have room for. The clients take turns.</summary>
+    /// <summary>Assigns ready jobs until the workers are full: by rank, then by fair share among the clients.</summary>
     public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs)
     {
         if (!jobs.Clients.Any(client => client.PeekBest(hasRoomForShort: true, hasRoomForLong: true) is not null))
@@ -13,15 +13,15 @@ internal static class Assignment
 
         var shortCapacity = new Capacity(workers, isShort: true);
         var longCapacity = new Capacity(workers, isShort: false);
-        var turns = new PriorityQueue<ClientQueues, (int Rank, long InFlight, long LastServed)>();
+        var clients = new PriorityQueue<ClientQueues, (int Rank, long InFlight, long LastServed)>();
         foreach (ClientQueues client in jobs.Clients)
         {
             Enqueue(client);
         }
 
-        while (turns.TryDequeue(out ClientQueues? client, out (int Rank, long InFlight, long LastServed) turn))
+        while (clients.TryDequeue(out ClientQueues? client, out (int Rank, long InFlight, long LastServed) turn))
         {
-            // There may be less room than when it lined up.
+            // Capacity may have shrunk since the client was enqueued, so its next job may have another rank.
             if (FindNext(client) is { } job && -job.Rank == turn.Rank)
             {
                 jobs.Take(job);
@@ -31,18 +31,21 @@ internal static class Assignment
             Enqueue(client);
         }
 
-        DispatchedJob? FindNext(ClientQueues client) => client.PeekBest(shortCapacity.First is not null, longCapacity.First is not null);
+        DispatchedJob? FindNext(ClientQueues client) =>
+            client.PeekBest(shortCapacity.First is not null, longCapacity.First is not null);
 
         void Enqueue(ClientQueues client)
         {
             if (FindNext(client) is { } next)
             {
-                turns.Enqueue(client, (-next.Rank, client.InFlight, client.LastServed));
+                clients.Enqueue(client, (-next.Rank, client.InFlight, client.LastServed));
             }
         }
     }
 
-    /// <summary>Replaces long jobs that have had their slice with others (<see cref="FindPreemptor"/>).</summary>
+    /// <summary>
+    /// Preempts long jobs that have used up their time slice, if a better job is waiting (<see cref="FindPreemptor"/>).
+    /// </summary>
     public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
         if (!jobs.NextLong.Any())
@@ -50,14 +53,14 @@ internal static class Assignment
             return;
         }
 
-        IEnumerable<DispatchedJob> served = workers
+        IEnumerable<DispatchedJob> candidates = workers
             .Where(worker => worker.AcceptsJobs && double.IsPositiveInfinity(worker.Load(isShort: false)))
             .SelectMany(worker => worker.LongJobs)
             .Where(job => job.HasUsedSlice)
             .OrderBy(job => job.Rank)
             .ThenBy(job => job.Priority)
             .ThenByDescending(job => job.Key);
-        foreach (DispatchedJob running in served.ToArray())
+        foreach (DispatchedJob running in candidates.ToArray())
         {
             if (FindPreemptor(jobs, running) is { } next)
             {
@@ -69,8 +72,10 @@ internal static class Assignment
         }
     }
 
-    /// <summary>Takes all jobs from starved workers that are far slower than others, and gives them none until they have
-    /// recovered.</summary>
+    /// <summary>
+    /// Revokes all jobs of stragglers: starved workers that are far slower than the fastest. A straggler gets no jobs until it
+    /// recovers.
+    /// </summary>
     public static void AvoidStragglers(IReadOnlyCollection<WorkerState> workers, long tick)
     {
         double fastest = FastestChainRate(workers);
@@ -85,8 +90,9 @@ internal static class Assignment
         }
     }
 
-    /// <summary>Takes long jobs from their workers if free lanes elsewhere would finish them much sooner. <see cref="Fill"/> then
-    /// assigns them there.</summary>
+    /// <summary>
+    /// Revokes long jobs that would finish much sooner in a free lane of another worker. <see cref="Fill"/> then reassigns them.
+    /// </summary>
     public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
         if (workers.Count < 2 || jobs.NextLong.Any() || workers.Any(worker => worker.Revoked.Count > 0))
@@ -127,8 +133,8 @@ internal static class Assignment
     }
 
     /// <summary>
-    /// Finds a waiting job that should replace one that has had its slice: one with a higher rank, one of a client with less work
-    /// in progress, or, of the same client, one with a higher priority or at least a slice less work left.
+    /// Finds a ready job that should preempt a running one: a job of higher rank, a job of equal rank whose client has less work
+    /// in flight, or a job of the same client with a higher priority or at least one time slice less work left.
     /// </summary>
     private static DispatchedJob? FindPreemptor(LoadedJobs jobs, DispatchedJob running)
     {
@@ -142,13 +148,15 @@ internal static class Assignment
 
         next = running.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
         return next is not null
-            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceIterations).CompareTo((-running.Priority, running.Key.Left)) < 0
+            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceIterations)
+                .CompareTo((-running.Priority, running.Key.Left)) < 0
             ? next
             : null;
     }
 
-    /// <summary>Takes a job from its worker. It is ready again once the worker has reported how far it got, so that nothing is
-    /// computed twice.</summary>
+    /// <summary>
+    /// Revokes a job. It becomes ready again once the worker has reported its final progress, so that no work is repeated.
+    /// </summary>
     public static void Revoke(DispatchedJob job, long tick)
     {
         WorkerState worker = job.Worker!;
@@ -165,10 +173,10 @@ internal static class Assignment
     private static double FastestChainRate(IEnumerable<WorkerState> workers) =>
         workers.Max(worker => worker.CanWork ? worker.Member.ChainRate : (double?)null) ?? 0;
 
-    /// <summary>The workers with room for another short job, or for a long one: by speed, then by load.</summary>
+    /// <summary>The workers that can accept another short (or long) job, ordered by speed, then by load.</summary>
     private sealed class Capacity
     {
-        /// <summary>Speeds within these ratios count as equal. For a short job, an idle thread matters more than speed.</summary>
+        /// <summary>Speeds are bucketed by these ratios. For a short job, an idle thread matters more than speed.</summary>
         private const double LongSpeedStep = 1.1;
         private const double ShortSpeedStep = 4;
 
@@ -179,10 +187,11 @@ internal static class Assignment
         public Capacity(IReadOnlyCollection<WorkerState> workers, bool isShort)
         {
             (_isShort, _fastest) = (isShort, FastestChainRate(workers));
-            _workers = new(workers.Where(worker => double.IsFinite(worker.Load(isShort))).Select(worker => (worker, RankOf(worker))));
+            _workers = new(
+                workers.Where(worker => double.IsFinite(worker.Load(isShort))).Select(worker => (worker, RankOf(worker))));
         }
 
-        /// <summary>The best worker, or null if none has room.</summary>
+        /// <summary>The best worker, or null if all are full.</summary>
         public WorkerState? First
         {
             get

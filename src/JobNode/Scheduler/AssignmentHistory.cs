@@ -2,7 +2,10 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Which nodes have got the latest long jobs, for their histories. Only the leader that gave them away knows.</summary>
+/// <summary>
+/// The nodes that recent long jobs were assigned to, for the job history. Not replicated: only the leader that made the
+/// assignments knows them.
+/// </summary>
 internal sealed class AssignmentHistory
 {
     private const int MaxJobs = 10_000;
@@ -13,8 +16,8 @@ internal sealed class AssignmentHistory
     public IReadOnlyList<(long TimeMs, string Node)> Of(JobId job) => _assignments.GetValueOrDefault(job, []);
 
     /// <param name="job">A long job.</param>
-    /// <param name="timeMs">Unix ms.</param>
-    /// <param name="node">The API address of the node that has got it. It may be the same one again.</param>
+    /// <param name="timeMs">Unix time in milliseconds.</param>
+    /// <param name="node">The node's API address. Consecutive assignments to one node are recorded once.</param>
     public void Record(JobId job, long timeMs, string node)
     {
         if (!_assignments.TryGetValue(job, out List<(long TimeMs, string Node)>? assignments))

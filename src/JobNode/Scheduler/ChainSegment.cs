@@ -3,14 +3,14 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>A part of a job's chain that a worker has computed.</summary>
+/// <summary>The part of a job's chain that one worker computed between two reports. The unit of spot checks.</summary>
 internal sealed record ChainSegment(
     DispatchedJob Job, Digest512 Start, ulong StartDone, Digest512 End, ulong EndDone, WorkerState By)
 {
-    /// <summary>False after the job was cancelled or restarted.</summary>
+    /// <summary>False once the job has been canceled or restarted.</summary>
     public bool IsCurrent => ReferenceEquals(Job.Segment, this);
 
-    /// <summary>Computes its end with the readable code.</summary>
+    /// <summary>Recomputes the end digest with the scalar reference implementation.</summary>
     public Digest512 Recompute()
     {
         Digest512 digest = Start;
@@ -23,5 +23,5 @@ internal sealed record ChainSegment(
     }
 }
 
-/// <summary>A piece that another worker has recomputed, with that worker's result.</summary>
+/// <summary>A failed spot check: a second worker recomputed the segment and got a different digest.</summary>
 internal sealed record Dispute(ChainSegment Segment, WorkerState Other, Digest512 OtherEnd);

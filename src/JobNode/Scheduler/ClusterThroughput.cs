@@ -2,12 +2,14 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>How fast the nodes compute together, if each chain runs where it is fastest.</summary>
+/// <summary>
+/// The cluster's throughput as a function of the number of chains, assuming that perThread is placed where it runs fastest.
+/// </summary>
 internal sealed class ClusterThroughput
 {
     private readonly List<double> _rates = [0];
 
-    /// <param name="nodes">The nodes that get work.</param>
+    /// <param name="nodes">The nodes that accept jobs.</param>
     public ClusterThroughput(IReadOnlyCollection<Member> nodes)
     {
         ShortInFlight = nodes.Sum(node => Math.Max(
@@ -27,16 +29,16 @@ internal sealed class ClusterThroughput
 
     public int Lanes => _rates.Count - 1;
 
-    /// <summary>Iterations of short jobs that the nodes have in hand while enough are waiting.</summary>
+    /// <summary>The total prefetch window of all nodes for short jobs, in iterations.</summary>
     public double ShortInFlight { get; }
 
-    /// <summary>Iterations per second of each of this many chains on a node, on average.</summary>
+    /// <summary>Mean iterations per second per chain when a node runs the given number of chains.</summary>
     public static double ChainRateOf(Member node, int chains) => RateOf(node, chains) / chains;
 
-    /// <summary>Iterations per second of this many chains together.</summary>
+    /// <summary>Total iterations per second for the given number of chains.</summary>
     public double RateOf(int chains) => _rates[Math.Clamp(chains, 1, Lanes)];
 
-    /// <summary>Chains first spread over all threads of a node, then over their lanes.</summary>
+    /// <summary>A node spreads chains over all of its threads before it fills their lanes.</summary>
     private static double RateOf(Member node, int chains)
     {
         if (node.LaneShares.Count == 0)
@@ -44,8 +46,8 @@ internal sealed class ClusterThroughput
             return Math.Min(node.FullRate, node.ChainRate * chains);
         }
 
-        (int each, int more) = Math.DivRem(chains, (int)node.Threads);
-        return node.FullRate * double.Lerp(ShareOf(each), ShareOf(each + 1), (double)more / node.Threads);
+        (int perThread, int remainder) = Math.DivRem(chains, (int)node.Threads);
+        return node.FullRate * double.Lerp(ShareOf(perThread), ShareOf(perThread + 1), (double)remainder / node.Threads);
 
         double ShareOf(int count) => count == 0 ? 0 : node.LaneShares[Math.Min(count, node.LaneShares.Count) - 1];
     }

@@ -2,18 +2,18 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>What the dispatcher has decided, for the caller to carry out.</summary>
+/// <summary>The dispatcher's output: side effects for the caller to execute.</summary>
 internal sealed class Decisions
 {
-    /// <summary>Commands to propose. If that fails, the next leader will make the same decisions.</summary>
+    /// <summary>Commands to propose. No retry is needed: the next leader makes the same decisions.</summary>
     public List<Command> Commands { get; } = [];
 
-    /// <summary>Results to propose and then to <see cref="Dispatcher.Acknowledge"/>.</summary>
+    /// <summary>Results to propose, and to pass to <see cref="Dispatcher.Acknowledge"/> once committed.</summary>
     public List<(Job Message, WorkerState By)> Results { get; } = [];
 
-    /// <summary>Pieces with different results, to compute and <see cref="Dispatcher.Arbitrate"/>.</summary>
+    /// <summary>Failed spot checks, to recompute and pass to <see cref="Dispatcher.Arbitrate"/>.</summary>
     public List<Dispute> Disputes { get; } = [];
 
-    /// <summary>Workers that computed wrong results and get no more work.</summary>
+    /// <summary>Workers to quarantine for computing a wrong result.</summary>
     public List<(WorkerState Worker, string Reason)> Faulty { get; } = [];
 }

@@ -8,8 +8,8 @@ using JobNode.Runtime;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Assigns work as long as this node is the leader. A single loop owns the dispatcher. Everybody else sends it actions, so that
-/// nobody, least of all the thread that applies the log, ever waits for a decision.
+/// The event loop that owns the <see cref="Dispatcher"/> for one term of leadership. Other threads post actions to it, so none of
+/// them, least of all the apply thread, blocks on scheduling.
 /// </summary>
 internal sealed partial class DispatchLoop(
     Dispatcher dispatcher, ReplicatedJobs jobs, Proposer proposer, TimeProvider time, ILogger logger)
@@ -23,8 +23,8 @@ internal sealed partial class DispatchLoop(
     private readonly Dictionary<NodeSession, WorkerState> _workers = [];
     private bool _isTick;
 
-    /// <param name="action">What the loop should do.</param>
-    /// <param name="canWait">Whether this gives no reason to assign jobs before the next tick.</param>
+    /// <param name="action">Runs on the loop.</param>
+    /// <param name="canWait">True if the action needs no scheduling pass before the next tick.</param>
     public void Post(Action<Dispatcher> action, bool canWait = false) => _actions.Writer.TryWrite((action, canWait));
 
     /// <exception cref="LeaderLostException">This node is no longer the leader.</exception>
@@ -71,7 +71,7 @@ internal sealed partial class DispatchLoop(
         }
         catch (OperationCanceledException) when (leading.IsCancellationRequested)
         {
-            // The workers will join the next leader, which may be this node again.
+            // The workers reconnect to the next leader, which may be this node again.
         }
         finally
         {
@@ -84,7 +84,7 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    /// <summary>Handles changes of the replicated state.</summary>
+    /// <summary>Forwards state machine events to the dispatcher.</summary>
     public void OnChanged(IReadOnlyList<JobEvent> changes) => Post(dispatcher =>
     {
         foreach (JobEvent change in changes)
@@ -98,8 +98,10 @@ internal sealed partial class DispatchLoop(
         }
     });
 
-    /// <summary>Adds a worker, in place of the node's previous session. The caller must call <see cref="Leave"/> in the end, so
-    /// this cannot be canceled.</summary>
+    /// <summary>
+    /// Adds a worker, replacing the node's previous session. Not cancelable, because the caller must always follow up with
+    /// <see cref="Leave"/>.
+    /// </summary>
     public Task JoinAsync(NodeSession session, WorkerState worker, FromWorker hello) => QueryAsync(
         dispatcher =>
         {
@@ -152,7 +154,7 @@ internal sealed partial class DispatchLoop(
         dispatcher.Finish(worker, message.Finished);
         if (message.Node is { Draining: true })
         {
-            // It is about to stop, so checkpoint all of its progress.
+            // The worker is about to stop, so checkpoint all of its progress.
             Propose(Dispatcher.TakeCheckpoints(worker, 0));
         }
 
@@ -165,7 +167,7 @@ internal sealed partial class DispatchLoop(
         _isTick = false;
         if (!jobs.Read(dispatcher.Jobs.Refill))
         {
-            // Continue after handling what has happened meanwhile.
+            // Resume the refill after the actions that were posted meanwhile.
             Post(_ => { });
         }
 
@@ -176,7 +178,7 @@ internal sealed partial class DispatchLoop(
             {
                 foreach (Job assigned in message.Assigned.Where(job => job.Iterations > SchedulingPolicy.MaxShortIterations))
                 {
-                    // It may be a piece to check.
+                    // Not found if the assignment is a spot check.
                     if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)
                     {
                         dispatcher.History.Record(job.Id, time.GetUtcNow().ToUnixTimeMilliseconds(), worker.Member.ApiAddress);
@@ -208,13 +210,13 @@ internal sealed partial class DispatchLoop(
     {
         foreach (Command[] chunk in commands.Chunk(CommandsPerProposal))
         {
-            // If this fails, the next leader will make the same decisions again.
+            // No retry: the next leader makes the same decisions.
             _ = proposer.ProposeAsync(chunk, CancellationToken.None).ContinueWith(
                 task => _ = task.Exception, TaskScheduler.Default);
         }
     }
 
-    /// <summary>Computes the piece on a thread of its own, because that may take a second.</summary>
+    /// <summary>Recomputes the segment on a dedicated thread, because that can take a second.</summary>
     private async Task ArbitrateAsync(Dispute dispute)
     {
         Digest512 expected = await DedicatedThread.RunAsync(dispute.Segment.Recompute);
@@ -231,7 +233,7 @@ internal sealed partial class DispatchLoop(
         }
         catch (LeaderLostException)
         {
-            // The workers keep the results and send them to the next leader.
+            // The workers keep unacknowledged results and resend them to the next leader.
             return;
         }
 
@@ -255,12 +257,12 @@ internal sealed partial class DispatchLoop(
     private JobRecord? FindPending(JobId id) =>
         jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending } job ? job : null;
 
-    [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and gets no more work. {Reason}",
+    [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and is quarantined. {Reason}",
         EventName = "LogFaulty")]
     private static partial void LogFaulty(ILogger logger, string address, string reason);
 
     [LoggerMessage(2, LogLevel.Error,
-        "{Address} has another result for job {Job} than an earlier worker. One is wrong: check it with 'jobnode verify'.",
+        "{Address} and an earlier worker disagree on the result of job {Job}. Check it with 'jobnode verify'.",
         EventName = "LogDifferent")]
     private static partial void LogDifferent(ILogger logger, string address, JobId job);
 }

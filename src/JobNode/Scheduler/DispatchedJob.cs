@@ -4,7 +4,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>A pending job in the leader's dispatcher.</summary>
+/// <summary>The dispatcher's state for one pending job.</summary>
 internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 {
     private readonly (Digest512 Digest, ulong Done) _origin = (job.Digest, job.Done);
@@ -15,7 +15,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public JobId Id { get; } = new(job.Id);
 
     /// <summary>
-    /// Its id for workers. It gets a new one when it is restarted, so that late reports about the wrong chain are ignored.
+    /// The ID that workers see. A restart assigns a new one, which fences off late reports about the discarded chain.
     /// </summary>
     public JobId ChainId { get; private set; } = new(job.Id);
 
@@ -23,13 +23,12 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 
     public ClientQueues Client => client;
 
-    /// <summary>Its priority among the jobs of its client.</summary>
+    /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; private set; } = job.Priority;
 
-    /// <summary>Its priority among the jobs of all clients.</summary>
+    /// <summary>Priority across clients; 0 unless the job may overtake other clients' jobs.</summary>
     public int Rank { get; private set; } = job.GlobalPriority;
 
-    /// <summary>Whether nobody may compute it now.</summary>
     public bool IsPaused { get; private set; } = job.IsPaused;
 
     public Digest512 Digest { get; private set; } = job.Digest;
@@ -39,70 +38,72 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Iterations done at the last proposed checkpoint.</summary>
     public ulong Checkpointed { get; private set; } = job.Done;
 
-    /// <summary>Iterations done since then.</summary>
+    /// <summary>Iterations done since the last checkpoint.</summary>
     public double SinceCheckpoint => (double)(IsFinished ? Iterations : Done) - Checkpointed;
 
-    /// <summary>The most iterations between two checkpoints, so that a proof has enough pieces for all lanes.</summary>
+    /// <summary>Maximum iterations between checkpoints, so that a proof has enough segments to fill all lanes.</summary>
     public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
 
-    /// <summary>The worker that it is assigned to, or null.</summary>
+    /// <summary>The assigned worker, or null.</summary>
     public WorkerState? Worker { get; private set; }
 
-    /// <summary>The worker that it was taken from and that must still report how far it got, or null.</summary>
+    /// <summary>While a revocation is pending, the worker that still owes its final progress; otherwise null.</summary>
     public WorkerState? RevokedFrom { get; private set; }
 
-    /// <summary>Iterations done when this leader first read it.</summary>
+    /// <summary>Iterations done when this leader loaded the job.</summary>
     public ulong InitialDone => _origin.Done;
 
-    /// <summary>Its result, if it has one, and the worker that computed it.</summary>
+    /// <summary>The result and the worker that computed it, or null.</summary>
     public (Job Message, WorkerState By)? Result { get; set; }
 
     public bool IsFinished => Result is not null;
 
-    /// <summary>The piece of the chain that another worker must recompute before the result counts, or null.</summary>
+    /// <summary>The segment that must pass a spot check before the result is proposed, or null.</summary>
     public ChainSegment? Segment { get; set; }
 
-    /// <summary>The number of pieces from which <see cref="Segment"/> was chosen.</summary>
+    /// <summary>The number of segments that <see cref="Segment"/> was sampled from.</summary>
     public int Segments { get; set; }
 
     public bool IsShort => SchedulingPolicy.IsShort(Iterations);
 
     public ulong Left => Iterations - Done;
 
-    /// <summary>Whether its worker has spent a full slice on it, so that it should make room for a waiting job.</summary>
+    /// <summary>Whether the job has run for a full time slice since it was assigned, and so may be preempted.</summary>
     public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceIterations;
 
-    /// <summary>Its place in the replicated queue of its client and priority.</summary>
+    /// <summary>Sequence number in the replicated queue for its client and priority.</summary>
     public ulong Sequence { get; private set; } = job.Sequence;
 
-    /// <summary>Whether it has been overtaken enough, and goes first (<see cref="RunQueue"/>).</summary>
+    /// <summary>Whether aging has moved the job to the front of its <see cref="RunQueue"/>.</summary>
     public bool IsOverdue { get; private set; }
 
     public SortKey Key => new(IsOverdue ? 0 : Left, Sequence);
 
-    /// <summary>Its <see cref="Key"/> when it became ready. A late report must not change the key of a sorted item.</summary>
+    /// <summary>
+    /// The <see cref="Key"/> when the job became ready. A late report must not change the key of an item in a sorted set.
+    /// </summary>
     public SortKey ReadyKey { get; private set; }
 
     public RunQueue Queue => client.QueueOf(IsShort, Priority);
 
-    /// <summary>Whether the replicated state says all about it.</summary>
+    /// <summary>Whether the job has no state beyond its replicated record, so that unloading it loses nothing.</summary>
     public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue && !IsFinished;
 
-    /// <summary>The tick at which it was last taken from a worker.</summary>
+    /// <summary>The tick of the last revocation.</summary>
     public long RevokedAt { get; private set; }
 
-    /// <summary>Before this tick, it does not move to a faster worker again.</summary>
+    /// <summary>The tick at which the migration cooldown ends.</summary>
     public long PinnedUntil { get; set; }
 
     public void AssignTo(WorkerState? worker)
     {
-        // A long job soon makes room for others, so it counts as a single slice.
+        // A long job is preemptible, so it counts as a single time slice.
         long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceIterations);
         client.InFlight += (worker is null ? 0 : work) - (Worker is null ? 0 : work);
         (Worker, _doneWhenAssigned) = (worker, Done);
     }
 
-    /// <summary>Takes over what a client has changed.</summary>
+    /// <summary>Applies a client's change: pause, resume or a new priority.</summary>
     public void Update(JobRecord pending) =>
         (Priority, Rank, IsPaused, Sequence) = (pending.Priority, pending.GlobalPriority, pending.IsPaused, pending.Sequence);
 
@@ -115,10 +116,10 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         }
     }
 
-    /// <summary>Lets it wait for a worker, unless it is paused.</summary>
+    /// <summary>Adds the job to its run queue, unless it is paused.</summary>
     public void MakeReady()
     {
-        Invariant.That(!IsFinished && Worker is null, "a ready job needs somebody to compute it");
+        Invariant.That(!IsFinished && Worker is null, "a ready job is unfinished and unassigned");
         Withdraw();
         if (!IsPaused)
         {
@@ -127,7 +128,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         }
     }
 
-    /// <summary>Makes it neither ready nor on its way back from a worker.</summary>
+    /// <summary>Removes the job from its run queue and clears any pending revocation.</summary>
     public void Withdraw()
     {
         _readyQueue?.Remove(this);
@@ -142,7 +143,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         worker.Revoked.Add(this);
     }
 
-    /// <returns>False if this is not progress.</returns>
+    /// <returns>False if the report is stale or covers the whole chain.</returns>
     public bool Advance(Job message, WorkerState by)
     {
         if (message.Done <= Done || message.Done >= Iterations)
@@ -155,11 +156,11 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         return true;
     }
 
-    /// <summary>Whether this worker has computed any part of it, or has it now.</summary>
+    /// <summary>Whether the worker holds the job or has computed any part of it.</summary>
     public bool DependsOn(WorkerState worker) =>
         Worker == worker || RevokedFrom == worker || Result?.By == worker || _computedBy.Contains(worker.Member.Id);
 
-    /// <summary>Resets it to its state when this leader first read it.</summary>
+    /// <summary>Rolls the job back to the state in which this leader loaded it.</summary>
     public void Restart()
     {
         ChainId = JobId.Create(DateTimeOffset.UnixEpoch);
@@ -171,13 +172,13 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         _computedBy = [];
     }
 
-    /// <summary>Returns a command that replicates its progress.</summary>
+    /// <summary>Marks the current progress as checkpointed and returns the command that replicates it.</summary>
     public Command Checkpoint()
     {
         Checkpointed = Done;
         return new Command { Checkpoint = ToJob(Id) };
     }
 
-    /// <summary>Returns a message with its progress, and with <see cref="Id"/> or <see cref="ChainId"/> as its id.</summary>
+    /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
     public Job ToJob(JobId id) => new ChainPart(Digest, Done, Iterations).ToJob(id);
 }

@@ -4,12 +4,12 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Decides, on the leader, which worker computes which job. Uses no clock or I/O. Assignments are not replicated, because it does
-/// no harm if two nodes compute the same job: a new leader simply starts anew.
+/// The leader's scheduler: decides which worker computes which job. Uses no clock or I/O. Assignments are not replicated, because
+/// computing a job twice is harmless; a new leader rebuilds them from what the workers report.
 /// </summary>
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
-    /// <summary>Jobs that may have progress that is not in the log.</summary>
+    /// <summary>Jobs that may have progress beyond their last checkpoint.</summary>
     private readonly HashSet<DispatchedJob> _unsaved = [];
 
     private Decisions _decisions = new();
@@ -21,7 +21,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     public AssignmentHistory History { get; } = new();
 
-    /// <summary>Adds a worker, perhaps with jobs from an earlier leader. It keeps those in which it is ahead.</summary>
+    /// <summary>
+    /// Adds a worker. Of the jobs that it still holds from an earlier session, it keeps those on which it is not behind.
+    /// </summary>
     public void Join(WorkerState worker, IEnumerable<Job> held, Func<JobId, JobRecord?> findPending)
     {
         Workers.Add(worker);
@@ -30,7 +32,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             JobId id = JobId.From(message.Id);
             DispatchedJob? job = Jobs.Find(id) ?? (findPending(id) is { } pending ? Jobs.Add(pending) : null);
 
-            // If two workers have made the same progress, the one that is already assigned continues.
+            // On a tie in progress, the worker that is already assigned keeps the job.
             if (job is null
                 || job.IsFinished
                 || job.IsPaused
@@ -56,7 +58,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Removes a worker. Its jobs are ready again, with their last known progress.</summary>
+    /// <summary>Removes a worker and requeues its jobs with their last reported progress.</summary>
     public void Leave(WorkerState worker)
     {
         Workers.Remove(worker);
@@ -74,7 +76,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         ReassignChecks(worker);
     }
 
-    /// <summary>Assigns jobs, and returns everything that was decided since the last call.</summary>
+    /// <summary>Runs a scheduling pass and returns all decisions made since the last call.</summary>
     /// <param name="rebalance">True once per <see cref="SchedulingPolicy.Tick"/>.</param>
     public Decisions Decide(bool rebalance)
     {
@@ -115,24 +117,27 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         if (change.Kind == JobEventKind.Finished)
         {
             job.Queue.Credit(job);
-            Forget(job);
+            Evict(job);
         }
         else if (change.Kind == JobEventKind.Recalled
             && findPending(change.Id) is { } pending
             && pending.Done < job.InitialDone)
         {
-            // An earlier leader has discovered that the progress known to this one is wrong.
-            Forget(job);
+            // An earlier leader rolled back the checkpoint from which this one loaded the job.
+            Evict(job);
             Jobs.Add(pending).MakeReady();
         }
     }
 
-    /// <summary>Handles a worker's progress report. If that is a return, the worker has dropped these jobs.</summary>
+    /// <summary>
+    /// Handles a progress report. A final report confirms that the worker has dropped these jobs, which completes their
+    /// revocation.
+    /// </summary>
     public void Advance(WorkerState worker, IEnumerable<Job> progress, bool isReturn)
     {
         foreach (Job message in progress)
         {
-            // If another worker has the job now, only that one's reports count.
+            // Once a job is reassigned, only its new worker's reports count.
             JobId id = JobId.From(message.Id);
             if (Jobs.Find(id) is not { } job
                 || job.ChainId != id
@@ -213,15 +218,17 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Handles the confirmation that a result is in the log.</summary>
+    /// <summary>Acknowledges a committed result to its worker.</summary>
     public static void Acknowledge(Job result, WorkerState by)
     {
         by.Unacked--;
         by.Outbox.Acked.Add(result.Id);
     }
 
-    /// <summary>Returns the progress of a worker's jobs that have done more than this many iterations since the last
-    /// checkpoint, or enough for the next point of their proof.</summary>
+    /// <summary>
+    /// Checkpoints each of the worker's long jobs that has advanced by more than the given iterations since its last checkpoint,
+    /// or far enough for the next point of its proof.
+    /// </summary>
     public static IEnumerable<Command> TakeCheckpoints(WorkerState worker, double iterations)
     {
         foreach (DispatchedJob job in worker.LongJobs.Where(
@@ -231,7 +238,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Puts these nodes in quarantine, and ends that of all others.</summary>
+    /// <summary>Quarantines the given nodes and releases all others.</summary>
     public void Quarantine(IReadOnlySet<string> nodes)
     {
         foreach (WorkerState worker in Workers)
@@ -246,8 +253,10 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Takes all work from a worker. Every chain that it has worked on is reset to where this leader first read
-    /// it.</summary>
+    /// <summary>
+    /// Revokes all of a worker's jobs and spot checks. Every chain that it has contributed to is rolled back to the state in
+    /// which this leader loaded it.
+    /// </summary>
     public void Quarantine(WorkerState worker)
     {
         worker.IsQuarantined = true;
@@ -260,7 +269,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         ReassignChecks(worker);
     }
 
-    /// <summary>Settles a dispute with the leader's own result. If that differs from both, nobody is blamed.</summary>
+    /// <summary>
+    /// Resolves a dispute with the leader's own digest. If that matches neither worker's, neither is quarantined.
+    /// </summary>
     public void Arbitrate(Dispute dispute, Digest512 expected)
     {
         (ChainSegment segment, WorkerState other, Digest512 otherEnd) = dispute;
@@ -279,7 +290,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             (WorkerState wrong, WorkerState right) = isRight ? (other, segment.By) : (segment.By, other);
             Quarantine(wrong);
             _decisions.Faulty.Add((
-                wrong, $"Its result for job {segment.Job.Id} was wrong: {right.Member.ApiAddress} and the leader got another."));
+                wrong,
+                $"Its result for job {segment.Job.Id} was wrong: {right.Member.ApiAddress} and the leader agree on another."));
         }
     }
 
@@ -292,8 +304,10 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Bounds the work that a crash loses. Preempted jobs are saved together, because those that take turns in a lane
-    /// would otherwise fill the log.</summary>
+    /// <summary>
+    /// Bounds the work lost in a crash. Preempted jobs are checkpointed in batches, because jobs that time-share a lane would
+    /// otherwise flood the log.
+    /// </summary>
     private void Checkpoint()
     {
         foreach (WorkerState worker in Workers)
@@ -311,8 +325,10 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Handles a pending job that was paused or resumed, or has another priority. A short one that runs is finished
-    /// sooner than it could be taken back.</summary>
+    /// <summary>
+    /// Handles a pause, resume or priority change. A running short job is left alone: it finishes faster than it could be
+    /// revoked.
+    /// </summary>
     private void Change(JobRecord pending)
     {
         Jobs.QueueOf(pending).Rewind(pending.Sequence);
@@ -344,7 +360,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    private void Forget(DispatchedJob job)
+    private void Evict(DispatchedJob job)
     {
         Jobs.Remove(job);
         _unsaved.Remove(job);
@@ -356,16 +372,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     private void Restart(DispatchedJob job)
     {
         job.Result?.By.Drop(job.ChainId);
-        Forget(job);
+        Evict(job);
         Jobs.Restart(job);
         _decisions.Commands.Add(new Command { Recall = job.ToJob(job.Id) });
         job.MakeReady();
     }
 
     /// <summary>
-    /// For some jobs (<c>--verify</c>), another node recomputes a random piece of the chain before the result counts. If the two
-    /// differ, the leader computes the piece itself, with the readable code, and the worker that was wrong gets no more work.
-    /// This chooses the piece, each with the same probability (reservoir sampling).
+    /// Picks the segment for a job's spot check, uniformly by reservoir sampling. For a fraction of jobs (<c>--verify</c>),
+    /// another node recomputes that segment before the result is proposed. On a mismatch, the leader recomputes it with the
+    /// reference implementation and quarantines the worker that was wrong.
     /// </summary>
     private void SampleSegment(ChainSegment segment)
     {
@@ -377,7 +393,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Accepts a result, unless it must be checked and there is another worker to do that.</summary>
+    /// <summary>Accepts a result, unless it needs a spot check and another worker is available to run it.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
         if (job.Segment is { } segment
@@ -400,7 +416,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
-    /// <summary>Accepts the job's result after its piece was confirmed, unless the job was cancelled or restarted.</summary>
+    /// <summary>Accepts a result that has passed its spot check, unless the job was canceled or restarted meanwhile.</summary>
     private void Accept(ChainSegment segment)
     {
         if (segment.IsCurrent)

@@ -4,9 +4,7 @@ using JobNode.Jobs.Collections;
 
 namespace JobNode.Scheduler;
 
-/// <summary>
-/// The jobs that the dispatcher knows: those that workers have, and the next ones of each queue in the replicated state.
-/// </summary>
+/// <summary>The dispatcher's working set: the assigned jobs, plus the best candidates from each replicated queue.</summary>
 internal sealed class LoadedJobs
 {
     private const int BlocksPerLoad = 128;
@@ -18,10 +16,10 @@ internal sealed class LoadedJobs
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
 
-    /// <summary>Number of times that a client was served.</summary>
+    /// <summary>Counts assignments; the logical clock for <see cref="ClientQueues.LastServed"/>.</summary>
     public long Served { get; private set; }
 
-    public IEnumerable<DispatchedJob> All => _jobs.Where(known => known.Key == known.Value.Id).Select(known => known.Value);
+    public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
     public IReadOnlyCollection<ClientQueues> Clients => _clients.Values;
 
@@ -31,14 +29,14 @@ internal sealed class LoadedJobs
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
-    /// <summary>Takes the next job of a client, which is then the last to get another turn.</summary>
+    /// <summary>Dequeues a ready job and marks its client as the most recently served.</summary>
     public void Take(DispatchedJob job)
     {
         job.Withdraw();
         job.Client.LastServed = ++Served;
     }
 
-    /// <summary>Adds a job, which is not ready yet.</summary>
+    /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
         var job = new DispatchedJob(pending, ClientOf(pending.Client));
@@ -52,7 +50,7 @@ internal sealed class LoadedJobs
         _jobs.Remove(job.ChainId);
     }
 
-    /// <summary>Adds a job that was removed, with a new <see cref="DispatchedJob.ChainId"/>.</summary>
+    /// <summary>Re-adds a removed job, rolled back and with a new <see cref="DispatchedJob.ChainId"/>.</summary>
     public void Restart(DispatchedJob job)
     {
         job.Restart();
@@ -60,7 +58,7 @@ internal sealed class LoadedJobs
         _jobs.Add(job.ChainId, job);
     }
 
-    /// <summary>Indexes this job again, because it may have been paused when its place was read.</summary>
+    /// <summary>Indexes a job again, because it may have been paused, and so skipped, when the cursor passed it.</summary>
     public void Reindex(in JobRecord pending)
     {
         if (!pending.IsPaused && pending.Sequence < _indexed[PendingQueue.IndexOf(pending)])
@@ -69,15 +67,19 @@ internal sealed class LoadedJobs
         }
     }
 
-    public RunQueue QueueOf(in JobRecord job) => ClientOf(job.Client).QueueOf(SchedulingPolicy.IsShort(job.Iterations), job.Priority);
+    public RunQueue QueueOf(in JobRecord job) =>
+        ClientOf(job.Client).QueueOf(SchedulingPolicy.IsShort(job.Iterations), job.Priority);
 
-    /// <summary>Indexes new jobs, and loads the best ones of each queue, in parts because the state is locked.</summary>
-    /// <returns>False if it must continue, because the smallest job may be behind a million others.</returns>
+    /// <summary>
+    /// Indexes new jobs and loads the best of each queue. The work per call is bounded, because the state lock is held.
+    /// </summary>
+    /// <returns>False if another call is needed: the smallest job may be behind a million others.</returns>
     public bool Refill(JobTables tables)
     {
         bool isDone = true;
         int[] queues = [.. tables.Pending.Used.Where(queue => tables.Pending[queue]!.Count > 0)];
-        int lowWatermark = Math.Max(SchedulingPolicy.ReadyLowWatermark / Math.Max(1, queues.Length), SchedulingPolicy.MinReadyPerQueue);
+        int lowWatermark = Math.Max(
+            SchedulingPolicy.ReadyLowWatermark / Math.Max(1, queues.Length), SchedulingPolicy.MinReadyPerQueue);
         foreach (int queue in queues)
         {
             _read.Clear();
@@ -102,9 +104,12 @@ internal sealed class LoadedJobs
         return isDone;
     }
 
-    private ClientQueues ClientOf(int number) => CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new ClientQueues();
+    private ClientQueues ClientOf(int number) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new ClientQueues();
 
-    /// <summary>Loads jobs while few are ready, or while they go before a ready one, and unloads what is then too much.</summary>
+    /// <summary>
+    /// Loads jobs while the queue is below its low watermark or they outrank a ready job, then unloads the surplus.
+    /// </summary>
     private bool Load(JobTables tables, SequenceQueue pending, RunQueue queue, int lowWatermark)
     {
         if (queue.Unloaded.Min is null)

@@ -3,10 +3,10 @@ using Grpc.Core;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Takes messages from one part of this node to another, in place of a stream of gRPC.</summary>
+/// <summary>An in-process substitute for one direction of a gRPC stream.</summary>
 internal sealed class LocalStream<T> : IClientStreamWriter<T>, IServerStreamWriter<T>, IAsyncStreamReader<T>
 {
-    /// <summary>The writer also does the reader's work, which saves a switch between threads.</summary>
+    /// <summary>The reader's continuation runs on the writer's thread, which saves a context switch.</summary>
     private readonly Channel<T> _messages = Channel.CreateBounded<T>(
         new BoundedChannelOptions(1) { AllowSynchronousContinuations = true });
 
@@ -25,7 +25,7 @@ internal sealed class LocalStream<T> : IClientStreamWriter<T>, IServerStreamWrit
         return Task.CompletedTask;
     }
 
-    /// <param name="error">What the reader gets after the last message, or null.</param>
+    /// <param name="error">Thrown to the reader after the last message; null for a normal end.</param>
     public void Complete(Exception? error) => _messages.Writer.TryComplete(error);
 
     public async Task<bool> MoveNext(CancellationToken cancellationToken)

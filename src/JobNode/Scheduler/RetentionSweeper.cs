@@ -5,9 +5,9 @@ using JobNode.Settings;
 
 namespace JobNode.Scheduler;
 
-/// <summary>Lets the cluster forget jobs whose retention is over.</summary>
-internal sealed class RetentionSweeper(ReplicatedJobs jobs, Proposer proposer, NodeOptions options, EntryClock clock, TimeProvider time)
-    : ILeaderService
+/// <summary>Expires jobs whose retention period has passed.</summary>
+internal sealed class RetentionSweeper(
+    ReplicatedJobs jobs, Proposer proposer, NodeOptions options, EntryClock clock, TimeProvider time) : ILeaderService
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -15,7 +15,7 @@ internal sealed class RetentionSweeper(ReplicatedJobs jobs, Proposer proposer, N
     {
         for (; ; await Task.Delay(Interval, time, leading))
         {
-            // In small commands, so that others can get in between.
+            // Use small commands, so that other proposals can interleave.
             while (jobs.Read(tables => FindExpired(tables, options, clock)) is { } expire)
             {
                 await proposer.ProposeAsync([new Command { Expire = expire }], leading);

@@ -4,12 +4,13 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The waiting short or long jobs of one client and priority: least remaining work first (SRPT), then in log order. The best ones
-/// are loaded as <see cref="DispatchedJob"/>s; all others are only in a <see cref="SizeIndex"/>.
+/// The ready jobs of one client, priority and kind (short or long): shortest remaining processing time first (SRPT), then log
+/// order. Only the best are loaded as <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
 /// </summary>
 /// <remarks>
-/// SRPT alone starves long jobs. So jobs that arrive later earn credit for the oldest one, which goes first once they have done
-/// <see cref="SchedulingPolicy.OvertakingFactor"/> times its work. A backlog without arrivals earns nothing, and stays in SRPT order.
+/// Pure SRPT starves long jobs, so the queue ages them: work done on later arrivals earns credit for the oldest job, which moves
+/// to the front once credit ≥ <see cref="SchedulingPolicy.OvertakingFactor"/> × its remaining work. A backlog without arrivals
+/// earns no credit and stays in SRPT order.
 /// </remarks>
 internal sealed class RunQueue(bool isShort)
 {
@@ -18,10 +19,10 @@ internal sealed class RunQueue(bool isShort)
 
     private readonly SortedSet<DispatchedJob> _ready = new(_order);
 
-    /// <summary>No job before this place still needs credit.</summary>
+    /// <summary>The aging cursor: no job with a lower sequence number still needs credit.</summary>
     private ulong _oldest;
 
-    /// <summary>Jobs from this place on earn credit for those before it.</summary>
+    /// <summary>Jobs at or after this sequence number earn credit for those before it.</summary>
     private ulong _horizon;
 
     /// <summary>In iterations.</summary>
@@ -33,21 +34,21 @@ internal sealed class RunQueue(bool isShort)
 
     public DispatchedJob? First => _ready.Min;
 
-    /// <summary>The last ready job that can be unloaded without losing anything, or null.</summary>
+    /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
     public DispatchedJob? LastUnstarted => _ready.Reverse().FirstOrDefault(job => job.IsUnstarted);
 
-    public void Add(DispatchedJob job) => Invariant.That(_ready.Add(job), "ready jobs have different places");
+    public void Add(DispatchedJob job) => Invariant.That(_ready.Add(job), "ready jobs have distinct keys");
 
     public void Remove(DispatchedJob job) => _ready.Remove(job);
 
-    /// <summary>Counts the work done on a job that has ended.</summary>
+    /// <summary>Adds the work done on a finished or canceled job to the aging credit.</summary>
     public void Credit(DispatchedJob job) =>
         _credit += job.Sequence < _horizon ? 0 : (double)(job.IsFinished ? job.Iterations : job.Done) - job.InitialDone;
 
-    /// <summary>Lets a job get credit that was paused when its turn came.</summary>
+    /// <summary>Rewinds the aging cursor to a job that it may have skipped while the job was paused.</summary>
     public void Rewind(ulong sequence) => _oldest = Math.Min(_oldest, sequence);
 
-    /// <summary>Returns the oldest job if the credit covers it, and charges for it.</summary>
+    /// <summary>Returns the oldest job if the credit covers its cost, and deducts that cost.</summary>
     public JobRecord? TakeOverdue(JobTables tables, SequenceQueue pending)
     {
         for (int scanned = 0; scanned < SchedulingPolicy.JobsPerRead; scanned++, _oldest++)
@@ -68,13 +69,13 @@ internal sealed class RunQueue(bool isShort)
                 (_horizon, _credit) = (pending.Next, 0);
             }
 
-            double price = SchedulingPolicy.OvertakingFactor * (job.Iterations - job.Done);
-            if (_credit < price)
+            double cost = SchedulingPolicy.OvertakingFactor * (job.Iterations - job.Done);
+            if (_credit < cost)
             {
                 return null;
             }
 
-            _credit -= price;
+            _credit -= cost;
             _oldest++;
             return job;
         }
@@ -83,9 +84,9 @@ internal sealed class RunQueue(bool isShort)
     }
 }
 
-/// <summary>A job's position in its <see cref="RunQueue"/>; lower goes first.</summary>
-/// <param name="Left">Iterations left; 0 if it is overdue.</param>
-/// <param name="Sequence">Its place in the replicated queue, which is the same for every leader.</param>
+/// <summary>A job's position in its <see cref="RunQueue"/>; lower runs first.</summary>
+/// <param name="Left">Iterations left; 0 if the job is overdue.</param>
+/// <param name="Sequence">Sequence number in the replicated queue, so every leader breaks ties alike.</param>
 internal readonly record struct SortKey(ulong Left, ulong Sequence) : IComparable<SortKey>
 {
     public static SortKey Of(in JobRecord job) => new(job.Iterations - job.Done, job.Sequence);

@@ -2,10 +2,10 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>What can be asked about running jobs. Only the dispatcher knows them.</summary>
+/// <summary>Queries about running jobs, whose state exists only in the dispatcher.</summary>
 internal static class RunningJobs
 {
-    /// <summary>Returns the progress of those jobs that are assigned or finished.</summary>
+    /// <summary>Returns the progress of the given jobs, omitting those that are still queued.</summary>
     public static Dictionary<JobId, JobProgress> FindProgress(this Dispatcher dispatcher, IEnumerable<JobId> ids) => ids
         .Select(dispatcher.FindRunning)
         .OfType<DispatchedJob>()
@@ -13,11 +13,11 @@ internal static class RunningJobs
             job.IsFinished ? job.Iterations : job.Done,
             (job.Result?.By ?? job.Worker ?? job.RevokedFrom)?.Member.ApiAddress));
 
-    /// <summary>Returns the jobs that are assigned to workers, in order of their ids.</summary>
+    /// <summary>Returns the assigned jobs, ordered by ID.</summary>
     public static JobId[] ListRunning(this Dispatcher dispatcher) =>
         [.. dispatcher.Workers.SelectMany(worker => worker.Jobs).Select(job => job.Id).Order()];
 
-    /// <summary>Returns a job if it is assigned or finished, or null if it is still waiting.</summary>
+    /// <summary>Returns the job if it is assigned, being revoked or finished; null if it is still queued.</summary>
     public static DispatchedJob? FindRunning(this Dispatcher dispatcher, JobId id) =>
         dispatcher.Jobs.Find(id) is { } job && (job.IsFinished || (job.Worker ?? job.RevokedFrom) is not null) ? job : null;
 
@@ -26,7 +26,7 @@ internal static class RunningJobs
         [.. dispatcher.Jobs.All.Where(job => job.SinceCheckpoint > 0).Select(job => (job.Id, job.SinceCheckpoint))];
 }
 
-/// <summary>How far a running job is.</summary>
+/// <summary>The progress of a running job.</summary>
 /// <param name="Done">Iterations done.</param>
-/// <param name="Node">API address of the node that computes it.</param>
+/// <param name="Node">The API address of the node that computes it.</param>
 internal readonly record struct JobProgress(ulong Done, string? Node);

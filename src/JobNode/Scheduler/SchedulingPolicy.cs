@@ -1,67 +1,71 @@
 namespace JobNode.Scheduler;
 
-/// <summary>Parameters for assigning work.</summary>
+/// <summary>The scheduler's tuning parameters.</summary>
 internal static class SchedulingPolicy
 {
     /// <summary>
-    /// A job with at most this many iterations is short: it takes about a third of a second in a lane. Workers have separate
-    /// limits for short jobs (by their work) and long ones (one per lane), so that neither kind can keep out the other.
+    /// The limit for a short job: about a third of a second in a lane. Workers have separate capacity for short jobs (in
+    /// iterations) and long jobs (one per lane), so neither kind can starve the other.
     /// </summary>
     public const ulong MaxShortIterations = 1_000_000;
 
-    /// <summary>A worker gets enough short jobs to be busy for this many seconds.</summary>
+    /// <summary>A worker prefetches enough short jobs to stay busy for this long.</summary>
     public const double ShortPrefetchSeconds = 0.2;
 
-    /// <summary>A worker gets at least this many iterations of short jobs per lane, so that it is not starved if its
-    /// measured speed is too low.</summary>
+    /// <summary>The minimum prefetch per lane, so that a worker does not run dry if its speed is underestimated.</summary>
     public const double MinShortIterationsPerLane = 2_000;
 
-    /// <summary>The most jobs that a worker has, and results of its jobs that are not in the log yet.</summary>
+    /// <summary>Bounds a worker's assigned jobs plus its uncommitted results.</summary>
     public const int MaxJobsPerWorker = 32_768;
 
-    /// <summary>Iterations after which a long job may have to make room for others.</summary>
+    /// <summary>The time slice: a long job may be preempted after this many iterations.</summary>
     public const ulong SliceIterations = MaxShortIterations;
 
-    /// <summary>Newer jobs may do this many times the work of the oldest one before it goes first.</summary>
+    /// <summary>Aging: newer jobs may do this multiple of the oldest job's remaining work before it moves to the front.</summary>
     public const double OvertakingFactor = 16;
 
-    /// <summary>If fewer jobs are ready, more are read from the replicated state.</summary>
+    /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
     public const int ReadyLowWatermark = 4_096;
 
-    /// <summary>All clients share <see cref="ReadyLowWatermark"/>, but each of their queues gets at least this many.</summary>
+    /// <summary><see cref="ReadyLowWatermark"/> is divided among all queues, but each gets at least this many jobs.</summary>
     public const int MinReadyPerQueue = 16;
 
     public const int JobsPerRead = 2_048;
 
-    /// <summary>Work between two checkpoints of a job, in seconds of one lane.</summary>
+    /// <summary>The work between two checkpoints of a job, in lane-seconds.</summary>
     public const double CheckpointSeconds = 10;
 
-    /// <summary>The unsaved work of all preempted jobs together, in seconds of the whole cluster.</summary>
+    /// <summary>Bounds the total uncheckpointed work of preempted jobs, in seconds of the whole cluster's throughput.</summary>
     public const double PreemptedCheckpointSeconds = 1;
 
-    /// <summary>A running job moves only to a worker that is this many times as fast.</summary>
+    /// <summary>The minimum speedup for which a running job is migrated.</summary>
     public const double MigrationSpeedup = 1.25;
 
-    /// <summary>A running job moves only if it then ends this much sooner.</summary>
+    /// <summary>The minimum time that a migration must save.</summary>
     public const double MigrationGainSeconds = 2;
 
-    /// <summary>A job that has moved stays for half a minute, which is how long measured speeds take to follow.</summary>
+    /// <summary>A migrated job is pinned for 30 seconds, the time that measured speeds take to converge.</summary>
     public const int MigrationCooldownTicks = 300;
 
-    /// <summary>A starved worker may need many seconds to report a job that it has dropped. After two, the job continues from
-    /// its last report.</summary>
+    /// <summary>
+    /// A starved worker can take many seconds to confirm a revocation. After two seconds, the job is requeued with its last
+    /// reported progress.
+    /// </summary>
     public const int RevokeTimeoutTicks = 20;
 
-    /// <summary>A starved worker gets no jobs if another is this many times as fast, and until the ratio has halved.</summary>
+    /// <summary>
+    /// A starved worker is a straggler once another is this many times as fast, and until that ratio falls to half of this
+    /// (hysteresis).
+    /// </summary>
     public const double StragglerFactor = 10;
 
-    /// <summary>After this long in a lane, a chain makes room for a waiting one.</summary>
+    /// <summary>The time slice within a worker: after this long in a lane, a chain yields to a waiting one.</summary>
     public static readonly TimeSpan LaneSlice = TimeSpan.FromMilliseconds(64);
 
-    /// <summary>How often the dispatcher looks for jobs to preempt, move or checkpoint.</summary>
+    /// <summary>How often the dispatcher considers preemption, migration and checkpoints.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>A worker that sends nothing for this long loses its jobs.</summary>
+    /// <summary>A worker that sends nothing for this long is disconnected, and its jobs are requeued.</summary>
     public static readonly TimeSpan WorkerTimeout = TimeSpan.FromSeconds(3);
 
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);

@@ -5,8 +5,8 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Finds the smallest of millions of jobs in a replicated queue, with half a byte per job: a heap of blocks of 64 places, each
-/// keyed by its smallest job. Jobs that have ended or were paused drop out when their block is read.
+/// Finds the smallest of millions of jobs in a replicated queue, at half a byte per job. It is a heap of bitmaps, each covering
+/// 64 sequence numbers and keyed by its smallest job. Finished and paused jobs are removed lazily, when their block is read.
 /// </summary>
 internal sealed class SizeIndex
 {
@@ -14,11 +14,11 @@ internal sealed class SizeIndex
 
     private readonly PriorityQueue<Block, SortKey> _blocks = new();
 
-    /// <summary>Stays out of the heap, so that jobs that arrive one at a time share a block.</summary>
+    /// <summary>The block being filled. It stays out of the heap, so that jobs that arrive one at a time share a block.</summary>
     private Block _open;
     private SortKey _openMin;
 
-    /// <summary>A lower bound for the keys of its jobs; null if there are none.</summary>
+    /// <summary>A lower bound on the keys of the indexed jobs; null if the index is empty.</summary>
     public SortKey? Min => IsOpenFirst ? _openMin : _blocks.TryPeek(out _, out SortKey min) ? min : null;
 
     private bool IsOpenFirst => _open.Members != 0 && (!_blocks.TryPeek(out _, out SortKey min) || _openMin.CompareTo(min) < 0);
@@ -35,7 +35,9 @@ internal sealed class SizeIndex
         _open = (_open.Members == 0 ? new Block(job.Sequence, 0) : _open).With(job.Sequence);
     }
 
-    /// <summary>Moves the smallest jobs of the first block to a list. There may be none, if they have ended.</summary>
+    /// <summary>
+    /// Moves the smallest jobs of the first block to a list. Yields none if they have all finished or been paused.
+    /// </summary>
     public void TakeSmallest(JobTables tables, SequenceQueue pending, List<JobRecord> into)
     {
         ulong smallest = Min!.Value.Left;
@@ -73,8 +75,8 @@ internal sealed class SizeIndex
         }
     }
 
-    /// <param name="First">The place of bit 0.</param>
-    /// <param name="Members">A bit for each place that is in the index.</param>
+    /// <param name="First">The sequence number of bit 0.</param>
+    /// <param name="Members">One bit per indexed sequence number.</param>
     private readonly record struct Block(ulong First, ulong Members)
     {
         public Block With(ulong sequence) => this with { Members = Members | (1UL << (int)(sequence - First)) };

@@ -4,7 +4,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>The jobs assigned to a connected worker, and the next message to it.</summary>
+/// <summary>The dispatcher's view of a connected worker: its assigned jobs and its outbox.</summary>
 internal sealed class WorkerState(Member member)
 {
     private const int JobsPerMessage = 4_096;
@@ -12,42 +12,42 @@ internal sealed class WorkerState(Member member)
     private readonly Dictionary<JobId, Job> _unsent = [];
     private double _shortIterations;
 
-    /// <summary>The worker's last report about itself.</summary>
+    /// <summary>The worker's description from its last heartbeat.</summary>
     public Member Member { get; set; } = member;
 
     public HashSet<DispatchedJob> Jobs { get; } = [];
 
     public HashSet<DispatchedJob> LongJobs { get; } = [];
 
-    /// <summary>Jobs taken from it that it must still report about.</summary>
+    /// <summary>Revoked jobs for which the worker still owes its final progress.</summary>
     public HashSet<DispatchedJob> Revoked { get; } = [];
 
-    /// <summary>Number of its results that are on their way into the log.</summary>
+    /// <summary>The number of its results that are proposed but not yet committed.</summary>
     public int Unacked { get; set; }
 
-    /// <summary>Pieces of other workers' chains that it recomputes, each with its own id.</summary>
+    /// <summary>Spot checks of other workers' segments, each under an ID of its own.</summary>
     public Dictionary<JobId, ChainSegment> Checks { get; } = [];
 
-    /// <summary>Whether it gets no work, because it has computed a wrong result.</summary>
+    /// <summary>Whether the worker is excluded from scheduling for computing a wrong result.</summary>
     public bool IsQuarantined { get; set; }
 
-    /// <summary>Whether this is the leader's own worker, which gets its jobs without delay.</summary>
+    /// <summary>Whether this is the leader's own worker, which is reached without a network hop.</summary>
     public bool IsLocal { get; init; }
 
     public bool CanWork => Member is { Threads: > 0, Draining: false } && !IsQuarantined;
 
-    /// <summary>Whether other programs slow it down so much that a job is better off waiting for another worker.</summary>
+    /// <summary>Whether other processes slow the worker so much that a job is better off waiting for another one.</summary>
     public bool IsStraggler { get; set; }
 
     public bool AcceptsJobs => CanWork && !IsStraggler;
 
-    /// <summary>The next message to it, without the newly assigned jobs.</summary>
+    /// <summary>The next message to the worker. <see cref="TakeOutbox"/> adds the new assignments.</summary>
     public FromLeader Outbox { get; private set; } = new();
 
     /// <summary>
-    /// Of equally fast workers, the one with the lowest load gets the next job: first those with an idle thread,
-    /// then those with a free lane, then, for short jobs only, those with room in their queue. Infinite if the worker
-    /// has enough. A short job goes to the leader's own worker if that is idle.
+    /// Ranks equally fast workers for the next job; the lowest load wins. [0, 1): a thread is idle. [1, 2): a lane is free. [2,
+    /// 3): the prefetch window has room (short jobs only). Infinity: full. For a short job, the leader's own worker returns -1 if
+    /// it is idle.
     /// </summary>
     public double Load(bool isShort)
     {
@@ -72,17 +72,19 @@ internal sealed class WorkerState(Member member)
         return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
 
-    /// <summary>Iterations per second of each chain if it had this many, according to its own measurements.</summary>
+    /// <summary>
+    /// Iterations per second per chain with the given number of chains, based on the worker's own measurements.
+    /// </summary>
     public double ChainRate(int chains) => ClusterThroughput.ChainRateOf(Member, chains);
 
-    /// <summary>Adds a job that the worker already has.</summary>
+    /// <summary>Records a job that the worker already holds, without sending it.</summary>
     public void Add(DispatchedJob job)
     {
         job.AssignTo(this);
         Jobs.Add(job);
         if (job.IsShort)
         {
-            // Ignore its progress, which hardly matters for a fifth of a second.
+            // Progress is ignored: it hardly matters within the 0.2 s prefetch window.
             _shortIterations += job.Iterations;
         }
         else
@@ -97,11 +99,11 @@ internal sealed class WorkerState(Member member)
         _unsent.Add(job.ChainId, job.ToJob(job.ChainId));
     }
 
-    /// <summary>Removes a job that the worker no longer has.</summary>
+    /// <summary>Removes a job without notifying the worker.</summary>
     public void Remove(DispatchedJob job)
     {
-        bool had = Jobs.Remove(job);
-        Invariant.That(had, "the job is in this hand");
+        bool wasAssigned = Jobs.Remove(job);
+        Invariant.That(wasAssigned, "the job is assigned to this worker");
         job.AssignTo(null);
         if (job.IsShort)
         {
@@ -113,14 +115,14 @@ internal sealed class WorkerState(Member member)
         }
     }
 
-    /// <returns>False if the worker has never heard of the job.</returns>
+    /// <returns>False if the assignment wasAssigned not been sent yet.</returns>
     public bool Revoke(DispatchedJob job)
     {
         Remove(job);
         return Drop(job.ChainId);
     }
 
-    /// <summary>Lets it recompute a piece of another worker's chain.</summary>
+    /// <summary>Assigns a spot check of another worker's segment.</summary>
     public void Assign(ChainSegment check)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
@@ -128,7 +130,7 @@ internal sealed class WorkerState(Member member)
         _unsent.Add(id, new ChainPart(check.Start, check.StartDone, check.EndDone).ToJob(id));
     }
 
-    /// <summary>Takes back its checks, and returns those that are still needed.</summary>
+    /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
     public ChainSegment[] TakeChecks()
     {
         ChainSegment[] wanted = [.. Checks.Values.Where(check => check.IsCurrent)];
@@ -142,10 +144,10 @@ internal sealed class WorkerState(Member member)
     }
 
     /// <summary>
-    /// Returns the next message, or null if it would be empty. The worker drops old jobs before it adds new ones. Many jobs take
-    /// several messages, so call this until nothing is left.
+    /// Returns the next message, or null if it would be empty. The worker processes drops before assignments. Assignments may
+    /// span several messages, so call this until it returns null.
     /// </summary>
-    /// <param name="urgentOnly">Whether news that can wait is no reason for a message.</param>
+    /// <param name="urgentOnly">If true, acknowledgments alone do not trigger a message.</param>
     public FromLeader? TakeOutbox(bool urgentOnly = false)
     {
         FromLeader message = Outbox;
@@ -164,7 +166,7 @@ internal sealed class WorkerState(Member member)
         return message;
     }
 
-    /// <returns>False if the worker has never heard of the job.</returns>
+    /// <returns>False if the assignment wasAssigned not been sent yet.</returns>
     public bool Drop(JobId id)
     {
         if (_unsent.Remove(id))

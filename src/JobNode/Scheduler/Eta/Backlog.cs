@@ -5,16 +5,16 @@ using JobNode.Jobs;
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>
-/// Reads all pending jobs for a forecast, in short parts, because everybody else waits meanwhile. If there are many, those of
-/// a queue that are about as long count as one job.
+/// Collects all pending jobs for the ETA simulation, in small batches, because each read holds the state lock. In a large
+/// backlog, jobs of similar size in the same queue are merged into one <see cref="JobGroup"/>.
 /// </summary>
 /// <param name="known">The long jobs that the dispatcher has started.</param>
 internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
 {
-    /// <summary>The most jobs to look at under the lock, which takes less than a millisecond.</summary>
+    /// <summary>Keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 4_096;
 
-    /// <summary>The forecast takes some milliseconds for this many.</summary>
+    /// <summary>Simulating this many groups takes a few milliseconds.</summary>
     private const int MaxGroups = 10_000;
 
     private readonly Dictionary<(int Queue, int Size), List<JobGroup>> _groups = [];
@@ -23,14 +23,14 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
     private ulong _sequence;
     private int _jobsPerGroup;
 
-    /// <summary>Mostly also those of the next job.</summary>
+    /// <summary>Caches the last lookup, because consecutive jobs usually have the same key.</summary>
     private ((int Queue, int Size) Key, List<JobGroup> Groups) _last = ((-1, 0), []);
 
-    /// <summary>Only valid once all jobs are read.</summary>
+    /// <summary>Valid only after <see cref="Read"/> has returned false.</summary>
     public IReadOnlyCollection<JobGroup> Groups => field ??= [.. _groups.Values.SelectMany(groups => groups)];
 
-    /// <summary>Reads the next part.</summary>
-    /// <returns>False at the end.</returns>
+    /// <summary>Reads the next batch of jobs.</summary>
+    /// <returns>False once all jobs have been read.</returns>
     public bool Read(JobTables tables)
     {
         _queues ??= [.. tables.Pending.Used.Where(queue => tables.Pending[queue]!.Count > 0)];
@@ -39,7 +39,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
         {
             int queue = _queues[_queueIndex];
 
-            // This passes over paused jobs: they take no lane, and have no estimate.
+            // Skip paused jobs: they occupy no lane and have no ETA.
             if (tables.Pending[queue]!.TryNext(_sequence, out ulong sequence, out int slot, skipHidden: true))
             {
                 _sequence = sequence + 1;
@@ -55,8 +55,9 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
         return _queueIndex < _queues.Length;
     }
 
-    /// <summary>The queue of a job, and its size class. Classes are about 1% wide, and wider with many queues, so that their
-    /// number stays small.</summary>
+    /// <summary>
+    /// Returns a job's queue and size class. Classes are about 1% wide, and widen with the number of queues to bound their total.
+    /// </summary>
     public (int Queue, int Size) KeyOf(in JobRecord job)
     {
         const int MantissaBits = 52;
@@ -65,9 +66,9 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
         return (PendingQueue.IndexOf(job), SchedulingPolicy.IsShort(job.Iterations) ? -size : size);
     }
 
-    /// <summary>Finds the portion with a job, or null if it came later.</summary>
+    /// <summary>Finds the group that contains a job, or null if the job arrived after the read.</summary>
     /// <param name="key">See <see cref="KeyOf"/>.</param>
-    /// <param name="sequence">The job's place in its queue.</param>
+    /// <param name="sequence">The job's sequence number in its queue.</param>
     public JobGroup? Find((int Queue, int Size) key, ulong sequence)
     {
         if (!_groups.TryGetValue(key, out List<JobGroup>? groups))
@@ -85,8 +86,10 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
         return low < groups.Count && groups[low].FirstSequence <= sequence ? groups[low] : null;
     }
 
-    /// <summary>Short jobs of mixed sizes stay together, because they run by size. A portion of long jobs has a single lane, so
-    /// they are bundled only if many are in their queue.</summary>
+    /// <summary>
+    /// Short jobs of mixed sizes share a group, because they run in size order. A group of long jobs occupies a single lane, so
+    /// these are merged only if their queue is long.
+    /// </summary>
     private bool HasRoom(JobGroup group, int queued) => group.IsShort
         ? group.Run.Jobs < _jobsPerGroup
         : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues!.Length / (4 * MaxGroups)));

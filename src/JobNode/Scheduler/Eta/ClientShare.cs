@@ -1,21 +1,21 @@
 namespace JobNode.Scheduler.Eta;
 
-/// <summary>In a forecast: the jobs of a client that have the same rank. Short and long ones are served side by side.</summary>
+/// <summary>The simulated state of one client's jobs of one rank. Its short and long jobs run concurrently.</summary>
 internal sealed class ClientShare
 {
-    /// <summary>The longest jobs have more iterations than a double has digits.</summary>
-    private const double Rounding = 1e-12;
+    /// <summary>Relative tolerance: the largest iteration counts exceed the precision of a double.</summary>
+    private const double Tolerance = 1e-12;
 
-    /// <summary><see cref="Lanes"/> comes from a bisection.</summary>
-    private const double LanesRounding = 1e-6;
+    /// <summary>Absolute tolerance: <see cref="Lanes"/> is found by bisection.</summary>
+    private const double LanesTolerance = 1e-6;
 
     private readonly Queue<JobGroup> _short;
     private readonly Queue<JobGroup> _long;
 
-    /// <summary>By the value of <see cref="_clock"/> at which they end.</summary>
+    /// <summary>Keyed by the value of <see cref="_clock"/> at which they finish.</summary>
     private readonly PriorityQueue<JobGroup, double> _running = new();
 
-    /// <summary>Iterations that each lane of this client has done since the start.</summary>
+    /// <summary>Virtual time: the iterations that each of this client's lanes has done since the start.</summary>
     private double _clock;
     private double _shortLeft;
 
@@ -35,13 +35,13 @@ internal sealed class ClientShare
 
     public int LongCount => _long.Count + _running.Count;
 
-    /// <summary>Iterations of its next short job; 0 if there is none.</summary>
+    /// <summary>Iterations of the next short job; 0 if there is none.</summary>
     public double ShortLength => _short.TryPeek(out JobGroup? next) ? next.Left : 0;
 
-    /// <summary>The lanes that its long jobs share. It may be a part of one.</summary>
+    /// <summary>The number of lanes that its long jobs share. May be fractional.</summary>
     public double Lanes { get; set; }
 
-    /// <summary>Iterations of its short jobs that workers have in hand.</summary>
+    /// <summary>Iterations of its short jobs that are assigned to workers.</summary>
     public double ShortInFlight { get; set; }
 
     /// <summary>Iterations per second of its short jobs.</summary>
@@ -54,12 +54,12 @@ internal sealed class ClientShare
         _short.Count > 0 ? _shortLeft / ShortRate : double.PositiveInfinity,
         _running.TryPeek(out _, out double end) ? Math.Max(0, end - _clock) / LongRate : double.PositiveInfinity);
 
-    /// <summary>Lets as many long jobs run as it has lanes for.</summary>
+    /// <summary>Starts long jobs until the client's lanes are full.</summary>
     /// <param name="now">Seconds since the start.</param>
-    /// <returns>How many run.</returns>
+    /// <returns>The number of running long jobs.</returns>
     public int Run(double now)
     {
-        while (_running.Count < Lanes - LanesRounding && _long.TryDequeue(out JobGroup? group))
+        while (_running.Count < Lanes - LanesTolerance && _long.TryDequeue(out JobGroup? group))
         {
             group.Begin(now);
             _running.Enqueue(group, _clock + (group.Left * group.Jobs * group.Slowdown));
@@ -68,10 +68,10 @@ internal sealed class ClientShare
         return _running.Count;
     }
 
-    /// <summary>Advances its jobs.</summary>
+    /// <summary>Advances the simulated time.</summary>
     /// <param name="seconds">At most <see cref="SecondsToNext"/>.</param>
     /// <param name="now">Seconds since the start.</param>
-    /// <returns>Whether it needs less than its share from now on.</returns>
+    /// <returns>True if the client's demand has dropped below its share, so that shares must be reallocated.</returns>
     public bool Advance(double seconds, double now)
     {
         bool needsLess = false;
@@ -84,7 +84,7 @@ internal sealed class ClientShare
         }
 
         _clock += seconds * LongRate;
-        while (_running.TryPeek(out JobGroup? group, out double end) && end <= _clock + 1 + (end * Rounding))
+        while (_running.TryPeek(out JobGroup? group, out double end) && end <= _clock + 1 + (end * Tolerance))
         {
             _running.Dequeue();
             group.Finish(now);

@@ -3,9 +3,9 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler.Eta;
 
-/// <summary>What a forecast needs to know of the dispatcher.</summary>
-/// <param name="Nodes">The nodes that get work.</param>
-/// <param name="LongJobs">The long jobs that it has started. Only it knows their latest progress.</param>
+/// <summary>The dispatcher state that the ETA simulation needs.</summary>
+/// <param name="Nodes">The nodes that accept jobs.</param>
+/// <param name="LongJobs">The started long jobs, whose latest progress only the dispatcher knows.</param>
 internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IReadOnlyDictionary<JobId, StartedJob> LongJobs)
 {
     public static DispatcherSnapshot Of(Dispatcher dispatcher)
@@ -28,5 +28,5 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 /// <summary>A long job that the dispatcher has started.</summary>
 /// <param name="Left">Iterations left.</param>
 /// <param name="IsOverdue">See <see cref="RunQueue"/>.</param>
-/// <param name="Slowdown">How much slower its lane is than the average one.</param>
+/// <param name="Slowdown">The mean lane speed divided by the speed of this job's lane.</param>
 internal readonly record struct StartedJob(ulong Left, bool IsOverdue, double Slowdown);

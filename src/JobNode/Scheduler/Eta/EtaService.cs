@@ -4,18 +4,18 @@ using JobNode.Raft;
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>
-/// Keeps an <see cref="EtaSnapshot"/> for everybody who asks, on the leader. It reads the jobs in short parts, and then rests for so
-/// long that it takes only a small share of a processor.
+/// Refreshes the leader's <see cref="EtaSnapshot"/> in the background. It reads the jobs in small batches and throttles itself to
+/// a small fraction of a core.
 /// </summary>
 internal sealed partial class EtaService(
     ReplicatedJobs jobs, SchedulerService scheduler, TimeProvider time, ILogger<EtaService> logger) : ILeaderService
 {
-    /// <summary>How long it rests for each second of work: this takes 3% of a core.</summary>
+    /// <summary>Seconds of idle time per second of work, which limits the service to 3% of a core.</summary>
     private const double IdleFactor = 30;
 
     private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>So that others get the lock.</summary>
+    /// <summary>The delay between batches, which lets other threads take the state lock.</summary>
     private static readonly TimeSpan YieldDelay = TimeSpan.FromMilliseconds(1);
 
     private readonly JobOverhead _overhead = new();
@@ -23,13 +23,12 @@ internal sealed partial class EtaService(
     /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
     public JobEta OfJob(in JobRecord job) => scheduler.Eta?.OfJob(job, Now) ?? JobEta.Unknown;
 
-    /// <summary>Estimates in how many seconds a batch is done.</summary>
+    /// <summary>Estimates the seconds until a batch completes.</summary>
     public double? OfBatch(UInt128 key) => (scheduler.Eta?.OfBatch(key, Now) ?? JobEta.Unknown).SecondsToEnd;
 
-    /// <summary>Estimates in how many seconds all jobs of a client are done.</summary>
+    /// <summary>Estimates the seconds until all of a client's jobs complete.</summary>
     public double? OfClient(int client) => (scheduler.Eta?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;
 
-    /// <summary>Renews the outlook again and again, as long as this node leads.</summary>
     public async Task RunAsync(CancellationToken leading)
     {
         try
@@ -43,7 +42,7 @@ internal sealed partial class EtaService(
                 }
                 catch (Exception error) when (error is not OperationCanceledException)
                 {
-                    // Without estimates, a leader still does all that matters.
+                    // ETAs are not essential, so a failure must not stop the leader.
                     scheduler.Eta = null;
                     LogFailed(logger, error);
                 }
@@ -59,7 +58,7 @@ internal sealed partial class EtaService(
 
     private TimeSpan Now => time.GetElapsedTime(0);
 
-    /// <returns>How long a processor was busy with it.</returns>
+    /// <returns>The time spent computing, excluding delays.</returns>
     private async Task<TimeSpan> RefreshAsync(CancellationToken leading)
     {
         if (jobs.Read(tables => tables.Pending.Count) == 0
@@ -98,7 +97,7 @@ internal sealed partial class EtaService(
         }
     }
 
-    /// <summary>Rests, but not for long after the nodes have changed.</summary>
+    /// <summary>Waits out the idle time, but returns early if the number of available workers changes.</summary>
     private async Task IdleAsync(TimeSpan idle, CancellationToken leading)
     {
         TimeSpan begin = Now;
@@ -113,6 +112,6 @@ internal sealed partial class EtaService(
             dispatcher => dispatcher.Workers.Count(worker => worker.AcceptsJobs), leading);
     }
 
-    [LoggerMessage(1, LogLevel.Error, "Jobs have no estimates now", EventName = "LogFailed")]
+    [LoggerMessage(1, LogLevel.Error, "Failed to compute ETAs", EventName = "LogFailed")]
     private static partial void LogFailed(ILogger logger, Exception error);
 }

@@ -1,24 +1,23 @@
-using JobNode.Worker;
-
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>
-/// Estimates when jobs start and end. Each client's jobs run to completion in a known order, so a job ends when its client's
-/// share of the lanes has done the sum of the work up to it. The shares change whenever a client runs out of jobs.
+/// A fluid simulation of the scheduler that estimates when jobs start and finish. Each client's jobs run to completion in a known
+/// order, so a job finishes when the client's share of the lanes has done all the work up to and including it. Shares are
+/// reallocated whenever a client's demand drops below its share.
 /// </summary>
-/// <param name="speed">The speed of the nodes.</param>
+/// <param name="speed">The cluster's throughput.</param>
 /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
 internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
 {
-    /// <summary>The shares of short and of long jobs depend on each other.</summary>
+    /// <summary>The shares of short and long jobs depend on each other, so they are found by fixed-point iteration.</summary>
     private const int SharingRounds = 3;
 
     private ClientShare[] _shares = [];
 
-    /// <summary>Short jobs per second at the beginning.</summary>
+    /// <summary>Short jobs per second at the start of the simulation.</summary>
     public double ShortJobsPerSecond { get; private set; }
 
-    /// <summary>Sets when each portion starts and ends.</summary>
+    /// <summary>Sets the start and end times of every group.</summary>
     public void Run(IReadOnlyCollection<JobGroup> groups)
     {
         if (speed.Lanes == 0)
@@ -63,7 +62,8 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
     }
 
     /// <summary>
-    /// The client with the least work in progress is served next. So all have the same, except for those that have less to do.
+    /// Allocates capacity by max-min fairness within each rank. The dispatcher serves the client with the least work in flight,
+    /// so all clients end up with the same amount, except those whose demand is lower.
     /// </summary>
     private void AllocateShares()
     {
@@ -77,21 +77,21 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
                 end++;
             }
 
-            Span<ClientShare> equals = _shares.AsSpan(first..end);
+            Span<ClientShare> sameRank = _shares.AsSpan(first..end);
             double level = FindLevel(
-                equals, lanes, share => share.ShortInFlight / SchedulingPolicy.SliceIterations, share => share.LongCount);
-            foreach (ClientShare share in equals)
+                sameRank, lanes, share => share.ShortInFlight / SchedulingPolicy.SliceIterations, share => share.LongCount);
+            foreach (ClientShare share in sameRank)
             {
                 share.Lanes = Math.Clamp(level - (share.ShortInFlight / SchedulingPolicy.SliceIterations), 0, share.LongCount);
                 lanes -= share.Lanes;
             }
 
             level = FindLevel(
-                equals,
+                sameRank,
                 inFlight,
                 share => share.Lanes * SchedulingPolicy.SliceIterations,
                 share => share.ShortLength > 0 ? speed.ShortInFlight : 0);
-            foreach (ClientShare share in equals)
+            foreach (ClientShare share in sameRank)
             {
                 share.ShortInFlight = Math.Clamp(
                     level - (share.Lanes * SchedulingPolicy.SliceIterations), 0, share.ShortLength > 0 ? speed.ShortInFlight : 0);
@@ -100,8 +100,9 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
         }
     }
 
-    /// <summary>Finds how much work each client has in progress if all together have this much more than they had.</summary>
-    private static double FindLevel(ReadOnlySpan<ClientShare> shares, double total, Func<ClientShare, double> has, Func<ClientShare, double> wants)
+    /// <summary>Water-filling by bisection: finds the level at which Σ clamp(level - has, 0, wants) = total.</summary>
+    private static double FindLevel(
+        ReadOnlySpan<ClientShare> shares, double total, Func<ClientShare, double> has, Func<ClientShare, double> wants)
     {
         const int BisectionSteps = 40;
         (double low, double high) = (0, 0);
@@ -125,7 +126,7 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
         return high;
     }
 
-    /// <summary>Short and long jobs take turns in the lanes of a worker (<see cref="LocalRunQueue"/>).</summary>
+    /// <summary>Models how short and long jobs time-share a worker's lanes.</summary>
     private void SetRates(double now)
     {
         double slice = SchedulingPolicy.LaneSlice.TotalSeconds;

@@ -3,13 +3,12 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler.Eta;
 
-/// <summary>When pending jobs are done, according to one forecast. A batch, a client and the queue end with their last
-/// job.</summary>
-/// <param name="backlog">The jobs with their times.</param>
-/// <param name="at">When the forecast began, from a monotonic clock.</param>
+/// <summary>The ETAs from one simulation run. The ETA of a batch, a client or the whole queue is that of its last job.</summary>
+/// <param name="backlog">The job groups with their simulated times.</param>
+/// <param name="at">The monotonic time at which the run began.</param>
 internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
 {
-    /// <summary>The most jobs to look at under the lock, which takes less than a millisecond.</summary>
+    /// <summary>Keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 2_048;
 
     private readonly Dictionary<UInt128, double> _batches = [];
@@ -18,22 +17,23 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         .GroupBy(group => group.Client)
         .ToDictionary(group => group.Key, group => group.Max(group => group.End));
 
-    /// <summary>Where <see cref="ReadBatches"/> continues.</summary>
+    /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
-    /// <summary>Iterations per second of a lane while all are busy.</summary>
+    /// <summary>Iterations per second per lane when all lanes are busy.</summary>
     private double LaneRate { get; init; }
 
-    /// <summary>Short jobs per second that the forecast expects at first; 0 if there are none.</summary>
+    /// <summary>The predicted initial rate of short jobs; 0 if there are none.</summary>
     public double ShortJobsPerSecond { get; private init; }
 
-    /// <summary>Makes a forecast. The batches are still missing (<see cref="ReadBatches"/>).</summary>
-    /// <param name="state">The nodes, and what the dispatcher knows.</param>
-    /// <param name="backlog">The jobs, all of which have been read.</param>
-    /// <param name="at">The current time, from a monotonic clock.</param>
-    /// <param name="last">What was shown before, if anything.</param>
+    /// <summary>Runs the simulation. Batches have no ETAs until <see cref="ReadBatches"/> has finished.</summary>
+    /// <param name="state">The nodes and the started jobs.</param>
+    /// <param name="backlog">The pending jobs, fully read.</param>
+    /// <param name="at">The current monotonic time.</param>
+    /// <param name="last">The previous snapshot, if any, for smoothing.</param>
     /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
-    public static EtaSnapshot Create(DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
+    public static EtaSnapshot Create(
+        DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
         var speed = new ClusterThroughput(state.Nodes);
         var simulation = new EtaSimulation(speed, overhead);
@@ -50,21 +50,23 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public JobEta OfJob(in JobRecord job, TimeSpan now) =>
         At(backlog.KeyOf(job), job.Sequence, job.Iterations).After(SecondsTo(now));
 
-    /// <summary>Estimates when a batch is done.</summary>
+    /// <summary>Estimates when a batch completes.</summary>
     public JobEta OfBatch(UInt128 key, TimeSpan now) => Until(_batches.GetValueOrDefault(key, double.NaN), now);
 
-    /// <summary>Estimates when all jobs of a client are done.</summary>
+    /// <summary>Estimates when all of a client's jobs complete.</summary>
     public JobEta OfClient(int client, TimeSpan now) => Until(_clients.GetValueOrDefault(client, double.NaN), now);
 
-    /// <summary>Estimates when all jobs are done.</summary>
+    /// <summary>Estimates when the queue is drained.</summary>
     public JobEta OfQueue(TimeSpan now) => Until(_clients.Values.DefaultIfEmpty(double.NaN).Max(), now);
 
-    /// <summary>The work that any number of nodes could do in this time, given that a chain runs in one lane.</summary>
+    /// <summary>
+    /// The iterations that an unlimited number of nodes could do in the given time, since a chain is confined to one lane.
+    /// </summary>
     public double IterationsWithin(TimeSpan time) =>
         backlog.Groups.Sum(group => group.Jobs * Math.Min(group.Left, LaneRate * time.TotalSeconds));
 
-    /// <summary>Looks at the next pending jobs of the batches, to find the last one of each.</summary>
-    /// <returns>False at the end.</returns>
+    /// <summary>Scans the next pending jobs of the batches for the latest ETA in each.</summary>
+    /// <returns>False once the scan is complete.</returns>
     public bool ReadBatches(JobTables tables)
     {
         for (int left = JobsPerRead; left > 0 && _next.Slot < tables.Labels.Batches.SlotCount; left--)
@@ -84,7 +86,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         return _next.Slot < tables.Labels.Batches.SlotCount;
     }
 
-    /// <summary>Lets the times of a newer forecast follow from these (<see cref="JobEta.Smooth"/>).</summary>
+    /// <summary>Smooths the ETAs of a newer run against this one (<see cref="JobEta.Smooth"/>).</summary>
     private void Smooth(Backlog newer, TimeSpan now)
     {
         double age = SecondsTo(now);

@@ -2,17 +2,17 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler.Eta;
 
-/// <summary>Work in a forecast: a job, or jobs of a queue that are about as long and run one after another.</summary>
-/// <param name="first">Its first job.</param>
-/// <param name="left">The iterations left of that job.</param>
+/// <summary>The simulation's unit of work: one job, or jobs of similar size from one queue that run back to back.</summary>
+/// <param name="first">The first job.</param>
+/// <param name="left">The first job's remaining iterations.</param>
 internal sealed class JobGroup(in JobRecord first, double left)
 {
     public int Client { get; } = first.Client;
 
-    /// <summary>Its priority among the jobs of its client.</summary>
+    /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; } = first.Priority;
 
-    /// <summary>Its priority among the jobs of all clients.</summary>
+    /// <summary>Priority across clients.</summary>
     public int Rank { get; } = first.GlobalPriority;
 
     public bool IsShort { get; } = SchedulingPolicy.IsShort(first.Iterations);
@@ -28,29 +28,29 @@ internal sealed class JobGroup(in JobRecord first, double left)
     /// <summary>Its queue and size class.</summary>
     public (int Queue, int Size) Key { get; init; }
 
-    /// <summary>Iterations left of each job, on average.</summary>
+    /// <summary>Mean remaining iterations per job.</summary>
     public double Left { get; private set; } = left;
 
     public int Jobs { get; private set; } = 1;
 
-    /// <summary>The place of the first job in its queue.</summary>
+    /// <summary>The first job's sequence number in its queue.</summary>
     public ulong FirstSequence { get; } = first.Sequence;
 
     public ulong LastSequence { get; private set; } = first.Sequence;
 
-    /// <summary>Iterations of its smallest and of its largest job.</summary>
+    /// <summary>Iterations of the smallest and the largest job.</summary>
     public (ulong Min, ulong Max) Sizes { get; private set; } = (first.Iterations, first.Iterations);
 
-    /// <summary>The iterations of the latest job, and how many in a row had as many.</summary>
+    /// <summary>The trailing run of equal-sized jobs: their iterations and their count.</summary>
     public (ulong Size, int Jobs) Run { get; private set; } = (first.Iterations, 1);
 
-    /// <summary>When its first job starts and ends.</summary>
+    /// <summary>The ETA of the first job.</summary>
     public JobEta First { get; set; } = JobEta.Unknown;
 
-    /// <summary>When its last job starts and ends.</summary>
+    /// <summary>The ETA of the last job.</summary>
     public JobEta Last { get; set; } = JobEta.Unknown;
 
-    /// <summary>None of its jobs ends later.</summary>
+    /// <summary>An upper bound on the end of every job in the group.</summary>
     public double End => Math.Max(First.End, Last.End);
 
     public void Add(in JobRecord job)
@@ -65,17 +65,18 @@ internal sealed class JobGroup(in JobRecord first, double left)
 
     public void Finish(double now)
     {
-        double each = (now - First.Start) / Jobs;
-        First = First with { End = First.Start + each };
-        Last = new JobEta(now - each, now);
+        double secondsPerJob = (now - First.Start) / Jobs;
+        First = First with { End = First.Start + secondsPerJob };
+        Last = new JobEta(now - secondsPerJob, now);
     }
 
-    /// <summary>When one of its jobs starts and ends: by size, or by place if all are equal.</summary>
+    /// <summary>Interpolates a job's ETA by size, or by sequence number if all sizes are equal.</summary>
     public JobEta At(ulong sequence, ulong size)
     {
         double fraction = Sizes.Min < Sizes.Max ? Math.Clamp(((double)size - Sizes.Min) / (Sizes.Max - Sizes.Min), 0, 1)
             : FirstSequence < LastSequence ? (double)(sequence - FirstSequence) / (LastSequence - FirstSequence)
             : 0;
-        return new JobEta(double.Lerp(First.Start, Last.Start, fraction), Math.Min(End, double.Lerp(First.End, Last.End, fraction)));
+        return new JobEta(
+            double.Lerp(First.Start, Last.Start, fraction), Math.Min(End, double.Lerp(First.End, Last.End, fraction)));
     }
 }

@@ -1,29 +1,29 @@
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>
-/// Learns how much longer a short job takes than its hashes. A million jobs of a thousand iterations wait mostly for the log and
-/// for messages, which depends on the disks and on what else the nodes do.
+/// Estimates the per-job cost of short jobs beyond hashing. A million jobs of a thousand iterations are bound by the log and by
+/// messaging, whose cost depends on the disks and on the nodes' other load.
 /// </summary>
 internal sealed class JobOverhead
 {
-    /// <summary>With fewer jobs, chance would decide.</summary>
+    /// <summary>Smaller samples are too noisy.</summary>
     private const ulong MinJobs = 200;
 
     private (TimeSpan At, ulong Finished, double Rate) _last;
 
-    /// <summary>Seconds that the whole cluster needs for each job.</summary>
+    /// <summary>The overhead per job, in seconds of the whole cluster.</summary>
     public double Seconds { get; private set; }
 
-    /// <summary>Compares what was finished since the last forecast with what that one expected.</summary>
-    /// <param name="now">When this forecast began, from a monotonic clock.</param>
-    /// <param name="finished">Number of jobs that had ever been finished then.</param>
-    /// <param name="rate">Short jobs per second that it expects; 0 if there are none.</param>
+    /// <summary>Corrects the overhead by comparing the throughput since the last simulation with its prediction.</summary>
+    /// <param name="now">The monotonic time at which the current simulation began.</param>
+    /// <param name="finished">The cumulative number of finished jobs at that time.</param>
+    /// <param name="rate">The short jobs per second that it predicts; 0 if there are none.</param>
     public void Update(TimeSpan now, ulong finished, double rate)
     {
         ulong jobs = finished - _last.Finished;
         if (rate > 0 && _last.Rate > 0 && jobs >= MinJobs)
         {
-            // Half of the difference, because a moment may not be typical.
+            // Apply only half of the error, because one interval may be an outlier.
             double taken = (now - _last.At).TotalSeconds / jobs;
             Seconds = Math.Max(0, Seconds + ((taken - (1 / _last.Rate)) / 2));
         }
