@@ -5,8 +5,8 @@ using JobNode.Protocol;
 namespace JobNode.Worker;
 
 /// <summary>
-/// A job assigned to this node. It belongs to the hash thread that has it in a lane, or else to <see cref="LocalRunQueue"/>, whose
-/// lock also protects its reported progress.
+/// A job assigned to this node. While in a lane, it is owned by that hash thread; otherwise by <see cref="LocalRunQueue"/>, whose
+/// lock also guards the published progress.
 /// </summary>
 internal sealed class Chain(Job job, long order)
 {
@@ -17,31 +17,31 @@ internal sealed class Chain(Job job, long order)
 
     public ulong Iterations { get; } = job.Iterations;
 
-    /// <summary>Ascends in the order in which the leader has assigned the chains.</summary>
+    /// <summary>Increases in the order in which the leader assigned the chains.</summary>
     public long Order => order;
 
-    /// <summary>The digest after <see cref="Done"/> iterations. Out of date while the chain is in a lane.</summary>
+    /// <summary>The digest after <see cref="Done"/> iterations. Stale while the chain is in a lane.</summary>
     public Digest512 Digest = Digest512.From(job.Digest.Span);
 
     public ulong Done { get; set; } = job.Done;
 
     public ulong Left => Iterations - Done;
 
-    /// <summary>How long it has been in its current lane.</summary>
+    /// <summary>Time spent in the current lane.</summary>
     public TimeSpan Slice { get; set; }
 
-    /// <summary>Whether it is no longer wanted. Its thread then stops computing it at the next turn.</summary>
+    /// <summary>Set when the leader revokes a running chain. Its thread evicts it after the current kernel call.</summary>
     public volatile bool IsDropped;
 
     public bool IsWaiting { get; set; }
 
-    /// <summary>Publishes its progress. Call this only while no thread is computing it.</summary>
+    /// <summary>Publishes the current progress. Must not run concurrently with a kernel call on this chain.</summary>
     public void Publish() => _published = new ChainPart(Digest, Done, Iterations);
 
-    /// <summary>Whether it has made progress since the last <see cref="TakeProgress"/>.</summary>
+    /// <summary>Whether progress was published since the last <see cref="TakeProgress"/>.</summary>
     public bool HasProgress => _published.Done > _sentDone;
 
-    /// <summary>Returns its state as of the last <see cref="Publish"/>.</summary>
+    /// <summary>Returns the state as of the last <see cref="Publish"/> and marks it as sent.</summary>
     public Job TakeProgress()
     {
         _sentDone = _published.Done;

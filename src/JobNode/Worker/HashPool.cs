@@ -6,15 +6,15 @@ namespace JobNode.Worker;
 /// <summary>The hash threads, one per core, and the jobs assigned to this node.</summary>
 internal sealed partial class HashPool : LocalRunQueue, IDisposable
 {
-    /// <summary>Target duration of a kernel call, and so the time that a thread takes to notice changes.</summary>
+    /// <summary>The target duration of a kernel call, which bounds how long a thread takes to react to changes.</summary>
     private static readonly TimeSpan Quantum = TimeSpan.FromMilliseconds(3);
 
-    /// <summary>A kernel call that takes longer is waiting for a core.</summary>
+    /// <summary>A kernel call that takes longer than this is considered stalled, waiting for a core.</summary>
     private static readonly TimeSpan MinStall = TimeSpan.FromMilliseconds(100);
 
     private static readonly TimeSpan ProbeInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>When each thread began its current kernel call; 0 between calls.</summary>
+    /// <summary>The timestamp at which each thread began its current kernel call; 0 between calls.</summary>
     private readonly long[] _calledAt;
 
     private readonly ChainKernel _kernel;
@@ -36,23 +36,27 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
         Array.ForEach(_threads, thread => thread.Start());
     }
 
-    /// <summary>Whether threads without jobs keep measuring their speed. A starved node gets no jobs, and could otherwise not
-    /// notice that it has recovered.</summary>
+    /// <summary>
+    /// Whether idle threads keep measuring their speed. A straggler gets no jobs, so without probes it would never notice that it
+    /// has recovered.
+    /// </summary>
     public bool IsProbing
     {
         get;
         set
         {
-            bool begins = value && !field;
+            bool isStarting = value && !field;
             field = value;
-            if (begins)
+            if (isStarting)
             {
                 Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
             }
         }
     }
 
-    /// <summary>The time so far of kernel calls that are stalled. On a starved node, one call can take many seconds.</summary>
+    /// <summary>
+    /// The total elapsed time of the kernel calls that are currently stalled. On a starved node, one call can take many seconds.
+    /// </summary>
     public TimeSpan Stalled => _calledAt
         .Select(at => at == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(at))
         .Aggregate(TimeSpan.Zero, (sum, time) => time > MinStall ? sum + time : sum);
@@ -128,8 +132,10 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
         return Stopwatch.GetElapsedTime(before);
     }
 
-    /// <summary>Hashes in an empty lane for longer than the head start that Linux gives a thread that wakes up. The result also
-    /// stands for the pause before it.</summary>
+    /// <summary>
+    /// Measures the speed in an empty lane, for longer than the scheduling boost that Linux gives a waking thread. The sample is
+    /// extrapolated over the preceding idle interval.
+    /// </summary>
     private void Probe(int thread, ChainLanes kernel, Lanes lanes, IdleThread idle)
     {
         const int Calls = 10;

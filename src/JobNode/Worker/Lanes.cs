@@ -2,15 +2,15 @@ using JobNode.Hashing;
 
 namespace JobNode.Worker;
 
-/// <summary>The chains in the lanes of one hash thread. Only that thread may use it.</summary>
+/// <summary>The chains in one hash thread's lanes. Confined to that thread.</summary>
 internal sealed class Lanes(ChainLanes kernel)
 {
-    /// <summary>The time of shorter kernel calls says more about switches between threads than about the speed.</summary>
+    /// <summary>The timing of shorter kernel calls reflects context switches more than hashing speed.</summary>
     private const double MinSampleSeconds = 0.001;
 
     private readonly Chain[] _chains = new Chain[kernel.Lanes];
 
-    /// <summary>The number of chains, which are in lanes 0 to <see cref="Active"/>-1.</summary>
+    /// <summary>The number of chains. They occupy lanes 0 to <see cref="Active"/> - 1.</summary>
     public int Active { get; private set; }
 
     public int Free => kernel.Lanes - Active;
@@ -20,7 +20,7 @@ internal sealed class Lanes(ChainLanes kernel)
     /// <summary>Chains that were finished or dropped since the caller last cleared this list.</summary>
     public List<Chain> Ended { get; } = [];
 
-    /// <summary>See <see cref="LocalRunQueue.Work"/>; since the caller last reset it.</summary>
+    /// <summary>Like <see cref="LocalRunQueue.Work"/>, but for this thread and since the caller last reset it.</summary>
     public (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work { get; set; }
 
     public void Take(Chain chain)
@@ -30,8 +30,9 @@ internal sealed class Lanes(ChainLanes kernel)
         _chains[Active++] = chain;
     }
 
-    /// <summary>Returns the number of steps for the next kernel call: until the first chain ends, but not more than
-    /// this.</summary>
+    /// <summary>
+    /// Returns the step count for the next kernel call: until the first chain finishes, up to the given maximum.
+    /// </summary>
     public ulong NextSteps(ulong maxSteps)
     {
         foreach (Chain chain in Chains)
@@ -42,7 +43,7 @@ internal sealed class Lanes(ChainLanes kernel)
         return maxSteps;
     }
 
-    /// <summary>Records that all chains were advanced, and removes those that are finished or dropped.</summary>
+    /// <summary>Accounts for a kernel call and evicts the chains that are finished or dropped.</summary>
     public void Advanced(ulong steps, TimeSpan elapsed)
     {
         double expected = kernel.ExpectedSeconds(Active, steps);
@@ -52,7 +53,7 @@ internal sealed class Lanes(ChainLanes kernel)
             Work.Time + (isSample ? elapsed : TimeSpan.Zero),
             Work.ExpectedSeconds + (isSample ? expected : 0));
 
-        // From the last lane to the first, so that the chain moved into a gap has already been handled.
+        // Iterate backward, so that a chain moved into a vacated lane has already been visited.
         for (int lane = Active - 1; lane >= 0; lane--)
         {
             Chain chain = _chains[lane];
@@ -74,7 +75,7 @@ internal sealed class Lanes(ChainLanes kernel)
         }
     }
 
-    /// <summary>Releases chains that have had their slice.</summary>
+    /// <summary>Evicts up to the given number of chains that have used up their time slice.</summary>
     public void Release(int max, TimeSpan slice, List<Chain> into)
     {
         for (int lane = Active - 1; lane >= 0 && max > 0; lane--)

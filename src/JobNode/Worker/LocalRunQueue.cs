@@ -7,8 +7,8 @@ using JobNode.Scheduler;
 namespace JobNode.Worker;
 
 /// <summary>
-/// The jobs assigned to this node, until their results are in the log. The connection to the leader and the hash threads exchange
-/// them in batches, under a lock that is only held for microseconds.
+/// This node's jobs, from assignment until their results are acknowledged. The leader connection and the hash threads exchange
+/// them in batches, under a lock that is held for microseconds.
 /// </summary>
 internal class LocalRunQueue(int threads)
 {
@@ -16,21 +16,23 @@ internal class LocalRunQueue(int threads)
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Dictionary<JobId, Job> _unacked = [];
 
-    /// <summary>Includes dropped chains, which are skipped when their turn comes.</summary>
+    /// <summary>Round-robin order. Dropped chains are removed lazily, on dequeue.</summary>
     private readonly Queue<Chain> _waiting = new();
 
-    /// <summary>The short chains in <see cref="_waiting"/>. Whenever it is the turn of one, the earliest runs, so that they end
-    /// in the leader's order instead of all at once.</summary>
+    /// <summary>
+    /// The short chains in <see cref="_waiting"/>. Whenever one reaches the front, the earliest assigned runs in its place, so
+    /// that short jobs finish in the leader's order instead of all at once.
+    /// </summary>
     private readonly PriorityQueue<Chain, long> _waitingShort = new();
 
-    /// <summary>Contains an item while there is something to send.</summary>
+    /// <summary>Signaled while the outbox has something to send.</summary>
     private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     /// <summary>Number of chains in the lanes of each thread.</summary>
     private readonly int[] _active = new int[threads];
 
-    /// <summary>Results, and the progress of dropped jobs.</summary>
+    /// <summary>Results, and the final progress of dropped jobs.</summary>
     private FromWorker _outbox = new();
     private volatile int _waitingCount;
     private long _added;
@@ -38,8 +40,10 @@ internal class LocalRunQueue(int threads)
 
     public int LanesBusy => _active.Sum();
 
-    /// <summary>Totals of all threads since the start: iterations, the time of all kernel calls that were long enough to show
-    /// the speed, and how long those should have taken at the speed measured at start.</summary>
+    /// <summary>
+    /// Cumulative totals over all threads: iterations, the duration of the kernel calls that were long enough to sample, and
+    /// their expected duration at the speed measured at startup.
+    /// </summary>
     public (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work
     {
         get
@@ -53,12 +57,13 @@ internal class LocalRunQueue(int threads)
 
     protected bool HasWaiting => _waitingCount > 0;
 
-    /// <summary>One per thread, set if the thread is idle and a chain is waiting. A SemaphoreSlim would spin before it sleeps,
-    /// which takes 3% of the CPU time of a job with few iterations.</summary>
+    /// <summary>
+    /// One per thread, signaled when the thread is idle and a chain is waiting. SemaphoreSlim spins before it blocks, which would
+    /// cost 3% of the CPU time of a tiny job.
+    /// </summary>
     protected AutoResetEvent[] WakeUps { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
-    /// <summary>Adds jobs. If a job is already here, nothing changes; if it is already finished, its result is sent
-    /// again.</summary>
+    /// <summary>Adds jobs. Idempotent: a job that is already held is ignored, and a finished one has its result resent.</summary>
     public void Add(IEnumerable<Job> jobs)
     {
         lock (_lock)
@@ -83,7 +88,7 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>Stops computing jobs. Running ones leave their lane at their thread's next turn.</summary>
+    /// <summary>Drops jobs. A running one leaves its lane after its thread's current kernel call.</summary>
     public void Drop(IEnumerable<ByteString> jobs)
     {
         lock (_lock)
@@ -111,7 +116,7 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>Forgets results that are in the log.</summary>
+    /// <summary>Discards results that the leader has committed.</summary>
     public void Acknowledge(IEnumerable<ByteString> jobs)
     {
         lock (_lock)
@@ -123,7 +128,7 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>Waits for finished or dropped jobs, and returns them for the leader.</summary>
+    /// <summary>Waits for finished or dropped jobs and returns the message that reports them.</summary>
     public async Task<FromWorker> TakeFinishedAsync(CancellationToken token)
     {
         await _outboxSignal.Reader.ReadAsync(token);
@@ -144,7 +149,7 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>Returns everything that a new leader must know: all jobs, and all results that are not settled yet.</summary>
+    /// <summary>Returns the initial message for a new session: all held jobs and all unacknowledged results.</summary>
     public FromWorker Snapshot()
     {
         lock (_lock)
@@ -158,8 +163,10 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>A thread's turn: it hands over finished chains, releases those that have had their slice, and takes new
-    /// ones.</summary>
+    /// <summary>
+    /// Called by a hash thread between kernel calls: returns its finished chains, preempts those that have used up their time
+    /// slice, and refills its lanes.
+    /// </summary>
     public void Exchange(int thread, Lanes lanes)
     {
         lanes.Snapshot();
@@ -177,7 +184,7 @@ internal class LocalRunQueue(int threads)
                 chain.Publish();
             }
 
-            // Distribute chains over all threads before sharing lanes, because a chain alone in a thread is fastest.
+            // Spread chains over all threads before filling lanes, because a chain runs fastest alone on its thread.
             int share = (_chains.Count + _active.Length - 1) / _active.Length;
             var released = new List<Chain>();
             if (lanes.Active > share && Array.Exists(_active, active => active < share))
@@ -236,7 +243,7 @@ internal class LocalRunQueue(int threads)
             return;
         }
 
-        // It may have been dropped at the last moment. The leader decides whether the result still counts.
+        // The chain may have been dropped just as it finished. The leader decides whether the result still counts.
         chain.Publish();
         if (!chain.IsDropped)
         {
@@ -249,7 +256,7 @@ internal class LocalRunQueue(int threads)
         _outboxSignal.Writer.TryWrite(true);
     }
 
-    /// <summary>Reports the progress of a dropped chain to the leader, so that another worker can continue it.</summary>
+    /// <summary>Reports a dropped chain's final progress, so that another worker can resume from there.</summary>
     private void ReportDropped(Chain chain)
     {
         chain.Publish();

@@ -13,8 +13,8 @@ using JobNode.Transport;
 namespace JobNode.Worker;
 
 /// <summary>
-/// Connects to the leader, which may be this node, and computes the jobs that it assigns. While there is no leader, the hash
-/// threads continue with their jobs, and report them to the next one.
+/// Connects to the leader, which may be this node, and computes the jobs that it assigns. During an election, the hash threads
+/// keep running, and their progress is reported to the next leader.
 /// </summary>
 internal sealed partial class WorkerService(
     ClusterMonitor monitor,
@@ -29,7 +29,7 @@ internal sealed partial class WorkerService(
 {
     private const int JobsPerMessage = 4_096;
 
-    /// <summary>Below this share of its speed at start, a node is starved. Hyperthreads alone cost up to half.</summary>
+    /// <summary>A node is starved below this fraction of its startup speed. Hyperthreading alone can cost up to half.</summary>
     private const double StarvedFraction = 0.4;
 
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(5);
@@ -41,10 +41,12 @@ internal sealed partial class WorkerService(
     private string? _lostLeader;
     private (string Reason, long At)? _failure;
 
-    /// <summary>Why this node has had no word from the leader for a while, and so computes no new jobs; null if it has.</summary>
+    /// <summary>
+    /// Why this node gets no jobs, if the leader connection keeps failing and reports have stopped; otherwise null.
+    /// </summary>
     public string? NotReadyReason =>
         _failure is { } failure && monitor.SinceReport > ReportTimeout && time.GetElapsedTime(failure.At) < FailureTtl
-            ? $"This node gets no jobs, because its connection to the leader fails: {failure.Reason}"
+            ? $"This node gets no jobs because its connection to the leader is failing: {failure.Reason}"
             : null;
 
     /// <summary>Reports the final progress of all jobs to the leader, and disconnects. Stop the hash threads first.</summary>
@@ -57,7 +59,7 @@ internal sealed partial class WorkerService(
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
         leaderClient.CallAsync(RunSessionAsync, stoppingToken).AsTask();
 
-    /// <summary>Splits a message with many jobs, because gRPC refuses messages of more than 4 MB.</summary>
+    /// <summary>Splits a large message into chunks, because gRPC rejects messages over 4 MB.</summary>
     internal static IEnumerable<FromWorker> Split(FromWorker message)
     {
         var chunk = new FromWorker { Node = message.Node };
@@ -88,7 +90,8 @@ internal sealed partial class WorkerService(
         return new RateMeter(lanes.FullIterationsPerSecond * threads, lanes.ChainIterationsPerSecond, Math.Max(1, threads));
     }
 
-    /// <summary>Works for one leader. Returns only once this node has left; otherwise, it continues with the next leader.
+    /// <summary>
+    /// Runs one session. Returns once this node has left; otherwise throws <see cref="LeaderLostException"/> to reconnect.
     /// </summary>
     private async ValueTask<bool> RunSessionAsync(Leader leader, CancellationToken token)
     {
@@ -107,7 +110,7 @@ internal sealed partial class WorkerService(
             string reason = error is RpcException rpc ? rpc.Status.Detail : error.Message;
             _failure = (reason, time.GetTimestamp());
 
-            // A node that has just been elected may not know it yet, and one that resigns gives no reason. Neither is logged.
+            // Two cases are not worth logging: a new leader that is not ready yet, and one that steps down (empty detail).
             if (monitor.Report is not null
                 && _lostLeader != leader.Address
                 && error is not RpcException { Status: { StatusCode: StatusCode.FailedPrecondition } or { Detail: "" } }
@@ -131,13 +134,13 @@ internal sealed partial class WorkerService(
         hello.Node = Describe();
 
         // A stream allows only one write at a time.
-        using var writing = new SemaphoreSlim(1);
-        await SendAsync(call.RequestStream, writing, hello, token);
+        using var writeLock = new SemaphoreSlim(1);
+        await SendAsync(call.RequestStream, writeLock, hello, token);
         Task[] tasks =
         [
             ReadAsync(leader.Address, call.ResponseStream, ended.Token),
-            SendFinishedAsync(call.RequestStream, writing, ended.Token),
-            SendProgressAsync(call.RequestStream, writing, ended.Token),
+            SendFinishedAsync(call.RequestStream, writeLock, ended.Token),
+            SendProgressAsync(call.RequestStream, writeLock, ended.Token),
         ];
         Task first = await Task.WhenAny(tasks);
         await ended.CancelAsync();
@@ -168,19 +171,19 @@ internal sealed partial class WorkerService(
     }
 
     private async Task SendFinishedAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writing, CancellationToken token)
+        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, CancellationToken token)
     {
         while (true)
         {
-            await SendAsync(toLeader, writing, await pool.TakeFinishedAsync(token), token);
+            await SendAsync(toLeader, writeLock, await pool.TakeFinishedAsync(token), token);
         }
     }
 
     private async Task SendProgressAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writing, CancellationToken token)
+        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, CancellationToken token)
     {
         var last = new FromWorker();
-        bool isQuiet = false;
+        bool isSkipped = false;
         while (true)
         {
             bool isLast = _leaving.Task.IsCompleted;
@@ -190,17 +193,17 @@ internal sealed partial class WorkerService(
             pool.IsProbing = _rates.RelativeRate < StarvedFraction;
             var message = new FromWorker { Node = Describe(), Progress = { pool.TakeProgress() } };
 
-            // While nothing changes, every other message is enough to show that this node is alive.
-            isQuiet = !isQuiet && !isLast && message.Equals(last);
-            if (!isQuiet)
+            // While nothing changes, skip every other heartbeat; that still proves liveness.
+            isSkipped = !isSkipped && !isLast && message.Equals(last);
+            if (!isSkipped)
             {
-                await SendAsync(toLeader, writing, message, token);
+                await SendAsync(toLeader, writeLock, message, token);
                 last = message;
             }
 
             if (isLast)
             {
-                // The leader ends the stream after it has taken back the jobs.
+                // The leader closes the stream once it has processed this final report.
                 await toLeader.CompleteAsync();
                 await Task.Delay(Timeout.Infinite, token);
             }
@@ -210,9 +213,9 @@ internal sealed partial class WorkerService(
     }
 
     private static async Task SendAsync(
-        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writing, FromWorker message, CancellationToken token)
+        IClientStreamWriter<FromWorker> toLeader, SemaphoreSlim writeLock, FromWorker message, CancellationToken token)
     {
-        await writing.WaitAsync(token);
+        await writeLock.WaitAsync(token);
         try
         {
             foreach (FromWorker chunk in Split(message))
@@ -222,7 +225,7 @@ internal sealed partial class WorkerService(
         }
         finally
         {
-            writing.Release();
+            writeLock.Release();
         }
     }
 
