@@ -5,7 +5,7 @@ namespace JobNode.Tests.Scheduler;
 
 public sealed class ClusterThroughputTests
 {
-    /// <summary>Two threads with four lanes each. Two chains in a thread are hardly faster than one.</summary>
+    /// <summary>Two threads with four lanes each. Two chains on one thread have barely more throughput than one.</summary>
     private static readonly Member _node = new()
     {
         Threads = 2,
@@ -21,16 +21,16 @@ public sealed class ClusterThroughputTests
     [InlineData(3, 11_000_000)]
     [InlineData(4, 12_000_000)]
     [InlineData(8, 20_000_000)]
-    public void A_node_is_as_fast_as_its_kernels_are_with_that_many_chains(int chains, double rate) =>
+    public void Node_throughput_follows_the_kernel_speed_for_the_number_of_chains(int chains, double rate) =>
         Assert.Equal(rate, new ClusterThroughput([_node]).RateOf(chains), tolerance: 10.0);
 
     [Fact]
-    public void A_node_that_does_not_report_the_speed_of_some_lanes_is_taken_to_keep_that_of_one()
+    public void A_node_that_reports_no_lane_speeds_is_assumed_to_scale_linearly_up_to_its_full_rate()
     {
-        var old = new Member(_node);
-        old.LaneShares.Clear();
-        Assert.Equal(15_000_000, new ClusterThroughput([old]).RateOf(3));
-        Assert.Equal(20_000_000, new ClusterThroughput([old]).RateOf(8));
-        Assert.Equal(30_000_000, new ClusterThroughput([old, _node]).RateOf(6), tolerance: 10.0);
+        var legacy = new Member(_node);
+        legacy.LaneShares.Clear();
+        Assert.Equal(15_000_000, new ClusterThroughput([legacy]).RateOf(3));
+        Assert.Equal(20_000_000, new ClusterThroughput([legacy]).RateOf(8));
+        Assert.Equal(30_000_000, new ClusterThroughput([legacy, _node]).RateOf(6), tolerance: 10.0);
     }
 }

@@ -14,7 +14,7 @@ public sealed class DispatcherTests
     private Decisions _decisions = new();
 
     [Fact]
-    public void Every_job_gets_its_right_result_whichever_nodes_join_or_leave_or_lead()
+    public void Every_result_is_correct_despite_random_joins_failures_and_leader_changes()
     {
         for (int seed = 0; seed < 50; seed++)
         {
@@ -39,7 +39,7 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void With_everything_checked_no_wrong_result_of_a_short_job_counts()
+    public void With_every_job_spot_checked_no_wrong_result_of_a_short_job_is_committed()
     {
         for (int seed = 0; seed < 25; seed++)
         {
@@ -56,14 +56,14 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_paused_job_saves_its_progress_makes_room_for_others_and_goes_on_from_there()
+    public void A_paused_job_is_checkpointed_frees_its_lane_and_resumes_from_the_checkpoint()
     {
         WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(2, Long);
         Assign();
         worker.TakeOutbox();
         Change(ChangeKind.Pause, first: 1, count: 1);
-        Return(worker, done: 5_000);
+        ConfirmRevoked(worker, done: 5_000);
         Assign();
         Assert.Equal(RandomCommands.Number(2), Assert.Single(worker.Jobs).Id.ToBytes());
         Job saved = Assert.Single(_decisions.Commands).Checkpoint;
@@ -71,14 +71,14 @@ public sealed class DispatcherTests
 
         worker.TakeOutbox();
         Change(ChangeKind.Pause, first: 2, count: 1);
-        Return(worker, done: 6_000);
+        ConfirmRevoked(worker, done: 6_000);
         Change(ChangeKind.Resume, first: 1, count: 1);
         Assign();
         Assert.Equal(5_000UL, Assert.Single(worker.Jobs).Done);
     }
 
     [Fact]
-    public void Paused_jobs_do_not_hold_up_the_next_one_and_go_on_where_they_were_when_resumed()
+    public void Paused_jobs_do_not_block_the_queue_and_keep_their_position_when_resumed()
     {
         WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(20_000, Long);
@@ -99,7 +99,7 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_job_that_waits_goes_first_once_it_has_a_higher_priority()
+    public void A_queued_job_runs_next_once_its_priority_is_raised()
     {
         WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
@@ -126,7 +126,7 @@ public sealed class DispatcherTests
         Assign();
         Assert.Equal([16, 16], workers.Select(worker => worker.Jobs.Count));
 
-        // There is still room for short ones.
+        // Short jobs have separate capacity.
         Enqueue(1, 1_000);
         Assign();
         Assert.Equal(1, workers.Sum(worker => worker.Jobs.Count(job => job.IsShort)));
@@ -143,17 +143,17 @@ public sealed class DispatcherTests
         Assert.Equal((16, 8), (first.Jobs.Count, second.Jobs.Count));
 
         first.TakeOutbox();
-        Rearrange();
-        Return(first, 7_000_000);
+        Rebalance();
+        ConfirmRevoked(first, 7_000_000);
         Assign();
         Assert.Equal((13, 11), (first.Jobs.Count, second.Jobs.Count));
         Assert.Equal(3, second.TakeOutbox()!.Assigned.Count(job => job.Done == 7_000_000));
-        Rearrange();
+        Rebalance();
         Assert.Null(second.TakeOutbox());
     }
 
     [Fact]
-    public void A_starved_worker_loses_all_jobs_even_if_it_never_reports_them_and_gets_new_ones_once_it_has_recovered()
+    public void A_straggler_loses_its_jobs_even_without_confirming_and_gets_new_ones_once_it_recovers()
     {
         WorkerState starved = Join("a", threads: 2, lanes: 2);
         Enqueue(1, Long);
@@ -161,11 +161,11 @@ public sealed class DispatcherTests
         Assign();
         starved.TakeOutbox();
         WorkerState other = Join("b", threads: 2, lanes: 2);
-        Member well = starved.Member;
-        starved.Member = new Member(well) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
+        Member healthy = starved.Member;
+        starved.Member = new Member(healthy) { IsStarved = true, ChainRate = 2_000, FullRate = 4_000 };
         for (int tick = 0; tick <= SchedulingPolicy.RevokeTimeoutTicks + 2; tick++)
         {
-            Rearrange();
+            Rebalance();
         }
 
         Assert.Equal((0, 2), (starved.Jobs.Count, other.Jobs.Count));
@@ -173,21 +173,21 @@ public sealed class DispatcherTests
         Assign();
         Assert.Empty(starved.Jobs);
 
-        starved.Member = well;
-        Rearrange();
+        starved.Member = healthy;
+        Rebalance();
         Assign();
         Assert.Equal(2, starved.Jobs.Count);
     }
 
     [Fact]
-    public void Jobs_that_have_a_thread_each_stay_where_they_are()
+    public void Jobs_that_have_a_thread_each_are_not_migrated()
     {
         WorkerState first = Join("a", threads: 4, lanes: 16);
         Enqueue(4, Long);
         Assign();
         first.TakeOutbox();
         Join("b", threads: 4, lanes: 16);
-        Rearrange();
+        Rebalance();
         Assert.Null(first.TakeOutbox());
     }
 
@@ -230,14 +230,14 @@ public sealed class DispatcherTests
     [Theory]
     [InlineData(1_000, 8)]
     [InlineData(Long, 2)]
-    public void Clients_have_equal_shares_however_many_jobs_and_priorities_one_sends(ulong iterations, int share)
+    public void Clients_get_fair_shares_regardless_of_job_count_and_priority(ulong iterations, int share)
     {
         Enqueue(20_000, iterations, priority: 9, client: 1);
         WorkerState worker = Join("a", threads: 1, lanes: 4);
         Assign();
         Enqueue(10, iterations, client: 2);
 
-        // The assigned jobs are finished, and the next ones are assigned.
+        // Finish one job at a time, so that the next one is assigned.
         for (int turn = 0; turn < 8; turn++)
         {
             DispatchedJob job = worker.Jobs.MinBy(job => job.Id)!;
@@ -259,7 +259,7 @@ public sealed class DispatcherTests
         Assert.DoesNotContain(worker.Jobs, job => job.Priority == 0);
 
         Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
-        Rearrange();
+        Rebalance();
         Assert.Contains(worker.Jobs, job => job.Priority == 0);
     }
 
@@ -284,7 +284,7 @@ public sealed class DispatcherTests
     }
 
     [Fact]
-    public void A_job_makes_room_for_a_smaller_one_after_its_slice_and_later_continues_where_it_was()
+    public void A_job_is_preempted_by_a_smaller_one_after_its_time_slice_and_resumes_without_losing_progress()
     {
         WorkerState worker = Join("a", threads: 1, lanes: 1);
         Enqueue(1, Long);
@@ -292,25 +292,25 @@ public sealed class DispatcherTests
         Enqueue(1, Long / 2);
         Assign();
         worker.TakeOutbox();
-        Rearrange();
+        Rebalance();
         Assert.Null(worker.TakeOutbox());
 
         Advance(worker, 1, SchedulingPolicy.SliceIterations + 1);
-        Rearrange();
+        Rebalance();
         FromLeader message = worker.TakeOutbox()!;
         Assert.Equal((1, 2), (Number(Assert.Single(message.Dropped)), Number(Assert.Single(message.Assigned).Id)));
 
-        // No other worker gets the job before this one has reported how far it got.
+        // The job is not reassigned until this worker has reported its final progress.
         WorkerState other = Join("b", threads: 1, lanes: 1);
         Assign();
         Assert.Null(other.TakeOutbox());
-        Return(worker, 5_000_000);
+        ConfirmRevoked(worker, 5_000_000);
         Assign();
         Assert.Equal(5_000_000UL, Assert.Single(other.TakeOutbox()!.Assigned).Done);
     }
 
     [Fact]
-    public void A_leaving_worker_gets_nothing_new_and_its_jobs_continue_elsewhere_from_its_last_report()
+    public void A_draining_worker_gets_no_new_jobs_and_its_jobs_resume_elsewhere_from_its_last_report()
     {
         WorkerState leaving = Join("a", threads: 1, lanes: 1);
         Enqueue(3, Long);
@@ -318,7 +318,7 @@ public sealed class DispatcherTests
         Advance(leaving, 1, 2_000_000);
         leaving.Member = new Member(leaving.Member) { Draining = true };
         leaving.TakeOutbox();
-        Rearrange();
+        Rebalance();
         Assert.Null(leaving.TakeOutbox());
         Assert.Equal(2_000_000UL, Assert.Single(Dispatcher.TakeCheckpoints(leaving, 0)).Checkpoint.Done);
 
@@ -342,11 +342,11 @@ public sealed class DispatcherTests
         {
             Advance(worker, 1, done);
             Advance(worker, 2, done);
-            Rearrange();
+            Rebalance();
             saved.AddRange(_decisions.Commands.ConvertAll(command => (ulong)Number(command.Checkpoint.Id)));
         }
 
-        // Every ten seconds of work, and twenty points.
+        // One checkpoint per ten seconds of work without a proof; one per twentieth of the chain with a proof.
         Assert.Equal((8, 16), (saved.Count(job => job == 1), saved.Count(job => job == 2)));
     }
 
@@ -357,7 +357,7 @@ public sealed class DispatcherTests
         Enqueue(2, Long);
         Assign();
         WorkerState idle = Join("b", threads: 1, lanes: 4);
-        Rearrange();
+        Rebalance();
         Assign();
         Assert.Single(idle.TakeOutbox()!.Assigned);
         FromLeader message = busy.TakeOutbox()!;
@@ -404,13 +404,13 @@ public sealed class DispatcherTests
         Enqueue(1, Long);
         Assign();
         Advance(worker, 1, 9_000_000);
-        Rearrange();
+        Rebalance();
         Assert.Empty(_decisions.Commands);
         Assert.Equal(8_999_999, Assert.Single(_dispatcher.SinceCheckpoints()).Iterations);
         Advance(worker, 1, 10_000_002);
-        Rearrange();
+        Rebalance();
         Assert.Equal(10_000_002UL, Assert.Single(_decisions.Commands).Checkpoint.Done);
-        Rearrange();
+        Rebalance();
         Assert.Empty(_decisions.Commands);
         Assert.Empty(_dispatcher.SinceCheckpoints());
     }
@@ -473,15 +473,15 @@ public sealed class DispatcherTests
         _decisions = _dispatcher.Decide(rebalance: false);
     }
 
-    private void Rearrange() => _decisions = _dispatcher.Decide(rebalance: true);
+    private void Rebalance() => _decisions = _dispatcher.Decide(rebalance: true);
 
     private void Advance(WorkerState worker, int id, ulong done) => _dispatcher.Advance(
         worker,
         [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
         isReturn: false);
 
-    /// <summary>The worker reports the progress of all jobs that were taken from it.</summary>
-    private void Return(WorkerState worker, ulong done) => _dispatcher.Advance(
+    /// <summary>Reports the final progress of all jobs that were revoked from the worker.</summary>
+    private void ConfirmRevoked(WorkerState worker, ulong done) => _dispatcher.Advance(
         worker,
         [.. worker.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
         isReturn: true);

@@ -5,29 +5,29 @@ using JobNode.Scheduler.Eta;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// Compares estimates with what then happens in a <see cref="SimulatedCluster"/> with several clients: one with many short jobs,
-/// one with a few very long ones, one with batches of all sizes and priorities, one with single jobs, and one that comes later.
-/// Other programs may come with it. An estimate counts only if nothing new arrived before its time. Also used by
-/// <c>make bench</c>.
+/// Compares ETAs with actual completion times in a <see cref="SimulatedCluster"/> with five clients: one with many short jobs,
+/// one with a few very long jobs, one with batches of mixed sizes and priorities, one with unbatched jobs, and one that arrives
+/// late, optionally together with competing CPU load. An ETA is scored only if no jobs arrived between the estimate and the
+/// completion. Also used by <c>make bench</c>.
 /// </summary>
-/// <param name="cluster">Its nodes have joined.</param>
-/// <param name="seed">Determines the jobs.</param>
-/// <param name="hours">How long the cluster should take for all jobs.</param>
+/// <param name="cluster">A cluster whose nodes have already joined.</param>
+/// <param name="seed">Seeds the workload.</param>
+/// <param name="hours">The approximate time to complete all jobs.</param>
 /// <param name="shortJobs">The number of short jobs.</param>
-/// <param name="share">The part of the processor time that is left for jobs once the last client has come.</param>
+/// <param name="share">The fraction of CPU time left for hashing once the last client has arrived.</param>
 internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double hours, int shortJobs, double share = 1)
 {
     private const double SecondsPerForecast = 30;
-    private const int ForecastsPerQuestion = 5;
-    private const int JobsPerQuestion = 200;
+    private const int ForecastsPerSample = 5;
+    private const int JobsPerSample = 200;
 
     private readonly Random _random = new(seed);
     private readonly List<Estimate> _estimates = [];
-    private EtaSnapshot? _outlook;
+    private EtaSnapshot? _snapshot;
     private int _batches;
     private double _lastArrival;
 
-    /// <summary>What an estimate is about.</summary>
+    /// <summary>The scope of an ETA.</summary>
     public enum Subject
     {
         Job,
@@ -36,7 +36,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
     }
 
     /// <summary>Runs until all jobs are done.</summary>
-    /// <returns>How far ahead each estimate was, in seconds, and its relative error.</returns>
+    /// <returns>For each ETA, the actual time that was left, in seconds, and the relative error.</returns>
     public IReadOnlyList<(Subject Subject, double Ahead, double Error)> Run()
     {
         Member[] nodes = [.. cluster.Dispatcher.Workers.Select(worker => worker.Member)];
@@ -71,7 +71,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         }
     }
 
-    /// <summary>Adds jobs of very different lengths, in batches of all sizes and some priorities, or without any.</summary>
+    /// <summary>Adds jobs with log-uniform sizes, either in batches of random size and priority or unbatched.</summary>
     private void AddBatches(int client, int batches, int count, double work)
     {
         const double Spread = 4;
@@ -96,35 +96,35 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         for (int forecast = 0; cluster.Now < end && cluster.HasWork; forecast++)
         {
             cluster.Run(Math.Min(SecondsPerForecast, end - cluster.Now));
-            _outlook = cluster.Foresee(_outlook);
-            if (forecast % ForecastsPerQuestion == 0)
+            _snapshot = cluster.Foresee(_snapshot);
+            if (forecast % ForecastsPerSample == 0)
             {
-                Ask(_outlook);
+                Sample(_snapshot);
             }
         }
     }
 
-    private void Ask(EtaSnapshot snapshot)
+    private void Sample(EtaSnapshot snapshot)
     {
         var now = TimeSpan.FromSeconds(cluster.Now);
         int[] waiting = [.. Enumerable.Range(0, cluster.Jobs.Count).Where(job => cluster.Jobs[job].EndedAt is null)];
-        foreach (int job in waiting.OrderBy(_ => _random.Next()).Take(JobsPerQuestion))
+        foreach (int job in waiting.OrderBy(_ => _random.Next()).Take(JobsPerSample))
         {
-            Note(Subject.Job, job, cluster.Ask(snapshot, job));
+            Record(Subject.Job, job, cluster.Ask(snapshot, job));
         }
 
         foreach (int batch in waiting.Select(job => cluster.Jobs[job].Batch).Distinct().Where(batch => batch > 0))
         {
-            Note(Subject.Batch, batch, snapshot.OfBatch((UInt128)batch, now));
+            Record(Subject.Batch, batch, snapshot.OfBatch((UInt128)batch, now));
         }
 
         foreach (int client in waiting.Select(job => cluster.Jobs[job].Client).Distinct())
         {
-            Note(Subject.Client, client, snapshot.OfClient(client, now));
+            Record(Subject.Client, client, snapshot.OfClient(client, now));
         }
     }
 
-    private void Note(Subject subject, int number, JobEta times) =>
+    private void Record(Subject subject, int number, JobEta times) =>
         _estimates.Add(new Estimate(subject, number, cluster.Now, times.End));
 
     private (Subject Subject, double Ahead, double Error) Compare(Estimate estimate)
@@ -135,8 +135,8 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
             Subject.Batch => cluster.Jobs.Where(job => job.Batch == estimate.Number).Max(job => job.EndedAt!.Value),
             _ => cluster.Jobs.Where(job => job.Client == estimate.Number).Max(job => job.EndedAt!.Value),
         };
-        bool counts = estimate.At >= _lastArrival || end < _lastArrival;
-        double ahead = counts ? end - estimate.At : 0;
+        bool isScored = estimate.At >= _lastArrival || end < _lastArrival;
+        double ahead = isScored ? end - estimate.At : 0;
         return (estimate.Subject, ahead, Math.Abs((estimate.Seconds / ahead) - 1));
     }
 

@@ -10,7 +10,7 @@ public sealed class EtaTests
     private readonly SimulatedCluster _cluster = new();
 
     [Fact]
-    public void Half_of_the_estimates_ten_minutes_ahead_are_within_10_percent_and_nine_of_ten_within_30()
+    public void ETAs_ten_minutes_ahead_have_a_median_error_within_10_percent_and_a_p90_within_30()
     {
         Join(nodes: 2);
         var trial = new EstimateTrial(_cluster, seed: 1, hours: 0.5, shortJobs: 10_000);
@@ -53,7 +53,7 @@ public sealed class EtaTests
     }
 
     [Fact]
-    public void A_hundred_thousand_jobs_count_as_some_thousand_and_each_still_has_its_own_time()
+    public void A_hundred_thousand_jobs_are_grouped_but_each_still_has_its_own_ETA()
     {
         Join();
         Enqueue(50_000, client: 1, 2_000_000);
@@ -66,7 +66,7 @@ public sealed class EtaTests
     }
 
     [Fact]
-    public void Estimates_count_down_evenly_and_show_a_lost_node_at_once()
+    public void ETAs_count_down_smoothly_but_reflect_a_lost_node_immediately()
     {
         Join(nodes: 2);
         Enqueue(400, client: 1, Minute);
@@ -90,7 +90,7 @@ public sealed class EtaTests
     [Theory]
     [InlineData(0.5)]
     [InlineData(0.1)]
-    public void Estimates_soon_follow_how_much_time_other_programs_leave_to_the_nodes(double share)
+    public void ETAs_adapt_quickly_to_CPU_contention(double share)
     {
         Join();
         _cluster.Slow(share);
@@ -142,7 +142,7 @@ public sealed class EtaTests
     }
 
     [Fact]
-    public void A_job_of_the_greatest_length_has_an_estimate()
+    public void A_job_of_maximum_length_has_an_ETA()
     {
         Join();
         Enqueue(1, client: 1, 1e19);
@@ -151,7 +151,7 @@ public sealed class EtaTests
     }
 
     [Fact]
-    public void Without_a_node_that_computes_nothing_is_foreseen()
+    public void Without_workers_there_are_no_ETAs()
     {
         Enqueue(1, client: 1, Minute);
         EtaSnapshot snapshot = _cluster.Foresee();

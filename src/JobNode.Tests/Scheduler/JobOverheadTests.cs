@@ -5,20 +5,20 @@ namespace JobNode.Tests.Scheduler;
 public sealed class JobOverheadTests
 {
     [Fact]
-    public void Tiny_jobs_are_soon_expected_to_take_as_long_as_they_really_do()
+    public void The_estimate_for_tiny_jobs_converges_on_their_actual_duration()
     {
-        const double OfHashes = 0.000_01, Real = 0.000_1;
+        const double Hashing = 0.000_01, Actual = 0.000_1;
         var overhead = new JobOverhead();
         for (int second = 0; second < 10; second++)
         {
-            overhead.Update(TimeSpan.FromSeconds(second), (ulong)(second / Real), 1 / (OfHashes + overhead.Seconds));
+            overhead.Update(TimeSpan.FromSeconds(second), (ulong)(second / Actual), 1 / (Hashing + overhead.Seconds));
         }
 
-        Assert.InRange(OfHashes + overhead.Seconds, 0.95 * Real, 1.05 * Real);
+        Assert.InRange(Hashing + overhead.Seconds, 0.95 * Actual, 1.05 * Actual);
     }
 
     [Fact]
-    public void A_time_without_short_jobs_teaches_nothing()
+    public void An_interval_without_short_jobs_leaves_the_overhead_unchanged()
     {
         var overhead = new JobOverhead();
         overhead.Update(TimeSpan.Zero, 0, 1_000);

@@ -5,7 +5,7 @@ namespace JobNode.Tests.Scheduler;
 public sealed class LocalStreamTests
 {
     [Fact]
-    public async Task Messages_arrive_in_order_and_then_the_reader_learns_of_the_end()
+    public async Task Messages_arrive_in_order_followed_by_the_end_of_the_stream()
     {
         var stream = new LocalStream<int>();
         Task writing = WriteAsync();

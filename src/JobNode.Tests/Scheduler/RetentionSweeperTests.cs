@@ -23,7 +23,7 @@ public sealed class RetentionSweeperTests
     public RetentionSweeperTests() => _leader = new SimulatedVoter(_real, _log);
 
     [Fact]
-    public void A_pulled_job_is_forgotten_when_its_retention_is_over_and_no_sooner()
+    public void A_pulled_job_expires_when_its_retention_ends_and_no_sooner()
     {
         Propose(Enqueue(1), Pull(1));
         _real.Advance(Second);
@@ -38,7 +38,7 @@ public sealed class RetentionSweeperTests
     [InlineData(0, new[] { 1, 2 })]
     [InlineData(1_001, new[] { 1, 2 })]
     [InlineData(999, new[] { 2 })]
-    public void Results_that_nobody_has_pulled_have_their_own_retention_and_unfinished_jobs_stay(int days, int[] left)
+    public void Unpulled_results_have_their_own_retention_and_pending_jobs_never_expire(int days, int[] left)
     {
         Propose(Enqueue(1), Enqueue(2, iterations: 9), Enqueue(3, iterations: 9), new Command { Cancel = Number(3) });
         _real.Advance(1_000 * Day);
@@ -64,25 +64,26 @@ public sealed class RetentionSweeperTests
     }
 
     [Fact]
-    public async Task An_idle_leader_forgets_more_jobs_than_fit_into_a_command()
+    public async Task An_idle_leader_expires_more_jobs_than_fit_into_one_command()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         (ReplicatedJobs jobs, Proposer proposer) = (cluster.JobsOf(0), cluster.Get<Proposer>(0));
-        await proposer.ProposeAsync([.. Enumerable.Range(1, (2 * Limits.MaxJobsPerCommand) + 1).Select(id => Enqueue(id))], default);
+        await proposer.ProposeAsync(
+            [.. Enumerable.Range(1, (2 * Limits.MaxJobsPerCommand) + 1).Select(id => Enqueue(id))], default);
 
         using var end = new CancellationTokenSource();
         NodeOptions options = cluster.OptionsOf(0) with { RetentionUnpulled = TimeSpan.FromMilliseconds(1) };
-        var expiry = new RetentionSweeper(jobs, proposer, options, cluster.Get<EntryClock>(0), _real);
-        _ = expiry.RunAsync(end.Token);
+        var sweeper = new RetentionSweeper(jobs, proposer, options, cluster.Get<EntryClock>(0), _real);
+        _ = sweeper.RunAsync(end.Token);
         await ClusterUnderTest.UntilAsync(
             () =>
             {
                 _real.Advance(5 * Second);
                 return jobs.Read(tables => tables.Jobs.Count) == 0;
             },
-            "all jobs are forgotten");
+            "all jobs have expired");
         await end.CancelAsync();
     }
 
@@ -91,7 +92,7 @@ public sealed class RetentionSweeperTests
 
     private static Command Pull(int key) => new() { Pull = new Pull { Key = Number(key), Top = 1 } };
 
-    /// <returns>The ids of the jobs that are left.</returns>
+    /// <returns>The IDs of the remaining jobs.</returns>
     private static int[] Expire(SimulatedVoter leader, TimeSpan unpulled = default)
     {
         var options = new NodeOptions { DataDirectory = "", Retention = Day, RetentionUnpulled = unpulled };

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using Grpc.Core;
@@ -19,11 +18,11 @@ using Microsoft.Extensions.Logging;
 
 namespace JobNode.Tests.Scheduler;
 
-/// <summary>Tests of real nodes that hash.</summary>
+/// <summary>Integration tests with real nodes and real hashing.</summary>
 public sealed class SchedulerServiceTests
 {
     [Fact]
-    public async Task Every_job_gets_its_right_result_although_the_leader_dies_and_all_is_checked()
+    public async Task Every_result_is_correct_after_a_leader_crash_with_all_jobs_spot_checked()
     {
         await using var cluster = new ClusterUnderTest(
             3, adapt: (options, _) => options with { Threads = 1, VerifyShare = 1 });
@@ -39,16 +38,16 @@ public sealed class SchedulerServiceTests
         await cluster.CrashAsync(await cluster.WaitForLeaderAsync());
 
         int node = cluster.Running.First();
-        using var patient = new HttpClient();
+        using var http = new HttpClient();
         foreach ((string id, string result) in jobs)
         {
             JobView? job = null;
             await ClusterUnderTest.UntilAsync(
                 async () =>
                 {
-                    // Without a leader, the answer is a refusal.
-                    using HttpResponseMessage answer = await patient.GetAsync(cluster.Api(node, $"/jobs/{id}?wait=30s"));
-                    job = answer.IsSuccessStatusCode ? answer.Read(ApiJson.Default.JobView) : null;
+                    // The request is rejected while there is no leader.
+                    using HttpResponseMessage response = await http.GetAsync(cluster.Api(node, $"/jobs/{id}?wait=30s"));
+                    job = response.IsSuccessStatusCode ? response.Read(ApiJson.Default.JobView) : null;
                     return job?.State == "completed";
                 },
                 () => $"job {id} is completed, not {job?.State}");
@@ -71,15 +70,16 @@ public sealed class SchedulerServiceTests
             Finished = { new Job { Id = id.ToBytes(), Digest = RandomCommands.Digest(1) } },
         };
 
-        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = cluster.Get<SchedulerService>(0).Connect(CancellationToken.None);
+        using AsyncDuplexStreamingCall<FromWorker, FromLeader> call =
+            cluster.Get<SchedulerService>(0).Connect(CancellationToken.None);
         await call.RequestStream.WriteAsync(late);
 
-        await ClusterUnderTest.UntilAsync(
-            () => log.Lines.Any(line => line.Contains($"10.0.0.9:5001 has another result for job {id} ")), "it is logged");
+        string expected = $"10.0.0.9:5001 and an earlier worker disagree on the result of job {id}.";
+        await ClusterUnderTest.UntilAsync(() => log.Lines.Any(line => line.Contains(expected)), "the mismatch is logged");
     }
 
     [Fact]
-    public async Task A_leader_that_shuts_down_says_so_to_the_next_one()
+    public async Task A_leader_that_shuts_down_notifies_its_successor()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -97,12 +97,12 @@ public sealed class SchedulerServiceTests
         await ClusterUnderTest.UntilAsync(
             async () => await cluster.StatusAsync(next) is { Queue.LastKnown: false } status
                 && (stopped = status.Nodes.FirstOrDefault(node => node.Address == address)) is { Alive: false },
-            () => "the next leader misses it");
+            () => "the next leader reports the node as down");
         Assert.True(stopped!.Draining);
     }
 
     [Fact]
-    public async Task A_dead_worker_that_was_removed_is_not_mentioned_any_more()
+    public async Task A_dead_worker_is_no_longer_listed_once_it_is_removed()
     {
         await using var cluster = new ClusterUnderTest(2, adapt: (options, i) => options with
         {
@@ -111,19 +111,19 @@ public sealed class SchedulerServiceTests
         });
         await cluster.StartAsync();
         string id = cluster.Get<DataDirectory>(1).NodeId;
-        Task UntilAsync(Func<MemberStatus?, bool> isSo, string belief) => ClusterUnderTest.UntilAsync(
-            async () => isSo((await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.Id == id)), () => belief);
+        Task UntilAsync(Func<MemberStatus?, bool> condition, string expectation) => ClusterUnderTest.UntilAsync(
+            async () => condition((await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.Id == id)), () => expectation);
         await UntilAsync(worker => worker is { Alive: true }, "the worker has joined");
         await cluster.StopAsync(1);
-        await UntilAsync(worker => worker is { Alive: false }, "it is missed");
+        await UntilAsync(worker => worker is { Alive: false }, "the worker is unreachable");
 
-        // By itself, the leader would forget it after a minute.
-        var watch = Stopwatch.StartNew();
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.Http.DeleteAsync(cluster.Api(0, $"/members/{id}"))).IsSuccessStatusCode,
-            () => "it is removed");
-        await UntilAsync(worker => worker is null, "it is forgotten");
-        Assert.InRange(watch.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(40));
+            () => "the worker is removed");
+
+        // Check without polling, because the leader would evict the worker after a minute anyway.
+        Assert.DoesNotContain(cluster.Get<ClusterMonitor>(0).Nodes, node => node.Member.Id == id);
+        await UntilAsync(worker => worker is null, "the status omits the worker");
     }
 
     [Fact]
@@ -133,15 +133,15 @@ public sealed class SchedulerServiceTests
         cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
         await cluster.StartAsync();
         int follower = (await cluster.WaitForLeaderAsync() + 1) % cluster.Count;
-        string answer = "";
+        string body = "";
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
                 using HttpResponseMessage ready = await cluster.Http.GetAsync(cluster.Api(follower, "/readyz"));
-                answer = await ready.Content.ReadAsStringAsync();
-                return !ready.IsSuccessStatusCode && answer.Contains("This node gets no jobs");
+                body = await ready.Content.ReadAsStringAsync();
+                return !ready.IsSuccessStatusCode && body.Contains("This node gets no jobs");
             },
-            () => $"the node is not ready: {answer}");
+            () => $"the node is not ready: {body}");
         Assert.Contains("This node gets no jobs", (await cluster.StatusAsync(follower)).Verdict.ToString());
 
         cluster.Network.BrokenPath = null;
@@ -150,7 +150,7 @@ public sealed class SchedulerServiceTests
     }
 
     [Fact]
-    public async Task Old_jobs_are_forgotten_as_fast_as_they_come()
+    public async Task Expiry_keeps_up_with_a_burst_of_jobs()
     {
         const int Jobs = 60_000;
         await using var cluster = new ClusterUnderTest(
@@ -163,7 +163,8 @@ public sealed class SchedulerServiceTests
                 Enqueue = new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(id), Iterations = 1 },
             })],
             default);
-        await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 0, "all are forgotten");
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 0, "all jobs have expired");
     }
 
     private static string Hash(string text, int iterations)

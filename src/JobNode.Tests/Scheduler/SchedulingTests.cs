@@ -3,7 +3,7 @@ using JobNode.Scheduler.Eta;
 
 namespace JobNode.Tests.Scheduler;
 
-/// <summary>The order, placement and checkpoints of jobs, in simulated time.</summary>
+/// <summary>Tests job ordering, placement and checkpoints in simulated time.</summary>
 public sealed class SchedulingTests
 {
     private const double Rate = 4e6;
@@ -13,7 +13,7 @@ public sealed class SchedulingTests
     [Theory]
     [InlineData(400_000)]
     [InlineData(20_000_000)]
-    public void Equal_jobs_end_in_the_order_sent_also_after_a_crash(double iterations)
+    public void Equal_jobs_finish_in_FIFO_order_even_after_a_crash(double iterations)
     {
         Join(lanes: 4);
         Enqueue(200, iterations);
@@ -22,7 +22,7 @@ public sealed class SchedulingTests
         Join(lanes: 4);
         _cluster.Run(1_000);
 
-        // Jobs that share the lanes end together.
+        // Jobs that run in parallel lanes finish together.
         double[] ends = [.. _cluster.Jobs.Select(job => job.EndedAt!.Value)];
         Assert.All(ends.Zip(ends.Skip(4)), pair => Assert.True(pair.First <= pair.Second));
     }
@@ -31,7 +31,7 @@ public sealed class SchedulingTests
     [InlineData(1, 1, 1_100_000)]
     [InlineData(2, 1, 100_000)]
     [InlineData(3, 2, 1_100_000)]
-    public void The_mean_time_to_a_result_is_near_that_of_the_best_order(int seed, int clients, double smallest)
+    public void The_mean_completion_time_is_near_the_optimum(int seed, int clients, double smallest)
     {
         const int Lanes = 5;
         var random = new Random(seed);
@@ -51,7 +51,7 @@ public sealed class SchedulingTests
     [Theory]
     [InlineData(900_000, 100_000)]
     [InlineData(100_000_000, 2_000_000)]
-    public void A_small_job_passes_a_hundred_thousand_larger_ones(double large, double small)
+    public void A_small_job_overtakes_a_hundred_thousand_larger_ones(double large, double small)
     {
         Join(lanes: 2);
         Enqueue(100_000, large);
@@ -62,7 +62,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
-    public void Jobs_that_get_smaller_and_smaller_do_not_all_stay_loaded_and_none_is_lost()
+    public void Jobs_of_decreasing_size_keep_the_working_set_bounded_and_none_is_lost()
     {
         for (int job = 0; job < 30_000; job++)
         {
@@ -70,7 +70,8 @@ public sealed class SchedulingTests
         }
 
         _cluster.Run(1);
-        Assert.InRange(_cluster.Dispatcher.Jobs.All.Count(), SchedulingPolicy.ReadyLowWatermark, 3 * SchedulingPolicy.ReadyLowWatermark);
+        Assert.InRange(
+            _cluster.Dispatcher.Jobs.All.Count(), SchedulingPolicy.ReadyLowWatermark, 3 * SchedulingPolicy.ReadyLowWatermark);
         Join(lanes: 4);
         _cluster.Run(100);
         Assert.False(_cluster.HasWork);
@@ -80,7 +81,7 @@ public sealed class SchedulingTests
     [InlineData(1, 1_000_000)]
     [InlineData(2, 40_000_000)]
     [InlineData(3, 400_000_000)]
-    public void A_long_job_ends_under_an_endless_stream_of_shorter_ones(int seed, double iterations)
+    public void A_long_job_is_not_starved_by_an_endless_stream_of_shorter_ones(int seed, double iterations)
     {
         const int Lanes = 2;
         var random = new Random(seed);
@@ -119,7 +120,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
-    public void A_long_job_goes_to_the_fastest_node_and_moves_when_that_slows_down()
+    public void A_long_job_goes_to_the_fastest_node_and_migrates_when_that_node_slows_down()
     {
         Join(lanes: 1, Rate / 2);
         Join(lanes: 1);
@@ -152,7 +153,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
-    public void No_batch_client_or_queue_is_expected_before_one_of_its_jobs()
+    public void The_ETA_of_a_batch_client_or_queue_is_never_before_that_of_its_jobs()
     {
         for (int seed = 0; seed < 12; seed++)
         {
@@ -184,7 +185,7 @@ public sealed class SchedulingTests
     }
 
     [Fact]
-    public void A_job_that_outlasts_the_drain_target_asks_for_one_lane()
+    public void A_job_that_outlasts_the_drain_target_counts_as_one_lane_of_demand()
     {
         Join(lanes: 5);
         Enqueue(3, 1e12);

@@ -6,12 +6,12 @@ using JobNode.Scheduler.Eta;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A leader's real dispatcher and replicated state, with workers that compute in simulated time. Nothing is hashed, and messages
-/// take one step. Also used by <c>make bench</c>.
+/// The real dispatcher and state machine, with workers that run in simulated time. Nothing is hashed, and message latency is one
+/// step. Also used by <c>make bench</c>.
 /// </summary>
 internal sealed class SimulatedCluster
 {
-    /// <summary>A quarter of a worker's slice.</summary>
+    /// <summary>In seconds: a quarter of <see cref="SchedulingPolicy.LaneSlice"/>.</summary>
     private const double Step = 0.016;
 
     private const int StepsPerTick = 6;
@@ -35,7 +35,7 @@ internal sealed class SimulatedCluster
 
     public bool HasWork => Tables.Pending.Count > 0 || _enqueues.Count > 0;
 
-    /// <summary>The id of the job with this place in <see cref="Jobs"/>.</summary>
+    /// <summary>The ID of the job at this index in <see cref="Jobs"/>.</summary>
     public static JobId IdOf(int job) => new((UInt128)(job + 1));
 
     public void Join(uint threads, uint lanes, double chainRate, double fullRate)
@@ -59,23 +59,23 @@ internal sealed class SimulatedCluster
         _nodes.RemoveAt(_nodes.Count - 1);
     }
 
-    /// <summary>Lets other programs leave only this part of the processor time to the hash threads of all nodes.</summary>
+    /// <summary>Simulates CPU contention: the hash threads of every node get only this fraction of the CPU time.</summary>
     public void Slow(double share) => _nodes.ForEach(node => node.Share = share);
 
-    /// <summary>The same for one node.</summary>
+    /// <summary>Simulates CPU contention on one node.</summary>
     public void Slow(int node, double share) => _nodes[node].Share = share;
 
-    /// <summary>Loses all nodes, and all that is not in the log.</summary>
+    /// <summary>Crashes all nodes, losing any state that is not in the log.</summary>
     public void Crash()
     {
         _nodes.Clear();
         Dispatcher = new(0, new Random(1));
     }
 
-    /// <param name="client">The number of its client.</param>
-    /// <param name="iterations">Its length.</param>
-    /// <param name="priority">Its priority.</param>
-    /// <param name="batch">The number of its batch; 0 for none.</param>
+    /// <param name="client">The client number.</param>
+    /// <param name="iterations">The length of the chain.</param>
+    /// <param name="priority">The job's priority.</param>
+    /// <param name="batch">The batch number; 0 for none.</param>
     public void Enqueue(int client, double iterations, int priority = 0, int batch = 0)
     {
         _enqueues.Add(new Command
@@ -126,8 +126,8 @@ internal sealed class SimulatedCluster
         }
     }
 
-    /// <summary>Makes a forecast as <see cref="EtaService"/> does.</summary>
-    /// <param name="last">What was shown before, if anything.</param>
+    /// <summary>Computes ETAs the way <see cref="EtaService"/> does.</summary>
+    /// <param name="last">The previous snapshot, if any, for smoothing.</param>
     public EtaSnapshot Foresee(EtaSnapshot? last = null)
     {
         var state = DispatcherSnapshot.Of(Dispatcher);
@@ -176,9 +176,9 @@ internal sealed class SimulatedCluster
 
     private void Apply(IEnumerable<Command> commands)
     {
-        foreach (Command[] some in commands.Chunk(CommandsPerEntry))
+        foreach (Command[] chunk in commands.Chunk(CommandsPerEntry))
         {
-            _machine.Apply(new Entry { TimeMs = 1 + (long)(Now * 1_000), Commands = { some } })
+            _machine.Apply(new Entry { TimeMs = 1 + (long)(Now * 1_000), Commands = { chunk } })
                 .Events.ForEach(change => Dispatcher.OnChanged(change, FindPending));
         }
     }
@@ -186,11 +186,11 @@ internal sealed class SimulatedCluster
     private JobRecord? FindPending(JobId id) => Tables.Find(id) is { State: JobState.Pending } job ? job : null;
 }
 
-/// <summary>What happened to a job, in seconds since the start.</summary>
-/// <param name="client">The number of its client.</param>
-/// <param name="batch">The number of its batch; 0 for none.</param>
-/// <param name="priority">Its priority.</param>
-/// <param name="iterations">Its length.</param>
+/// <summary>A job's timeline, in seconds since the start.</summary>
+/// <param name="client">The client number.</param>
+/// <param name="batch">The batch number; 0 for none.</param>
+/// <param name="priority">The job's priority.</param>
+/// <param name="iterations">The length of the chain.</param>
 internal sealed class SimulatedJob(int client, int batch, int priority, double iterations)
 {
     public int Client => client;
@@ -206,6 +206,6 @@ internal sealed class SimulatedJob(int client, int batch, int priority, double i
 
     public double? EndedAt { get; set; }
 
-    /// <summary>How often it was given to a worker.</summary>
+    /// <summary>The number of times it was assigned to a worker.</summary>
     public int Assignments { get; set; }
 }

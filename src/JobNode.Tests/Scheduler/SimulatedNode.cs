@@ -6,8 +6,8 @@ using JobNode.Worker;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A worker without threads. Its chains take turns in the lanes as those of <see cref="LocalRunQueue"/> do: after a slice, a chain
-/// makes room for a waiting one.
+/// A worker without threads. Its chains time-share the lanes as in <see cref="LocalRunQueue"/>: after a time slice, a chain
+/// yields to a waiting one.
 /// </summary>
 internal sealed class SimulatedNode(WorkerState worker)
 {
@@ -26,7 +26,7 @@ internal sealed class SimulatedNode(WorkerState worker)
 
     public WorkerState Worker => worker;
 
-    /// <summary>The part of the processor time that other programs leave to its threads.</summary>
+    /// <summary>The fraction of CPU time that other processes leave to the hash threads.</summary>
     public double Share { get; set; } = 1;
 
     public void Take(FromLeader message)
@@ -36,7 +36,7 @@ internal sealed class SimulatedNode(WorkerState worker)
             if (_chains.Remove(JobId.From(id), out Chain? chain))
             {
                 chain.IsDropped = true;
-                _dropped.Add(chain.Show());
+                _dropped.Add(chain.ToJob());
             }
         }
 
@@ -44,11 +44,11 @@ internal sealed class SimulatedNode(WorkerState worker)
         {
             var chain = new Chain(job, _added++);
             _chains.Add(JobId.From(job.Id), chain);
-            LineUp(chain);
+            Enqueue(chain);
         }
     }
 
-    /// <summary>Returns the progress of the chains that the leader has taken back.</summary>
+    /// <summary>Returns the final progress of revoked chains.</summary>
     public Job[] TakeDropped()
     {
         Job[] dropped = [.. _dropped];
@@ -56,12 +56,12 @@ internal sealed class SimulatedNode(WorkerState worker)
         return dropped;
     }
 
-    /// <summary>Reports the progress of its chains, and how fast it is.</summary>
+    /// <summary>Updates the node's measured speed and returns the progress of its chains.</summary>
     public IEnumerable<Job> Report(TimeSpan now)
     {
         _meter.Sample(now, _work);
         (worker.Member.FullRate, worker.Member.ChainRate) = (_meter.Full, _meter.Chain);
-        return [.. _chains.Values.Select(chain => chain.Show())];
+        return [.. _chains.Values.Select(chain => chain.ToJob())];
     }
 
     public void Advance(double seconds, List<Job> finished)
@@ -108,7 +108,7 @@ internal sealed class SimulatedNode(WorkerState worker)
                 _lanes[lane] = next;
                 if (!isFinished)
                 {
-                    LineUp(chain);
+                    Enqueue(chain);
                 }
             }
             else if (isFinished)
@@ -124,7 +124,7 @@ internal sealed class SimulatedNode(WorkerState worker)
         }
     }
 
-    private void LineUp(Chain chain)
+    private void Enqueue(Chain chain)
     {
         _waiting.Enqueue(chain);
         if (SchedulingPolicy.IsShort(chain.Job.Iterations))
@@ -160,6 +160,6 @@ internal sealed class SimulatedNode(WorkerState worker)
 
         public bool IsDropped { get; set; }
 
-        public Job Show() => new(job) { Done = (ulong)Done };
+        public Job ToJob() => new(job) { Done = (ulong)Done };
     }
 }

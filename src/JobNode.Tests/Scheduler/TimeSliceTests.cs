@@ -3,7 +3,7 @@ namespace JobNode.Tests.Scheduler;
 public sealed class TimeSliceTests
 {
     [Fact]
-    public void Long_jobs_of_more_clients_than_there_are_lanes_take_turns()
+    public void Long_jobs_are_time_sliced_when_clients_outnumber_lanes()
     {
         var cluster = new SimulatedCluster();
         cluster.Join(threads: 2, lanes: 2, chainRate: 5e6, fullRate: 10e6);

@@ -7,8 +7,8 @@ using JobNode.Tests.Jobs;
 namespace JobNode.Tests.Scheduler;
 
 /// <summary>
-/// A random simulation of a leader's dispatcher with the real state machine, and of workers whose messages arrive late but in
-/// order. Nothing is hashed: a digest contains its chain's number, its progress, and whether a worker made it wrong.
+/// A randomized simulation of the real dispatcher and state machine, with workers whose messages are delayed but never reordered.
+/// Nothing is hashed: a digest encodes the chain's number, its progress, and whether a worker has corrupted it.
 /// </summary>
 internal sealed class WorkModel(int seed, double verifyShare = 0)
 {
@@ -28,7 +28,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         .Where(job => job.State == JobState.Completed && IsWrong(job.Digest))
         .Select(job => job.Iterations);
 
-    /// <summary>Starts a new leader, which knows nothing. The workers tell it which jobs they have.</summary>
+    /// <summary>Starts a new leader with an empty dispatcher. The workers reconnect and report the jobs that they hold.</summary>
     public void Lead()
     {
         _dispatcher = new Dispatcher(verifyShare, _random);
@@ -38,8 +38,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
     }
 
-    /// <param name="node">The node that joins, perhaps again.</param>
-    /// <param name="wrongEvery">About one in this many pieces gets a wrong result; 0 for none.</param>
+    /// <param name="node">The node that joins or rejoins.</param>
+    /// <param name="wrongEvery">The node corrupts about one in this many segments; 0 for none.</param>
     public void Join(string node, int wrongEvery = 0)
     {
         Lose(node);
@@ -57,16 +57,16 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
 
         worker.WrongEvery = wrongEvery;
-        worker.Worker = new WorkerState(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
-        _dispatcher.Join(worker.Worker, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
-        _dispatcher.Finish(worker.Worker, [.. worker.Unsettled.Values.Select(job => job.Clone())]);
+        worker.State = new WorkerState(worker.Member) { IsQuarantined = Quarantined.Contains(node) };
+        _dispatcher.Join(worker.State, [.. worker.Jobs.Values.Select(job => job.Clone())], FindPending);
+        _dispatcher.Finish(worker.State, [.. worker.Unacked.Values.Select(job => job.Clone())]);
     }
 
     public void Lose(string node)
     {
-        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.Worker is { } state)
+        if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.State is { } state)
         {
-            worker.Worker = null;
+            worker.State = null;
             worker.ToLeader.Clear();
             worker.FromLeader.Clear();
             if (_dispatcher.Workers.Contains(state))
@@ -76,9 +76,9 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
             if (_random.Next(2) == 0)
             {
-                // Its process ended.
+                // The process died, not just the connection.
                 worker.Jobs.Clear();
-                worker.Unsettled.Clear();
+                worker.Unacked.Clear();
             }
         }
     }
@@ -127,7 +127,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                 Apply(_random.Next(1, 50));
                 break;
             default:
-                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
+                foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
                 {
                     Deliver(worker, _random.Next(3));
                     Compute(worker);
@@ -143,10 +143,10 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         Change(ChangeKind.Resume, 1);
         for (int turn = 0; Tables.Pending.Count > 0 || _log.Count > 0; turn++)
         {
-            Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never end");
+            Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never finish");
             Settle();
             Dispatch();
-            _workers.Values.Where(worker => worker.Worker is not null).ToList().ForEach(Compute);
+            _workers.Values.Where(worker => worker.State is not null).ToList().ForEach(Compute);
         }
     }
 
@@ -156,7 +156,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         do
         {
             Apply(int.MaxValue);
-            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
+            foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
             {
                 Deliver(worker, int.MaxValue);
             }
@@ -165,26 +165,29 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
         while (_log.Count > 0 || _workers.Values.Any(worker => worker.FromLeader.Count + worker.ToLeader.Count > 0));
 
-        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.Worker is not null))
+        foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
         {
-            // It may continue with a job whose result crossed the message that assigned the job again.
-            bool IsWanted(JobId id) => worker.Worker!.Checks.ContainsKey(id)
+            // A worker may hold an extra job if its result crossed a reassignment of that job in flight.
+            bool IsWanted(JobId id) => worker.State!.Checks.ContainsKey(id)
                 || _dispatcher.FindRunning(id) is { IsFinished: false };
-            Assert.DoesNotContain(worker.Worker!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
+            Assert.DoesNotContain(worker.State!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
-                worker.Worker!.Jobs.Select(job => job.ChainId).Concat(worker.Worker.Checks.Keys).Order(),
+                worker.State!.Jobs.Select(job => job.ChainId).Concat(worker.State.Checks.Keys).Order(),
                 worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
         }
     }
 
-    /// <summary>Pauses or resumes all jobs from this one on, or gives them another priority.</summary>
+    /// <summary>Pauses, resumes or reprioritizes all jobs from the given one on.</summary>
     private void Change(ChangeKind kind, int first) => _log.Enqueue((
         new Command
         {
             Change = new Change
             {
                 Kind = kind,
-                Jobs = { Enumerable.Range(first, _jobs + 1 - first).Select(RandomCommands.Number).Take(Limits.MaxJobsPerCommand) },
+                Jobs =
+                {
+                    Enumerable.Range(first, _jobs + 1 - first).Select(RandomCommands.Number).Take(Limits.MaxJobsPerCommand),
+                },
                 Priority = (uint)_random.Next(Limits.MaxPriority + 1),
             },
         },
@@ -201,8 +204,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private static bool IsWrong(Digest512 digest) => digest.Bytes[^1] != 0;
 
-    /// <summary>Returns the digest after more iterations without further errors.</summary>
-    private static Digest512 Continue(ChainSegment segment)
+    /// <summary>Returns the end digest that a correct worker would compute for the segment.</summary>
+    private static Digest512 Recompute(ChainSegment segment)
     {
         Digest512 digest = segment.Start;
         BitConverter.TryWriteBytes(digest.Bytes[8..], segment.EndDone);
@@ -217,9 +220,9 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         {
         }
 
-        bool rearranges = _random.Next(2) == 0;
-        Decisions decisions = _dispatcher.Decide(rearranges);
-        if (!rearranges && _random.Next(3) == 0)
+        bool rebalance = _random.Next(2) == 0;
+        Decisions decisions = _dispatcher.Decide(rebalance);
+        if (!rebalance && _random.Next(3) == 0)
         {
             AssertNoLaneIsIdle();
         }
@@ -231,7 +234,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Continue(dispute.Segment)));
+        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Segment)));
         decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
         SendOutboxes();
         DispatchedJob[] held = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];
@@ -240,9 +243,9 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private void AssertNoLaneIsIdle()
     {
-        bool doWait = JobStateMachineTests.ListAll(Tables).Exists(job =>
+        bool hasWaiting = JobStateMachineTests.ListAll(Tables).Exists(job =>
             job is { State: JobState.Pending, IsPaused: false } && _dispatcher.FindRunning(new JobId(job.Id)) is null);
-        Assert.True(!doWait || _dispatcher.Workers.TrueForAll(
+        Assert.True(!hasWaiting || _dispatcher.Workers.TrueForAll(
             worker => worker.IsQuarantined || worker.Jobs.Count >= worker.Member.Lanes), "a lane is idle while jobs wait");
     }
 
@@ -250,7 +253,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     {
         foreach (ModelWorker worker in _workers.Values)
         {
-            while (worker.Worker?.TakeOutbox() is { } message)
+            while (worker.State?.TakeOutbox() is { } message)
             {
                 worker.FromLeader.Enqueue(message);
             }
@@ -283,8 +286,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
         {
-            _dispatcher.Advance(worker.Worker!, message.Progress, isReturn: message.Node is null);
-            _dispatcher.Finish(worker.Worker!, message.Finished);
+            _dispatcher.Advance(worker.State!, message.Progress, isReturn: message.Node is null);
+            _dispatcher.Finish(worker.State!, message.Finished);
         }
     }
 
@@ -299,7 +302,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             if (job.Done == job.Iterations)
             {
                 worker.Jobs.Remove(job.Id);
-                worker.Unsettled.Add(job.Id, job);
+                worker.Unacked.Add(job.Id, job);
                 message.Finished.Add(job.Clone());
             }
             else
@@ -317,36 +320,36 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
         public int WrongEvery { get; set; }
 
-        /// <summary>Null while it is not connected.</summary>
-        public WorkerState? Worker { get; set; }
+        /// <summary>Null while disconnected.</summary>
+        public WorkerState? State { get; set; }
 
         public Dictionary<ByteString, Job> Jobs { get; } = [];
 
-        public Dictionary<ByteString, Job> Unsettled { get; } = [];
+        public Dictionary<ByteString, Job> Unacked { get; } = [];
 
         public Queue<FromLeader> FromLeader { get; } = new();
 
         public Queue<FromWorker> ToLeader { get; } = new();
 
-        /// <summary>As <see cref="JobNode.Worker.WorkerService"/> does it.</summary>
+        /// <summary>Handles a message the way <see cref="JobNode.Worker.WorkerService"/> does.</summary>
         public void Take(FromLeader message)
         {
-            var answer = new FromWorker();
-            message.Acked.ToList().ForEach(id => Unsettled.Remove(id));
+            var reply = new FromWorker();
+            message.Acked.ToList().ForEach(id => Unacked.Remove(id));
             foreach (ByteString id in message.Dropped)
             {
-                Unsettled.Remove(id);
+                Unacked.Remove(id);
                 if (Jobs.Remove(id, out Job? job))
                 {
-                    answer.Progress.Add(job);
+                    reply.Progress.Add(job);
                 }
             }
 
             foreach (Job job in message.Assigned)
             {
-                if (Unsettled.TryGetValue(job.Id, out Job? result))
+                if (Unacked.TryGetValue(job.Id, out Job? result))
                 {
-                    answer.Finished.Add(result);
+                    reply.Finished.Add(result);
                 }
                 else
                 {
@@ -354,7 +357,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                 }
             }
 
-            ToLeader.Enqueue(answer);
+            ToLeader.Enqueue(reply);
         }
     }
 }

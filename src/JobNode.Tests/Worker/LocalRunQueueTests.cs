@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace JobNode.Tests.Worker;
 
-/// <summary>Tests the jobs of a node with real lanes, while the test controls the threads and the time.</summary>
+/// <summary>Tests the run queue with real lanes, but with threads and time under the test's control.</summary>
 public sealed class LocalRunQueueTests
 {
     private const int QuantumSteps = 50;
@@ -21,12 +21,12 @@ public sealed class LocalRunQueueTests
     private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];
 
     [Fact]
-    public async Task Every_job_ends_once_with_its_result_and_no_lane_is_idle_while_jobs_wait()
+    public async Task Every_job_finishes_once_with_the_correct_result_and_no_lane_is_idle_while_jobs_wait()
     {
         for (int seed = 0; seed < 6; seed++)
         {
             var random = new Random(seed);
-            Worker worker = Create(threads: 1 + (seed % 3));
+            TestQueue queue = Create(threads: 1 + (seed % 3));
             var wanted = new Dictionary<int, ulong>();
             var results = new Dictionary<int, Job>();
             for (int turn = 0; turn < 300 || results.Count < wanted.Count; turn++)
@@ -37,7 +37,7 @@ public sealed class LocalRunQueueTests
                     {
                         ulong iterations = (ulong)random.Next(2, random.Next(4) == 0 ? 500 : 20);
                         wanted.Add(wanted.Count + 1, iterations);
-                        worker.Add([NewJob(wanted.Count, iterations)]);
+                        queue.Add([NewJob(wanted.Count, iterations)]);
                     }
                 }
 
@@ -46,15 +46,15 @@ public sealed class LocalRunQueueTests
                     int victim = random.Next(1, wanted.Count + 1);
                     if (!results.ContainsKey(victim))
                     {
-                        worker.Drop([RandomCommands.Number(victim)]);
+                        queue.Drop([RandomCommands.Number(victim)]);
                         wanted[victim] = 0;
                         results.Add(victim, new Job());
                     }
                 }
 
-                Turn(worker);
-                // A job may finish while it is dropped.
-                foreach (Job job in (await TakeFinishedAsync(worker)).Finished.Where(job => wanted[Number(job)] > 0))
+                Turn(queue);
+                // A job may finish just as it is dropped.
+                foreach (Job job in (await TakeFinishedAsync(queue)).Finished.Where(job => wanted[Number(job)] > 0))
                 {
                     results.Add(Number(job), job);
                 }
@@ -68,70 +68,70 @@ public sealed class LocalRunQueueTests
     [Fact]
     public void Chains_spread_over_the_threads_before_they_share_one()
     {
-        Worker worker = Create(threads: 2);
-        worker.Add([NewJob(1, Endless), NewJob(2, Endless)]);
-        Turn(worker);
+        TestQueue queue = Create(threads: 2);
+        queue.Add([NewJob(1, Endless), NewJob(2, Endless)]);
+        Turn(queue);
         Assert.Equal([1, 1], _threads.Select(thread => thread.Lanes.Active));
     }
 
     [Fact]
-    public async Task A_short_job_waits_for_one_slice_of_endless_ones_at_most()
+    public async Task A_short_job_waits_at_most_one_time_slice_behind_endless_ones()
     {
-        Worker worker = Create(threads: 1);
-        worker.Add(Enumerable.Range(1, Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
-        TurnOften(worker, 8 * SliceTurns);
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        RunTurns(queue, 8 * SliceTurns);
 
-        worker.Add([NewJob(99, 20)]);
-        TurnOften(worker, SliceTurns + 5);
-        Assert.Equal(99, Number(Assert.Single((await TakeFinishedAsync(worker)).Finished)));
+        queue.Add([NewJob(99, 20)]);
+        RunTurns(queue, SliceTurns + 5);
+        Assert.Equal(99, Number(Assert.Single((await TakeFinishedAsync(queue)).Finished)));
     }
 
     [Fact]
     public async Task Short_jobs_that_need_several_slices_end_in_the_order_assigned()
     {
         int lanes = Kernel.Best.Lanes;
-        Worker worker = Create(threads: 1);
-        worker.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, (ulong)(3 * SliceTurns * QuantumSteps))));
-        TurnOften(worker, (3 * SliceTurns) + 2);
-        Assert.Equal(Enumerable.Range(1, lanes), (await TakeFinishedAsync(worker)).Finished.Select(Number).Order());
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, (ulong)(3 * SliceTurns * QuantumSteps))));
+        RunTurns(queue, (3 * SliceTurns) + 2);
+        Assert.Equal(Enumerable.Range(1, lanes), (await TakeFinishedAsync(queue)).Finished.Select(Number).Order());
     }
 
     [Fact]
-    public void A_stream_of_short_jobs_does_not_stop_the_long_ones()
+    public void A_stream_of_short_jobs_does_not_starve_long_ones()
     {
-        Worker worker = Create(threads: 1);
-        worker.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
-        TurnOften(worker, 4 * SliceTurns);
-        Dictionary<int, ulong> before = worker.Snapshot().Held.ToDictionary(Number, job => job.Done);
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        RunTurns(queue, 4 * SliceTurns);
+        Dictionary<int, ulong> before = queue.Snapshot().Held.ToDictionary(Number, job => job.Done);
         for (int turn = 0; turn < 10 * SliceTurns; turn++)
         {
             // More jobs than there are lanes.
-            worker.Add(Enumerable.Range(0, 5).Select(i => NewJob(100 + (5 * turn) + i, QuantumSteps)));
-            Turn(worker);
+            queue.Add(Enumerable.Range(0, 5).Select(i => NewJob(100 + (5 * turn) + i, QuantumSteps)));
+            Turn(queue);
         }
 
         Assert.All(
-            worker.Snapshot().Held.Where(job => before.ContainsKey(Number(job))),
-            job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} stood still"));
+            queue.Snapshot().Held.Where(job => before.ContainsKey(Number(job))),
+            job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} made no progress"));
     }
 
     [Fact]
-    public async Task A_dropped_job_reports_its_progress_whether_it_runs_waits_or_is_about_to_make_room()
+    public async Task A_dropped_job_reports_its_progress_whether_running_waiting_or_about_to_be_preempted()
     {
         int lanes = Kernel.Best.Lanes;
         for (int turns = SliceTurns - 2; turns < SliceTurns + 3; turns++)
         {
-            Worker worker = Create(threads: 1);
-            worker.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, Endless)));
-            TurnOften(worker, turns);
+            TestQueue queue = Create(threads: 1);
+            queue.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, Endless)));
+            RunTurns(queue, turns);
             JobId[] running = [.. _threads[0].Lanes.Chains.ToArray().Select(chain => chain.Id)];
-            IEnumerable<JobId> waiting = worker.Snapshot().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
+            IEnumerable<JobId> waiting = queue.Snapshot().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
             JobId[] dropped = [.. running, .. waiting];
-            worker.Drop(dropped.Select(id => id.ToBytes()));
-            TurnOften(worker, 2);
+            queue.Drop(dropped.Select(id => id.ToBytes()));
+            RunTurns(queue, 2);
 
-            FromWorker message = await TakeFinishedAsync(worker);
-            Assert.False(worker.HasWaiting);
+            FromWorker message = await TakeFinishedAsync(queue);
+            Assert.False(queue.HasWaiting);
             Assert.Equal(dropped.Order(), message.Progress.Select(job => JobId.From(job.Id)).Order());
             Assert.All(
                 message.Progress, job => Assert.Equal(Chain(Number(job), job.Done), Digest512.From(job.Digest.Span)));
@@ -141,41 +141,41 @@ public sealed class LocalRunQueueTests
     [Fact]
     public async Task A_job_that_is_dropped_while_it_finishes_still_reports_its_result()
     {
-        Worker worker = Create(threads: 1);
+        TestQueue queue = Create(threads: 1);
         Job job = NewJob(1, 2);
-        worker.Add([job]);
-        Turn(worker);
-        worker.Drop([job.Id]);
-        Turn(worker);
-        FromWorker message = await TakeFinishedAsync(worker);
+        queue.Add([job]);
+        Turn(queue);
+        queue.Drop([job.Id]);
+        Turn(queue);
+        FromWorker message = await TakeFinishedAsync(queue);
         Assert.Equal(1, Number(Assert.Single(message.Finished)));
         Assert.Empty(message.Progress);
     }
 
     [Fact]
-    public async Task A_result_is_reported_again_until_it_is_settled()
+    public async Task A_result_is_resent_until_it_is_acknowledged()
     {
-        Worker worker = Create(threads: 1);
+        TestQueue queue = Create(threads: 1);
         Job job = NewJob(1, 2);
-        worker.Add([job]);
-        TurnOften(worker, 2);
-        Job result = Assert.Single((await TakeFinishedAsync(worker)).Finished);
-        Assert.Equal([result], worker.Snapshot().Finished);
-        worker.Add([job]);
-        Assert.Equal([result], (await TakeFinishedAsync(worker)).Finished);
-        worker.Acknowledge([job.Id]);
-        Assert.Empty(worker.Snapshot().Finished);
+        queue.Add([job]);
+        RunTurns(queue, 2);
+        Job result = Assert.Single((await TakeFinishedAsync(queue)).Finished);
+        Assert.Equal([result], queue.Snapshot().Finished);
+        queue.Add([job]);
+        Assert.Equal([result], (await TakeFinishedAsync(queue)).Finished);
+        queue.Acknowledge([job.Id]);
+        Assert.Empty(queue.Snapshot().Finished);
     }
 
     [Fact]
     public void Progress_is_reported_only_once()
     {
-        Worker worker = Create(threads: 1);
-        worker.Add(Enumerable.Range(1, 1_000).Select(id => NewJob(id, Endless)));
-        Assert.Empty(worker.TakeProgress());
-        TurnOften(worker, 3);
-        Assert.Equal(Kernel.Best.Lanes, worker.TakeProgress().Count);
-        Assert.Empty(worker.TakeProgress());
+        TestQueue queue = Create(threads: 1);
+        queue.Add(Enumerable.Range(1, 1_000).Select(id => NewJob(id, Endless)));
+        Assert.Empty(queue.TakeProgress());
+        RunTurns(queue, 3);
+        Assert.Equal(Kernel.Best.Lanes, queue.TakeProgress().Count);
+        Assert.Empty(queue.TakeProgress());
     }
 
     [Fact]
@@ -204,17 +204,17 @@ public sealed class LocalRunQueueTests
     }
 
     [Fact]
-    public void Kernel_calls_that_are_too_short_to_show_the_speed_count_only_as_iterations()
+    public void Kernel_calls_that_are_too_short_to_sample_count_only_as_iterations()
     {
-        Worker worker = Create(threads: 1);
-        worker.Add([NewJob(1, Endless)]);
-        TurnOften(worker, 10);
-        worker.Exchange(0, _threads[0].Lanes);
-        Assert.Equal((10UL * QuantumSteps, TimeSpan.Zero, 0), worker.Work);
+        TestQueue queue = Create(threads: 1);
+        queue.Add([NewJob(1, Endless)]);
+        RunTurns(queue, 10);
+        queue.Exchange(0, _threads[0].Lanes);
+        Assert.Equal((10UL * QuantumSteps, TimeSpan.Zero, 0), queue.Work);
         _threads[0].Lanes.Advanced(1_000_000, TimeSpan.FromSeconds(7));
-        worker.Exchange(0, _threads[0].Lanes);
-        Assert.Equal(TimeSpan.FromSeconds(7), worker.Work.Time);
-        Assert.True(worker.Work.ExpectedSeconds > 0);
+        queue.Exchange(0, _threads[0].Lanes);
+        Assert.Equal(TimeSpan.FromSeconds(7), queue.Work.Time);
+        Assert.True(queue.Work.ExpectedSeconds > 0);
     }
 
     private static int Number(Job job) => (int)JobId.From(job.Id).Value;
@@ -238,49 +238,49 @@ public sealed class LocalRunQueueTests
         return Digest512.From(digest);
     }
 
-    /// <summary>Does not wait. Returns an empty message if nothing has finished.</summary>
-    private static async Task<FromWorker> TakeFinishedAsync(Worker worker)
+    /// <summary>Returns an empty message instead of waiting if nothing has finished.</summary>
+    private static async Task<FromWorker> TakeFinishedAsync(TestQueue queue)
     {
-        using var never = new CancellationTokenSource();
-        Task<FromWorker> taking = worker.TakeFinishedAsync(never.Token);
+        using var cancel = new CancellationTokenSource();
+        Task<FromWorker> taking = queue.TakeFinishedAsync(cancel.Token);
         if (!taking.IsCompleted)
         {
-            await never.CancelAsync();
+            await cancel.CancelAsync();
         }
 
         await Task.WhenAny(taking);
         return taking.IsCompletedSuccessfully ? await taking : new FromWorker();
     }
 
-    private Worker Create(int threads)
+    private TestQueue Create(int threads)
     {
         _threads = [.. Enumerable.Range(0, threads).Select(_ =>
         {
             ChainLanes kernel = Kernel.CreateLanes();
             return (kernel, new Lanes(kernel));
         })];
-        return new Worker(threads);
+        return new TestQueue(threads);
     }
 
-    private void TurnOften(Worker worker, int turns)
+    private void RunTurns(TestQueue queue, int turns)
     {
         for (; turns > 0; turns--)
         {
-            Turn(worker);
+            Turn(queue);
         }
     }
 
-    /// <summary>Lets the threads take turns until all have noticed all changes, and then hash for a millisecond.</summary>
-    private void Turn(Worker worker)
+    /// <summary>Runs exchanges until every thread has seen all changes, then simulates one millisecond of hashing.</summary>
+    private void Turn(TestQueue queue)
     {
         for (int turn = 0; turn < 4 * _threads.Length; turn++)
         {
-            worker.Exchange(turn % _threads.Length, _threads[turn % _threads.Length].Lanes);
+            queue.Exchange(turn % _threads.Length, _threads[turn % _threads.Length].Lanes);
         }
 
         // A dropped chain blocks others until it leaves its lane.
         Assert.True(
-            !worker.HasWaiting || Array.TrueForAll(_threads, thread => thread.Lanes.Free == 0)
+            !queue.HasWaiting || Array.TrueForAll(_threads, thread => thread.Lanes.Free == 0)
                 || Array.Exists(_threads, thread => thread.Lanes.Chains.ToArray().Any(chain => chain.IsDropped)),
             "a lane is idle while jobs wait");
         foreach ((ChainLanes kernel, Lanes lanes) in _threads.Where(thread => thread.Lanes.Active > 0))
@@ -291,7 +291,7 @@ public sealed class LocalRunQueueTests
         }
     }
 
-    private sealed class Worker(int threads) : LocalRunQueue(threads)
+    private sealed class TestQueue(int threads) : LocalRunQueue(threads)
     {
         public new bool HasWaiting => base.HasWaiting;
     }

@@ -18,7 +18,7 @@ public sealed class RateMeterTests
     }
 
     [Fact]
-    public void A_single_call_hardly_changes_the_capacity_even_if_the_system_interrupts_it()
+    public void A_single_call_hardly_changes_the_capacity_even_if_the_OS_preempts_it()
     {
         var meter = new RateMeter(Full, Chain, threads: 1);
         meter.Sample(TimeSpan.Zero, default);
@@ -28,14 +28,14 @@ public sealed class RateMeterTests
     }
 
     [Fact]
-    public void On_a_machine_that_is_busy_from_the_start_the_capacity_is_right_after_seconds()
+    public void On_a_machine_that_is_busy_from_the_start_the_capacity_converges_within_seconds()
     {
         RateMeter meter = AfterSeconds(2, iterationsPerSecond: 500_000, threads: 1, speed: 0.01);
         Assert.InRange(meter.Full, 0.01 * Full, 0.011 * Full);
     }
 
     [Fact]
-    public void The_capacity_hardly_changes_while_other_programs_come_and_go()
+    public void The_capacity_is_stable_while_other_processes_come_and_go()
     {
         var meter = new RateMeter(Full, Chain, threads: 1);
         double expected = 0;
@@ -59,7 +59,7 @@ public sealed class RateMeterTests
     }
 
     [Fact]
-    public void The_capacity_follows_how_fast_the_threads_really_are_and_stays_when_the_work_ends()
+    public void The_capacity_tracks_the_actual_speed_and_is_kept_when_the_node_goes_idle()
     {
         RateMeter meter = AfterSeconds(100, iterationsPerSecond: 10_000_000, threads: 1, speed: 0.2);
         Assert.Equal(10_000_000, meter.Now, 1.0);
@@ -84,7 +84,7 @@ public sealed class RateMeterTests
         return meter;
     }
 
-    /// <summary>Simulates a thread that is always hashing, at this share of its initial speed.</summary>
+    /// <summary>Simulates a thread that hashes continuously at this fraction of its startup speed.</summary>
     private static (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work(
         double seconds, double iterationsPerSecond, double speed) =>
         ((ulong)(seconds * iterationsPerSecond), TimeSpan.FromSeconds(seconds), seconds * speed);

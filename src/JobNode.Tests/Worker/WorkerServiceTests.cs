@@ -7,7 +7,7 @@ namespace JobNode.Tests.Worker;
 public sealed class WorkerServiceTests
 {
     [Fact]
-    public void However_many_jobs_a_worker_has_each_message_is_small_and_none_is_missing()
+    public void A_large_message_is_split_into_small_chunks_without_losing_a_job()
     {
         Job[] jobs = [.. Enumerable.Range(1, 100_000).Select(id => new Job
         {
@@ -23,13 +23,13 @@ public sealed class WorkerServiceTests
             Progress = { jobs[30_000..50_000] },
             Finished = { jobs[50_000..] },
         };
-        FromWorker[] pieces = [.. WorkerService.Split(message)];
-        Assert.All(pieces, segment => Assert.InRange(segment.CalculateSize(), 1, 1 << 20));
-        Assert.All(pieces, segment => Assert.Equal("a", segment.Node.Id));
-        Assert.All(pieces[..^1], segment => Assert.True(segment.Continues));
-        Assert.False(pieces[^1].Continues);
-        Assert.Equal(message.Held, pieces.SelectMany(segment => segment.Held));
-        Assert.Equal(message.Progress, pieces.SelectMany(segment => segment.Progress));
-        Assert.Equal(message.Finished, pieces.SelectMany(segment => segment.Finished));
+        FromWorker[] chunks = [.. WorkerService.Split(message)];
+        Assert.All(chunks, chunk => Assert.InRange(chunk.CalculateSize(), 1, 1 << 20));
+        Assert.All(chunks, chunk => Assert.Equal("a", chunk.Node.Id));
+        Assert.All(chunks[..^1], chunk => Assert.True(chunk.Continues));
+        Assert.False(chunks[^1].Continues);
+        Assert.Equal(message.Held, chunks.SelectMany(chunk => chunk.Held));
+        Assert.Equal(message.Progress, chunks.SelectMany(chunk => chunk.Progress));
+        Assert.Equal(message.Finished, chunks.SelectMany(chunk => chunk.Finished));
     }
 }
