@@ -1,10 +1,32 @@
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections.Features;
+
 namespace JobNode.Api;
 
-/// <summary>Services for middleware and extension methods, which get nothing injected.</summary>
 internal static class HttpContextExtensions
 {
     extension(HttpContext http)
     {
+        /// <summary>The clock, for middleware and extension methods, which have no constructor injection.</summary>
         public TimeProvider Time => http.RequestServices.GetRequiredService<TimeProvider>();
+    }
+
+    /// <summary>
+    /// Throws if the client has closed the connection. If this process was suspended, a request may be minutes old, and Kestrel
+    /// notices the close only after dispatching it.
+    /// </summary>
+    public static void ThrowIfDisconnected(this HttpContext http)
+    {
+        // The first byte of Linux's struct tcp_info is the connection state.
+        const int TcpInfo = 11;
+        const byte Established = 1;
+        http.RequestAborted.ThrowIfCancellationRequested();
+        Span<byte> info = stackalloc byte[sizeof(int)];
+        if (http.Features.Get<IConnectionSocketFeature>()?.Socket is { } socket
+            && socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, info) > 0
+            && info[0] != Established)
+        {
+            throw new OperationCanceledException(http.RequestAborted);
+        }
     }
 }
