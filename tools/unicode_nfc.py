@@ -1,4 +1,4 @@
-"""Writes src/JobNode/Api/Parsing/UnicodeNfc.g.cs from the Unicode tables of Python."""
+"""Generates src/JobNode/Api/Parsing/UnicodeNfc.g.cs from Python's Unicode database."""
 
 import pathlib
 import unicodedata
@@ -32,8 +32,8 @@ namespace JobNode.Api.Parsing;
 
 internal static partial class UnicodeNfc
 {{
-    // Two characters, and the one that they compose.
+    // Triples: two characters and their canonical composite.
 {literal("Pairs", pairs)}
-    // The first and the last of some marks, and their canonical combining class.
+    // Triples: the first and last mark of a range, and their canonical combining class.
 {literal("Classes", classes)}}}
 """)

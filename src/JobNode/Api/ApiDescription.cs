@@ -4,49 +4,49 @@ using Microsoft.OpenApi;
 
 namespace JobNode.Api;
 
-/// <summary>Adds to <c>/openapi.json</c> what the signatures of the endpoints do not say. Generated clients need it.</summary>
+/// <summary>Adds to <c>/openapi.json</c> what generated clients need but the endpoint signatures do not express.</summary>
 internal static class ApiDescription
 {
-    /// <summary>Clients need not say that they send lines of JSON.</summary>
+    /// <summary>Lets clients send JSON or NDJSON with any Content-Type.</summary>
     public const string AnyMediaType = "*/*";
 
     private const string SecuritySchemeId = "token";
 
-    /// <summary>NSwag gives the fields of a form places from 100 on.</summary>
+    /// <summary>An <c>x-position</c> that sorts after the form fields, which NSwag numbers from 100.</summary>
     private const int PositionAfterData = 1000;
 
     private static readonly int[] _errorStatuses = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
 
-    /// <summary>What each parameter means. Those with an exclamation mark are required.</summary>
+    /// <summary>Parameter types and descriptions. A leading exclamation mark means required.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
     {
         ["iterations"] = (JsonSchemaType.String, "! How many times to apply SHA-512, such as 1000, 5M or 1e9."),
-        ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher goes first."),
+        ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher runs first."),
         ["name"] = (JsonSchemaType.String, "A name to find the job by."),
         ["batch"] = (JsonSchemaType.String, "The name of a batch."),
-        ["top"] = (JsonSchemaType.Integer, "! The most results to take, from 1 to 4096."),
-        ["order"] = (JsonSchemaType.String, "oldest (the default) or newest. Lists of jobs also know last-sent and first-sent."),
+        ["top"] = (JsonSchemaType.Integer, "! Maximum number of results, from 1 to 4096."),
+        ["order"] = (JsonSchemaType.String, "oldest (the default) or newest. Job lists also accept last-sent and first-sent."),
         ["state"] = (JsonSchemaType.String, "pending, running, paused, completed, pulled or cancelled; all by default."),
-        ["client"] = (JsonSchemaType.String, "The name of a client's token, or its address."),
-        ["dryRun"] = (JsonSchemaType.Boolean, "Whether to only count the jobs."),
-        ["search"] = (JsonSchemaType.String, "A part of the job's name."),
-        ["limit"] = (JsonSchemaType.Integer, "The most jobs on a page, from 1 to 1000; 100 by default."),
+        ["client"] = (JsonSchemaType.String, "A client's token name or address."),
+        ["dryRun"] = (JsonSchemaType.Boolean, "Count the matching jobs without changing them."),
+        ["search"] = (JsonSchemaType.String, "A substring of the job's name."),
+        ["limit"] = (JsonSchemaType.Integer, "Page size, from 1 to 1000; 100 by default."),
         ["cursor"] = (JsonSchemaType.String, "The nextCursor of the previous page."),
-        ["wait"] = (JsonSchemaType.String, "How long to wait until there is a result, such as 30s; up to five minutes."),
-        ["lease"] = (JsonSchemaType.String, "How long to hold the results until they are acknowledged, from 1s to 12h."),
-        ["proof"] = (JsonSchemaType.Boolean, "Whether to keep checkpoints, with which anyone can check the result."),
-        ["leave"] = (JsonSchemaType.Boolean, "Whether the node also gives up its vote."),
-        ["to"] = (JsonSchemaType.String, "The next leader: its id or address."),
-        [JobEndpoints.KeyHeader] = (JsonSchemaType.String, "Makes it safe to repeat the call: send the same key again."),
+        ["wait"] = (JsonSchemaType.String, "How long to wait for a result (long polling), such as 30s; up to five minutes."),
+        ["lease"] = (JsonSchemaType.String, "How long before unacknowledged results are redelivered, from 1s to 12h."),
+        ["proof"] = (JsonSchemaType.Boolean, "Keep checkpoints, so that anyone can verify the result."),
+        ["leave"] = (JsonSchemaType.Boolean, "Also remove the node from the voters."),
+        ["to"] = (JsonSchemaType.String, "ID or address of the new leader."),
+        [JobEndpoints.KeyHeader] = (JsonSchemaType.String, "Makes retries safe: send the same key with each attempt."),
     };
 
-    /// <summary>Every call may answer with a problem.</summary>
+    /// <summary>Declares the problem responses that any endpoint may return.</summary>
     public static void ProducesProblems(this IEndpointConventionBuilder endpoints) => endpoints.WithMetadata([.. _errorStatuses
         .Select(status => new ProducesResponseTypeMetadata(status, typeof(ProblemView), ["application/problem+json"]))]);
 
     public static void Configure(OpenApiOptions options)
     {
-        // More generators understand it than 3.1.
+        // Client generators support 3.0 more widely than 3.1.
         options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_0;
         options.AddOperationTransformer((operation, context, _) =>
         {
@@ -63,7 +63,7 @@ internal static class ApiDescription
                 {
                     Type = SecuritySchemeType.Http,
                     Scheme = "bearer",
-                    Description = "Only needed if the node has an --api-token-file.",
+                    Description = "Required only if the node runs with --api-token-file.",
                 },
             };
             document.Security = [new() { [new OpenApiSecuritySchemeReference(SecuritySchemeId, document)] = [] }, []];
@@ -73,7 +73,7 @@ internal static class ApiDescription
 
     private static void TransformOperation(OpenApiOperation operation, string path, string method)
     {
-        // An id must be unique, and generators make the names of methods from it.
+        // Operation IDs must be unique, because generators derive method names from them.
         operation.OperationId += path == "enqueue" && method == "POST" ? "WithPost" : "";
         foreach (OpenApiParameter parameter in operation.Parameters?.OfType<OpenApiParameter>() ?? [])
         {
@@ -89,12 +89,13 @@ internal static class ApiDescription
         var binary = new OpenApiSchema { Type = JsonSchemaType.String, Format = "binary" };
         if (path == "enqueue")
         {
-            // Clients that NSwag generated from earlier versions have the data last. Newer parameters must follow it.
+            // NSwag clients generated from older versions take the data as their last argument, so newer parameters must follow
+            // it.
             ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == "proof")).Extensions =
                 new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData) };
             operation.RequestBody = new OpenApiRequestBody
             {
-                Description = "The data, as it is or as the file in a form.",
+                Description = "The data to hash, as the raw body or as a file in a form.",
                 Required = true,
                 Content = new Dictionary<string, OpenApiMediaType>
                 {

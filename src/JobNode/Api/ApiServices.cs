@@ -15,7 +15,7 @@ internal static class ApiServices
 {
     public static IServiceCollection AddApi(this IServiceCollection services, NodeOptions options)
     {
-        // Pages of other sites that may call this node (ApiTokens) must also be able to read the answers.
+        // Origins that ApiTokens allows need CORS headers to read the responses.
         services.AddCors(cors => cors.AddDefaultPolicy(policy => policy
             .SetIsOriginAllowed(origin => ApiTokens.IsAllowed(origin, options))
             .AllowAnyMethod()
@@ -26,7 +26,7 @@ internal static class ApiServices
         {
             json.SerializerOptions.TypeInfoResolverChain.Insert(0, ApiJson.Default);
 
-            // Otherwise, the description of the API says that every number may also be a string.
+            // Otherwise the OpenAPI document declares every number as "number or string".
             json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;
         });
         return services
@@ -56,7 +56,7 @@ internal static class ApiServices
     {
         app.Use((http, next) =>
         {
-            // Monitors send HEAD, for which Kestrel leaves out the body, or OPTIONS, as HAProxy does.
+            // Health checkers send HEAD (Kestrel omits the body) or, like HAProxy, OPTIONS. Treat both as GET.
             http.Request.Method = HttpMethods.IsHead(http.Request.Method)
                 || (HttpMethods.IsOptions(http.Request.Method) && http.Request.Headers.Origin.Count == 0
                     && http.Request.Path.Value is "/" or "/livez" or "/readyz") ? HttpMethods.Get : http.Request.Method;

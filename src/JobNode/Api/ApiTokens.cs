@@ -9,10 +9,9 @@ using Microsoft.AspNetCore.Authorization;
 namespace JobNode.Api;
 
 /// <summary>
-/// Decides who may call the API. Endpoints require a scope with <c>RequireScope</c>, or admit everybody with
-/// <c>AllowAnonymous</c>; all others accept any token. Without a token file, every call is allowed unless it comes from a web
-/// page of another site, but calls with the scope admin must come from this machine. The file can also give scopes to callers
-/// without a token, and then the same is true of web pages.
+/// Authorizes API requests. An endpoint requires a scope (<c>RequireScope</c>), is public (<c>AllowAnonymous</c>), or else
+/// accepts any valid token. Without a token file, everything is allowed except cross-site browser requests and admin requests
+/// from other machines. A token file can also grant scopes to anonymous callers; cross-site requests stay blocked for those.
 /// </summary>
 internal sealed class ApiTokens(
     NodeOptions options, Func<IEnumerable<NodeInfo>> listNodes, TimeProvider time, ILogger<ApiTokens> logger)
@@ -23,7 +22,7 @@ internal sealed class ApiTokens(
         ? new("API tokens", [path], () => new TokenFile(path, hasScopes: true), time, logger)
         : null;
 
-    /// <summary>The host names of this node. A request with any other may come from an attacker's page (DNS rebinding).</summary>
+    /// <summary>This node's host names. Any other Host header may indicate a DNS rebinding attack.</summary>
     private readonly HashSet<string> _hosts = new(
         [
             "localhost",
@@ -40,10 +39,10 @@ internal sealed class ApiTokens(
     public static bool IsAllowed(string origin, NodeOptions options) => Uri.TryCreate(origin, UriKind.Absolute, out Uri? page)
         && options.AllowedHosts.Contains(page.Host, StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>Middleware of the API port.</summary>
+    /// <summary>Authorization middleware.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        // Without an endpoint there is nothing to protect, and the answer is 404.
+        // No endpoint matched, so there is nothing to protect: the response is a 404.
         EndpointMetadataCollection? endpoint = http.GetEndpoint()?.Metadata;
         if (endpoint is null || endpoint.GetMetadata<IAllowAnonymous>() is not null)
         {
@@ -59,21 +58,22 @@ internal sealed class ApiTokens(
         bool needsAdmin = scope?.Name == "admin" && !IsLocal(http);
         if (Caller.Of(http).IsForwarded)
         {
-            // The node that received the call has checked it. But if the cluster port is open, other machines can call it, too.
+            // The forwarding node has authorized the request. But anyone can reach an unauthenticated cluster port, so admin
+            // requests must come from a member's address.
             return needsAdmin && options is { ClusterTls: null, JoinTokenFile: null } ? ServeNodeAsync(http, next) : next(http);
         }
 
         Problem? problem = CheckOrigin(http.Request) ?? (!needsAdmin ? null : Problems.Forbidden(
-            "Without API tokens, only programs on a node's own machine may do this. Run jobnode there, or start the nodes "
-            + "with --api-token-file, and send a token with the scope admin."));
+            "Without API tokens, this is allowed only from a node's own machine. Run jobnode there, or start the nodes "
+            + "with --api-token-file and send a token with the admin scope."));
         return problem?.ExecuteAsync(http) ?? next(http);
     }
 
-    /// <summary>Says who calls and what they may do, so that the dashboard offers nothing else.</summary>
+    /// <summary>Maps <c>GET /caller</c>, which lets the dashboard hide actions that the caller may not perform.</summary>
     public void MapCaller(IEndpointRouteBuilder routes) =>
         routes.MapGet("/caller", (HttpContext http) => TypedResults.Json(Describe(http), ApiJson.Default.CallerView))
             .WithName("ReadCaller")
-            .WithSummary("Read who calls, and what they may do")
+            .WithSummary("Get the caller's name and permissions")
             .Produces<CallerView>();
 
     private CallerView Describe(HttpContext http)
@@ -91,7 +91,7 @@ internal sealed class ApiTokens(
     private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
 
-    /// <returns>The token of the call, or an empty string.</returns>
+    /// <returns>The bearer token, or an empty string.</returns>
     private static string BearerOf(HttpContext http)
     {
         string header = http.Request.Headers.Authorization.ToString();
@@ -108,12 +108,12 @@ internal sealed class ApiTokens(
     {
         IPAddress? remote = http.Connection.RemoteIpAddress;
         await (await IsNodeAddressAsync(remote) ? next(http) : Problems.Forbidden(
-            $"The leader does not know {PeerAuthFailures.NameOf(remote)} as the address of a node: make this call on the leader's own "
-            + $"machine, {PeerAuthFailures.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with --join-token-file.")
-            .ExecuteAsync(http));
+            $"The leader does not know {PeerAuthFailures.NameOf(remote)} as a node's address: send this request from the "
+            + $"leader's machine, {PeerAuthFailures.NameOf(http.Connection.LocalIpAddress)}, or start the nodes with "
+            + "--join-token-file.").ExecuteAsync(http));
     }
 
-    /// <summary>Whether a node of this cluster has this address. Only the leader knows.</summary>
+    /// <summary>Whether the address belongs to a cluster member. Only the leader has the full list.</summary>
     private async Task<bool> IsNodeAddressAsync(IPAddress? remote)
     {
         foreach (NodeInfo node in listNodes())
@@ -128,7 +128,7 @@ internal sealed class ApiTokens(
             }
             catch (SocketException)
             {
-                // Its name is unknown here.
+                // The member's host name does not resolve here.
             }
         }
 
@@ -136,8 +136,8 @@ internal sealed class ApiTokens(
     }
 
     /// <summary>
-    /// A malicious web page can call every node that the browser showing it can reach. Such calls are recognized by their Origin
-    /// header, or by a host name that is not this node's.
+    /// Blocks CSRF and DNS rebinding: a malicious page can call any node that the browser can reach. Such requests carry a
+    /// foreign Origin or Host header.
     /// </summary>
     private Problem? CheckOrigin(HttpRequest request)
     {
@@ -145,7 +145,7 @@ internal sealed class ApiTokens(
         if (host.Length > 0 && !_hosts.Contains(host) && !IPAddress.IsValid(host.AsSpan().Trim("[]")))
         {
             return Problems.Forbidden(
-                $"This node does not accept calls for the host name {host}: use its address, or start it with --allow-host "
+                $"This node does not accept requests for the host name {host}: use its address, or start it with --allow-host "
                 + $"{host}.");
         }
 
@@ -153,8 +153,8 @@ internal sealed class ApiTokens(
         bool isOwnPage = origin.Length == 0
             || (Uri.TryCreate(origin, UriKind.Absolute, out Uri? page) && page.Authority == request.Host.Value);
         return isOwnPage || IsAllowed(origin, options) ? null : Problems.Forbidden(
-            "Web pages of other sites may not call this node: use the node's own page, or start it with --allow-host and the "
-            + "host name of the other site.");
+            "Cross-site requests are not allowed: use the node's own dashboard, or start the node with --allow-host and the "
+            + "other site's host name.");
     }
 
     private Problem? CheckToken(HttpContext http, RequiredScope? required, TokenFile tokens)
@@ -174,9 +174,9 @@ internal sealed class ApiTokens(
         {
             http.Response.Headers.WWWAuthenticate = hasToken ? "Bearer error=\"invalid_token\"" : "Bearer";
             return Problems.TokenNeeded(hasToken
-                ? "This token is not in the node's --api-token-file: ask whoever runs the cluster for a valid one."
-                : "This call needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file FILE "
-                    + "or the variable JOBNODE_TOKEN.");
+                ? "This token is not in the node's --api-token-file: ask the cluster's operator for a valid one."
+                : "This request needs a token: send the header 'Authorization: Bearer TOKEN', or run jobnode with --token-file "
+                    + "FILE or JOBNODE_TOKEN.");
         }
 
         http.Features.Set(caller.WithToken(token));

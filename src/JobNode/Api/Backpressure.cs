@@ -6,7 +6,7 @@ using JobNode.Settings;
 
 namespace JobNode.Api;
 
-/// <summary>Refuses new jobs while the cluster has no room for them, before reading their bodies.</summary>
+/// <summary>Rejects new jobs, before their bodies are read, while the cluster is out of capacity.</summary>
 internal sealed class Backpressure(
     NodeOptions options,
     NodeLifetime lifetime,
@@ -15,10 +15,10 @@ internal sealed class Backpressure(
     ClusterMonitor monitor,
     TimeProvider time)
 {
-    /// <summary>The timestamp of one second after the last single job.</summary>
+    /// <summary>Timestamp of the last single enqueue, plus one second.</summary>
     private long _singleJobsUntil = long.MinValue;
 
-    /// <summary>True while clients send jobs one by one to this node. Batches make room for them.</summary>
+    /// <summary>True while this node is receiving single enqueues. Batch requests back off in their favor.</summary>
     public bool HasSingleJobs => time.GetTimestamp() < Volatile.Read(ref _singleJobsUntil);
 
     public void CheckSingleJob()
@@ -35,7 +35,7 @@ internal sealed class Backpressure(
         }
     }
 
-    /// <summary>Returns the answer to new jobs, or null if they are accepted.</summary>
+    /// <summary>Returns the problem to reject new jobs with, or null if they are accepted.</summary>
     public Problem? FindRejection()
     {
         if (lifetime.IsDraining)
@@ -58,7 +58,7 @@ internal sealed class Backpressure(
                 voters++;
                 withLowDisk += voter.DiskLow ? 1 : 0;
 
-                // All voters keep all jobs, so the smallest machine is the limit.
+                // Every voter holds every job in memory, so the smallest machine sets the limit.
                 isMemoryLow |= voter.MemoryLow;
             }
         }

@@ -11,20 +11,20 @@ using JobNode.Settings;
 namespace JobNode.Api;
 
 /// <summary>
-/// The client that makes a call. All clients get equal shares of the cluster. Each connection has one by its address, as a
-/// feature; a call replaces it if it has a token, or another node has passed it on.
+/// The client behind a request, and the unit of fair sharing. It is a connection feature derived from the remote address; a
+/// request overrides it if it carries a token or was forwarded.
 /// </summary>
-/// <param name="Client">A number derived from the token's name, or from the address if there are no tokens.</param>
-/// <param name="Name">The name of its token, or its address, for people.</param>
+/// <param name="Client">Hash bucket of the token name, or of the address if there is no token. Clients may collide.</param>
+/// <param name="Name">The token name or address, for display.</param>
 internal sealed record Caller(int Client, string Name)
 {
-    /// <summary>Whether its priorities also apply against the jobs of other clients.</summary>
+    /// <summary>Whether the caller's priorities also rank against other clients' jobs.</summary>
     public bool HasGlobalPriority { get; init; }
 
-    /// <summary>Whether calls for many jobs only change its own.</summary>
+    /// <summary>Whether bulk changes are restricted to the caller's own jobs.</summary>
     public bool OwnJobsOnly { get; init; }
 
-    /// <summary>Whether another node has received, checked and forwarded the call.</summary>
+    /// <summary>Whether another node authorized and forwarded the request.</summary>
     public bool IsForwarded { get; init; }
 
     public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
@@ -33,7 +33,7 @@ internal sealed record Caller(int Client, string Name)
     {
         address ??= IPAddress.None;
 
-        // A machine can choose any IPv6 address within its /64 network.
+        // A host can pick any IPv6 address in its /64, so the prefix identifies the client.
         byte[] bytes = address.MapToIPv6().GetAddressBytes();
         bool isNetwork = address is { IsIPv4MappedToIPv6: false, AddressFamily: AddressFamily.InterNetworkV6 };
         return new(ClientIdOf(Convert.ToHexString(isNetwork ? bytes[..8] : bytes)), PeerAuthFailures.NameOf(address));
@@ -53,12 +53,12 @@ internal sealed record Caller(int Client, string Name)
         BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.MaxClients;
 }
 
-/// <summary>A scope. It may have to be that of a token, even if callers without one have it.</summary>
+/// <summary>Endpoint metadata. With <c>NeedsToken</c>, a scope granted to anonymous callers does not suffice.</summary>
 internal sealed record RequiredScope(string Name, bool NeedsToken = false);
 
 internal static class ScopeExtensions
 {
-    /// <summary>Requires a token with this scope (enqueue, pull or admin), or with admin.</summary>
+    /// <summary>Requires this scope (enqueue, pull or admin). The admin scope implies all others.</summary>
     public static T RequireScope<T>(this T endpoint, string scope, bool needsToken = false)
         where T : IEndpointConventionBuilder => endpoint.WithMetadata(new RequiredScope(scope, needsToken));
 }

@@ -4,7 +4,7 @@ using JobNode.Api.Status;
 
 namespace JobNode.Api;
 
-/// <summary>The answer to an enqueue, and to each line of <c>POST /jobs</c>.</summary>
+/// <summary>The response to an enqueue, and to each line of <c>POST /jobs</c>.</summary>
 internal sealed record EnqueuedJob(string Id);
 
 /// <summary>One result of a pull.</summary>
@@ -12,8 +12,8 @@ internal sealed record EnqueuedJob(string Id);
 /// <param name="Result">128 lowercase hex digits.</param>
 /// <param name="Iterations">How many times SHA-512 was applied.</param>
 /// <param name="CompletedAt">ISO 8601, UTC, milliseconds.</param>
-/// <param name="Name">The name it was sent with, or null.</param>
-/// <param name="Deliveries">Only with a lease: how often it has been delivered.</param>
+/// <param name="Name">The job's name, or null.</param>
+/// <param name="Deliveries">How many times the result has been delivered. Present only with a lease.</param>
 internal sealed record PulledJob(
     string Id,
     string Result,
@@ -22,16 +22,16 @@ internal sealed record PulledJob(
     string? Name,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] uint? Deliveries = null);
 
-/// <summary>The number of a batch's jobs, by state. Running jobs count as pending.</summary>
+/// <summary>A batch's job counts by state. Running jobs count as pending.</summary>
 /// <param name="Name">The batch's name.</param>
-/// <param name="Pending">Jobs to do.</param>
+/// <param name="Pending">Unfinished jobs.</param>
 /// <param name="Completed">Jobs whose results can be pulled.</param>
 /// <param name="Pulled">Jobs whose results were pulled.</param>
-/// <param name="Cancelled">Jobs that will not be done.</param>
-/// <param name="Progress">The share of the batch's iterations that is done, from 0 to 1.</param>
+/// <param name="Cancelled">Cancelled jobs.</param>
+/// <param name="Progress">Fraction of the batch's iterations completed, from 0 to 1.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
-/// <param name="Client">Who sent the last job: the name of a token, or an address. Null if unknown.</param>
-/// <param name="EtaSeconds">Estimated seconds until its last job is done; null if unknown, or if nothing is left to do.</param>
+/// <param name="Client">Token name or address of the client that enqueued the last job; null if unknown.</param>
+/// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -43,30 +43,30 @@ internal sealed record BatchView(
     string? Client = null,
     double? EtaSeconds = null);
 
-/// <summary>A client with unfinished jobs, or with results that nobody has pulled.</summary>
-/// <param name="Name">The name of its token, or its address. Null if unknown.</param>
-/// <param name="Pending">Jobs to do, including running ones.</param>
+/// <summary>A client with unfinished jobs or unpulled results.</summary>
+/// <param name="Name">Its token name or address; null if unknown.</param>
+/// <param name="Pending">Unfinished jobs, including running ones.</param>
 /// <param name="Completed">Jobs whose results can be pulled.</param>
-/// <param name="EtaSeconds">Estimated seconds until its last job is done; null if unknown, or if nothing is left to do.</param>
+/// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
 internal sealed record ClientView(string? Name, int Pending, int Completed, double? EtaSeconds);
 
-/// <summary>One job, as <c>GET /jobs</c> and <c>GET /jobs/{id}</c> show it.</summary>
+/// <summary>A job, as returned by <c>GET /jobs</c> and <c>GET /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
 /// <param name="State">pending, running, completed, pulled or cancelled.</param>
 /// <param name="Iterations">How many times to apply SHA-512.</param>
-/// <param name="IterationsDone">How many of them are done.</param>
+/// <param name="IterationsDone">Iterations completed so far.</param>
 /// <param name="Progress">0 to 1.</param>
-/// <param name="EtaSeconds">Estimated seconds until it is finished; null if unknown, paused or already finished.</param>
+/// <param name="EtaSeconds">Estimated seconds until it finishes; null if unknown, paused or finished.</param>
 /// <param name="Priority">0 to 9.</param>
 /// <param name="EnqueuedAt">ISO 8601, UTC, milliseconds.</param>
 /// <param name="CompletedAt">When it finished, or null.</param>
 /// <param name="Result">128 lowercase hex digits once completed, else null.</param>
-/// <param name="Name">The name it was sent with, or null.</param>
+/// <param name="Name">The job's name, or null.</param>
 /// <param name="Batch">The batch that it belongs to, or null.</param>
-/// <param name="Client">Who sent it: the name of a token, or an address. Null if unknown.</param>
+/// <param name="Client">Token name or address of the client that enqueued it; null if unknown.</param>
 /// <param name="Node">API address of the node that is computing it, or null.</param>
-/// <param name="Paused">Whether it waits until somebody resumes it.</param>
-/// <param name="StartsInSeconds">Estimated seconds until a node computes it; null if unknown, or unless it is waiting.</param>
+/// <param name="Paused">Whether the job is paused.</param>
+/// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -85,18 +85,18 @@ internal sealed record JobView(
     bool Paused = false,
     double? StartsInSeconds = null);
 
-/// <summary>Something that has happened to a job, or will.</summary>
+/// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
-/// <param name="Text">What it was.</param>
+/// <param name="Text">Human-readable description.</param>
 internal sealed record PastStep(string Time, string Text);
 
-/// <summary>A page of jobs. A search may find none on this page, but some on the next.</summary>
+/// <summary>A page of jobs. A search may return an empty page even though later pages have matches.</summary>
 /// <param name="Jobs">The jobs.</param>
-/// <param name="NextCursor">Send this as <c>cursor</c> to get the next page; null on the last one.</param>
+/// <param name="NextCursor">Pass as <c>cursor</c> to get the next page; null on the last page.</param>
 internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 
-/// <summary>The answer to <c>GET /status</c>: this node, and the cluster as the leader last reported it.</summary>
-/// <param name="Node">The node that answers.</param>
+/// <summary>The response to <c>GET /status</c>: this node, and the cluster as the leader last reported it.</summary>
+/// <param name="Node">The responding node.</param>
 /// <param name="Leader">API address of the leader, or null while there is none.</param>
 /// <param name="Term">Raft term.</param>
 /// <param name="CommitIndex">Highest committed log index known here; 0 on a node without a log.</param>
@@ -104,13 +104,13 @@ internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 /// <param name="StateDigest">Hash of the state at <paramref name="AppliedIndex"/>, the same on every voter: 32 hex digits.
 /// Null on a node without a log.</param>
 /// <param name="Queue">Jobs by state.</param>
-/// <param name="Nodes">All nodes that the leader knows.</param>
+/// <param name="Nodes">All nodes known to the leader.</param>
 /// <param name="IterationsPerSecond">Capacity with all lanes busy.</param>
-/// <param name="IterationsPerSecondNow">Throughput over the last seconds.</param>
-/// <param name="IterationsRemaining">Work left, in iterations, as old as the numbers in <paramref name="Queue"/>.</param>
-/// <param name="EtaSeconds">Estimated seconds until no work is left; null if unknown.</param>
-/// <param name="NodesWanted">How many nodes like these are needed to empty the queue within <c>--drain-target</c>. A job that
-/// takes longer than that counts as one lane, because more nodes do not finish it sooner.</param>
+/// <param name="IterationsPerSecondNow">Throughput over the last few seconds.</param>
+/// <param name="IterationsRemaining">Iterations left, sampled at the same time as <paramref name="Queue"/>.</param>
+/// <param name="EtaSeconds">Estimated seconds until the queue is empty; null if unknown.</param>
+/// <param name="NodesWanted">Number of similar nodes needed to drain the queue within <c>--drain-target</c>. A job that takes
+/// longer than that counts as one lane, because more nodes cannot speed it up.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -126,11 +126,11 @@ internal sealed record ClusterStatus(
     double? EtaSeconds,
     int NodesWanted)
 {
-    /// <summary>The same in words.</summary>
+    /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);
 }
 
-/// <summary>The node that answers.</summary>
+/// <summary>The responding node.</summary>
 /// <param name="Id">16 hex digits.</param>
 /// <param name="Address">Its cluster address.</param>
 /// <param name="ApiAddress">Its API address.</param>
@@ -138,9 +138,9 @@ internal sealed record ClusterStatus(
 /// <param name="State">ready, starting, noQuorum, disconnected, stalled, draining, diskLow or memoryLow.</param>
 /// <param name="Version">Version of jobnode.</param>
 /// <param name="Isa">Hash kernel in use, such as avx2.</param>
-/// <param name="Warnings">What is wrong with this node, and what to do.</param>
-/// <param name="Refusal">Why it refuses new jobs although there is a leader, or null.</param>
-/// <param name="Stalled">True if none of its commands has been committed for seconds, although it keeps trying.</param>
+/// <param name="Warnings">This node's problems, each with a remedy.</param>
+/// <param name="Refusal">Why it rejects new jobs even though there is a leader, or null.</param>
+/// <param name="Stalled">True if none of its commands has committed for several seconds despite retries.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -154,15 +154,16 @@ internal sealed record NodeStatus(
     bool Stalled = false);
 
 /// <summary>Jobs by state. Running ones are not counted as pending.</summary>
-/// <param name="Pending">Jobs that wait.</param>
+/// <param name="Pending">Jobs waiting to run.</param>
 /// <param name="Running">Jobs that are being computed.</param>
-/// <param name="Completed">Results that nobody has pulled.</param>
+/// <param name="Completed">Results not yet pulled.</param>
 /// <param name="Pulled">Pulled results.</param>
 /// <param name="Cancelled">Cancelled jobs.</param>
-/// <param name="LastKnown">True if this node has no word from a leader now. A voter then counts the jobs on its disk, where it
-/// does not know which are running; another node repeats what it heard last. All numbers are -1 if it knows nothing.</param>
+/// <param name="LastKnown">True if this node has no current report from a leader. A voter then counts the jobs in its own
+/// replica, which does not record what is running; other nodes repeat the last report. All counts are -1 if there is
+/// neither.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
-/// <param name="PausedWork">Names the clients and batches whose later jobs will be paused, too; null for none.</param>
+/// <param name="PausedWork">The clients and batches whose future jobs will also be paused; null if none.</param>
 internal sealed record QueueStatus(
     long Pending,
     long Running,
@@ -183,7 +184,7 @@ internal sealed record QueueStatus(
 /// <param name="Role">leader, voter or worker.</param>
 /// <param name="Alive">False if the leader has lost contact with it.</param>
 /// <param name="Draining">True if it is shutting down.</param>
-/// <param name="ComputeOnly">True if it never votes.</param>
+/// <param name="ComputeOnly">True if it never becomes a voter.</param>
 /// <param name="Zone">Its availability zone, or empty.</param>
 /// <param name="Version">Its version of jobnode.</param>
 /// <param name="Isa">Its hash kernel.</param>
@@ -192,15 +193,15 @@ internal sealed record QueueStatus(
 /// <param name="LanesBusy">Number of chains that it is computing.</param>
 /// <param name="JobsHeld">Number of jobs assigned to it.</param>
 /// <param name="IterationsPerSecond">Capacity with all lanes busy.</param>
-/// <param name="IterationsPerSecondNow">Throughput over the last seconds.</param>
-/// <param name="EntriesBehind">Log entries that a voter should have received seconds ago; null for a worker.</param>
-/// <param name="Quarantine">Which of its results were wrong, if it is in quarantine; else null.</param>
-/// <param name="Failure">Why it had to start over moments ago, if it did; else null.</param>
+/// <param name="IterationsPerSecondNow">Throughput over the last few seconds.</param>
+/// <param name="EntriesBehind">Log entries that a voter should have received several seconds ago; null for a worker.</param>
+/// <param name="Quarantine">Which of its results were wrong, if it is quarantined; otherwise null.</param>
+/// <param name="Failure">The failure that recently forced it to restart, or null.</param>
 /// <param name="Warnings">The problems that it reports.</param>
-/// <param name="Refusal">Why it and the other nodes refuse each other, if they do; else null.</param>
-/// <param name="Differs">If the data of this voter is not that of the others, which must never happen: fromMost, or fromOthers if
-/// no majority has the same; else null.</param>
-/// <param name="Stalled">True if its commands are not committed, or its disk does not complete writes.</param>
+/// <param name="Refusal">Why it and the other nodes reject each other's connections, or null.</param>
+/// <param name="Differs">Set if this voter's state has diverged, which must never happen: fromMost, or fromOthers if no majority
+/// agrees; otherwise null.</param>
+/// <param name="Stalled">True if its commands do not commit or its disk writes hang.</param>
 internal sealed record MemberStatus(
     string Id,
     string Address,
@@ -226,28 +227,28 @@ internal sealed record MemberStatus(
     string? Differs = null,
     bool Stalled = false);
 
-/// <summary>The answer to <c>GET /members</c>.</summary>
+/// <summary>The response to <c>GET /members</c>.</summary>
 /// <param name="Leader">The leader's cluster address, or null.</param>
-/// <param name="Members">All nodes that it knows.</param>
+/// <param name="Members">All nodes known to the leader.</param>
 internal sealed record MemberList(string? Leader, IReadOnlyList<MemberStatus> Members);
 
-/// <summary>The answer to <c>GET /caller</c>.</summary>
-/// <param name="Name">The name of the caller's token, or its address if there are no tokens.</param>
-/// <param name="May">What it may do: enqueue, cancel, pull and admin.</param>
+/// <summary>The response to <c>GET /caller</c>.</summary>
+/// <param name="Name">The caller's token name, or its address if there is no token.</param>
+/// <param name="May">Permitted actions: any of enqueue, cancel, pull and admin.</param>
 internal sealed record CallerView(string Name, IReadOnlyList<string> May);
 
-/// <summary>The answer to a call that changes something: what was done, or will be done.</summary>
+/// <summary>The response to a mutating request: what was done, or will be.</summary>
 internal sealed record Done(string Detail);
 
-/// <summary>The answer to a call that changes many jobs.</summary>
-/// <param name="Jobs">How many.</param>
-/// <param name="Detail">The same in words.</param>
+/// <summary>The response to a bulk change.</summary>
+/// <param name="Jobs">Number of jobs changed.</param>
+/// <param name="Detail">Human-readable summary.</param>
 internal sealed record ChangedJobs(long Jobs, string Detail);
 
-/// <summary>The answer to <c>DELETE /jobs/{id}</c>.</summary>
+/// <summary>The response to <c>DELETE /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
 /// <param name="State">Always cancelled.</param>
-/// <param name="Detail">The same in words.</param>
+/// <param name="Detail">Human-readable summary.</param>
 internal sealed record CancelledJob(string Id, string State, string Detail);
 
 /// <summary>A line of <c>POST /jobs</c>. It has either <see cref="Data"/> or <see cref="Text"/>.</summary>
@@ -256,16 +257,16 @@ internal sealed record BatchLine
     /// <summary>The body as base64.</summary>
     public byte[]? Data { get; set; }
 
-    /// <summary>The body as text, which is hashed in UTF-8.</summary>
+    /// <summary>The body as text, hashed as UTF-8.</summary>
     public string? Text { get; set; }
 
     /// <summary>How many times to apply SHA-512.</summary>
     public ulong? Iterations { get; set; }
 
-    /// <summary>0 (the default) to 9; higher goes first.</summary>
+    /// <summary>0 (the default) to 9; higher runs first.</summary>
     public int? Priority { get; set; }
 
-    /// <summary>A name for people.</summary>
+    /// <summary>A display name.</summary>
     public string? Name { get; set; }
 
     /// <summary>The batch that it belongs to.</summary>
@@ -280,10 +281,10 @@ internal sealed record BatchLine
 
 /// <summary>An error (RFC 9457).</summary>
 /// <param name="Type">For example <c>/problems/iterations-invalid</c>.</param>
-/// <param name="Title">The same for every problem of this type.</param>
+/// <param name="Title">A short summary, constant per type.</param>
 /// <param name="Status">HTTP status.</param>
 /// <param name="Detail">What is wrong with this request, and what to do.</param>
-/// <param name="Node">The node that answers.</param>
+/// <param name="Node">The responding node.</param>
 internal sealed record ProblemView(string Type, string Title, int Status, string Detail, string Node);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]

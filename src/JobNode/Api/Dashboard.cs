@@ -9,15 +9,16 @@ using Microsoft.Net.Http.Headers;
 namespace JobNode.Api;
 
 /// <summary>
-/// Serves the dashboard, whose files (in Dashboard/) are embedded in the binary. The page, its style and its modules are one
-/// compressed answer: a slow line may need seconds for each, and during an upgrade, a proxy would mix those of two versions.
+/// Serves the dashboard from the embedded files in Dashboard/. The HTML, CSS and modules are bundled into one compressed
+/// response: separate requests can take seconds each on a slow link, and during a rolling upgrade a proxy could mix files from
+/// two versions.
 /// </summary>
 internal static partial class Dashboard
 {
-    /// <summary>Made for the first browser: most nodes never show it.</summary>
+    /// <summary>Built on first use, because most nodes never serve it.</summary>
     private static readonly Lazy<Asset> _page = new(BuildPage);
 
-    /// <summary>Computes on a thread of its own, so it must be a file of its own.</summary>
+    /// <summary>A web worker, which must be served as a separate file.</summary>
     private static readonly Lazy<Asset> _worker = new(() => new("text/javascript", ReadResource("chain.js"), "'none'", "'none'"));
 
     public static void MapDashboard(this IEndpointRouteBuilder routes)
@@ -40,7 +41,7 @@ internal static partial class Dashboard
         return new Asset("text/html", page, CspHash($"{script}"), CspHash(style));
     }
 
-    /// <summary>Adds a module as a function that returns what it exports, after those that it imports.</summary>
+    /// <summary>Appends a module after its imports, wrapped in an IIFE that returns its exports.</summary>
     private static void AddModule(string name, HashSet<string> visited, StringBuilder script)
     {
         string text = ReadResource($"{name}.js");
@@ -59,7 +60,7 @@ internal static partial class Dashboard
         script.Append($"const ${name} = (() => {{\n{ExportRegex().Replace(text, "${what}")}return {{ {exports} }};\n}})();\n");
     }
 
-    /// <summary>Allows a script or style within the page, in its security policy.</summary>
+    /// <summary>Returns the Content-Security-Policy hash source that allows an inline script or style.</summary>
     private static string CspHash(string text) =>
         $"'sha512-{Convert.ToBase64String(BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes)}'";
 
@@ -82,11 +83,11 @@ internal static partial class Dashboard
         InputParser.RegexTimeoutMs)]
     private static partial Regex ExportRegex();
 
-    /// <summary>A file for browsers.</summary>
-    /// <param name="contentType">Its type.</param>
-    /// <param name="text">Its content.</param>
-    /// <param name="scriptSrc">The scripts that it may run.</param>
-    /// <param name="styleSrc">The styles that it may use.</param>
+    /// <summary>A static file, precompressed and served with an ETag.</summary>
+    /// <param name="contentType">The media type.</param>
+    /// <param name="text">The content.</param>
+    /// <param name="scriptSrc">The CSP <c>script-src</c> value.</param>
+    /// <param name="styleSrc">The CSP <c>style-src</c> value.</param>
     private sealed class Asset(string contentType, string text, string scriptSrc, string styleSrc)
     {
         private readonly (byte[] Bytes, EntityTagHeaderValue Tag) _plain = Tag(Encoding.UTF8.GetBytes(text));
@@ -94,7 +95,7 @@ internal static partial class Dashboard
 
         public FileContentHttpResult Serve(HttpContext http)
         {
-            // The page may run only its own scripts, call only its own node, and not be embedded in other pages.
+            // The page may run only its own scripts and call only its own node, and cannot be framed.
             IHeaderDictionary headers = http.Response.Headers;
             headers.ContentSecurityPolicy =
                 $"default-src 'none'; script-src {scriptSrc}; style-src {styleSrc}; worker-src 'self'; connect-src 'self'; "
@@ -103,7 +104,8 @@ internal static partial class Dashboard
             headers["Referrer-Policy"] = "no-referrer";
             headers.CacheControl = "no-cache";
             headers.Vary = "Accept-Encoding";
-            bool acceptsGzip = http.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
+            bool acceptsGzip =
+                http.Request.Headers.AcceptEncoding.ToString().Contains("gzip", StringComparison.OrdinalIgnoreCase);
             headers.ContentEncoding = acceptsGzip ? "gzip" : default;
             (byte[] bytes, EntityTagHeaderValue etag) = acceptsGzip ? _gzipped : _plain;
             return TypedResults.Bytes(bytes, $"{contentType}; charset=utf-8", entityTag: etag);

@@ -5,7 +5,7 @@ using JobNode.Storage;
 
 namespace JobNode.Api;
 
-/// <summary>Ends a call with a problem.</summary>
+/// <summary>Ends the request with a problem response.</summary>
 internal sealed partial class ProblemException(Problem problem) : Exception(problem.Detail)
 {
     public Problem Problem => problem;
@@ -31,7 +31,7 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
 
             if (problem is null || http.Response.HasStarted)
             {
-                // Abort, so that a partial answer cannot be taken for a complete one.
+                // Abort so that the client cannot mistake a partial response for a complete one.
                 http.Abort();
                 return;
             }
@@ -45,28 +45,28 @@ internal sealed partial class ProblemException(Problem problem) : Exception(prob
         }
     }
 
-    /// <returns>Null if the exception is a bug, or the client has gone.</returns>
+    /// <returns>Null if the exception indicates a bug or the client has disconnected.</returns>
     public static Problem? ToProblem(Exception error, HttpContext http) => error switch
     {
         ProblemException rejected => rejected.Problem,
-        NoQuorumException undecided => undecided.MayHaveCommitted ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
+        NoQuorumException noQuorum => noQuorum.MayHaveCommitted ? Problems.OutcomeUnknown() : Problems.NoQuorum(),
 
-        // An IOException, too, but not the client's fault.
+        // Derives from IOException, but is not the client's fault.
         LogFailedException => Problems.OutcomeUnknown(),
         _ when http.RequestAborted.IsCancellationRequested => null,
         InvalidDataException or InvalidOperationException when http.Request.Headers.ContentEncoding is { Count: > 0 } encoding =>
             Problems.RequestMalformed(
                 $"The body cannot be decoded ({error.Message.TrimEnd('.')}). Its Content-Encoding is {encoding}: compress it "
-                + "that way, or leave the header out."),
+                + "that way, or omit the header."),
         BadHttpRequestException or IOException => Problems.BodyTruncated(
             $"The body ended early, so nothing was enqueued ({error.Message.TrimEnd('.')}). Send it again, "
             + $"{Problems.EnqueueExample}."),
         InvalidDataException => Problems.MultipartMalformed(
-            $"The form cannot be read ({error.Message.TrimEnd('.')}). Let your HTTP client build it, "
+            $"The form cannot be parsed ({error.Message.TrimEnd('.')}). Let your HTTP client build it, "
             + $"{Problems.EnqueueExample}."),
         _ => null,
     };
 
-    [LoggerMessage(1, LogLevel.Error, "The call to {Path} failed", EventName = "LogBug")]
+    [LoggerMessage(1, LogLevel.Error, "The request to {Path} failed", EventName = "LogBug")]
     private static partial void LogBug(ILogger logger, Exception error, string path);
 }

@@ -7,11 +7,11 @@ using JobNode.Protocol;
 namespace JobNode.Api;
 
 /// <summary>An error response (RFC 9457). Endpoints return it like any other result.</summary>
-/// <param name="name">The last part of its <c>type</c>. Programs depend on it, so it never changes.</param>
+/// <param name="name">The last segment of its <c>type</c>. Clients depend on it, so it never changes.</param>
 /// <param name="status">HTTP status.</param>
-/// <param name="title">The same for every problem with this name.</param>
+/// <param name="title">A short summary, constant per name.</param>
 /// <param name="detail">What is wrong with this request, and what to do.</param>
-/// <param name="retryAfterSeconds">When to try the same request again; null if it can never succeed.</param>
+/// <param name="retryAfterSeconds">The Retry-After value; null to omit the header.</param>
 internal sealed class Problem(string name, int status, string title, string detail, int? retryAfterSeconds = null)
     : IResult
 {
@@ -28,10 +28,10 @@ internal sealed class Problem(string name, int status, string title, string deta
 
     public string Detail => detail;
 
-    /// <summary>The same problem of one line in a body with many.</summary>
+    /// <summary>Returns a copy whose detail names the offending line of the request body.</summary>
     public Problem AtLine(int line) => new(name, status, title, $"Line {line}: {detail}", retryAfterSeconds);
 
-    /// <summary>The body, on one line.</summary>
+    /// <summary>Serializes the problem as a single line.</summary>
     public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
         new ProblemView(
             $"/problems/{name}", title, status, detail, response.Headers[ClusterHeaders.Node].ToString()),
@@ -50,20 +50,20 @@ internal sealed class Problem(string name, int status, string title, string deta
     }
 }
 
-/// <summary>Every kind of problem; docs/http.md lists them. Every detail says what to do.</summary>
+/// <summary>All problem types, as listed in docs/http.md. Every detail includes a remedy.</summary>
 internal static class Problems
 {
-    /// <summary>Ends details about uploads.</summary>
+    /// <summary>Suffix for details about uploads.</summary>
     public const string EnqueueExample =
         "for example: curl -X PUT \"http://HOST:5000/enqueue?iterations=3\" -F \"data=@file\"";
 
-    /// <summary>Ends details about pulls.</summary>
+    /// <summary>Suffix for details about pulls.</summary>
     public const string PullExample = "for example: curl -X POST \"http://HOST:5000/pullCompleted?top=10\"";
 
-    // The request is wrong, so repeating it unchanged never helps.
+    // Client errors: retrying the same request does not help.
 
     public static Problem IterationsMissing() => new("iterations-missing", 400, "Iterations missing",
-        $"There is no \"iterations\": say how many times to hash, {EnqueueExample}.");
+        $"The request has no \"iterations\": specify how many times to hash, {EnqueueExample}.");
 
     public static Problem IterationsInvalid(string detail) =>
         new("iterations-invalid", 400, "Iterations invalid", detail);
@@ -83,13 +83,13 @@ internal static class Problems
     public static Problem BodyTruncated(string detail) => new("body-truncated", 400, "Body truncated", detail);
 
     public static Problem TopMissing() => new("top-missing", 400, "Top missing",
-        $"The query has no \"top\": say how many results you want at most, {PullExample}.");
+        $"The query has no \"top\": specify the maximum number of results, {PullExample}.");
 
     public static Problem TopInvalid(string detail) => new("top-invalid", 400, "Top invalid", detail);
 
     public static Problem OrderInvalid(string detail) => new("order-invalid", 400, "Order invalid", detail);
 
-    public static Problem JobIdInvalid(string detail) => new("job-id-invalid", 400, "Job id invalid", detail);
+    public static Problem JobIdInvalid(string detail) => new("job-id-invalid", 400, "Job ID invalid", detail);
 
     public static Problem WaitInvalid(string detail) => new("wait-invalid", 400, "Wait invalid", detail);
 
@@ -116,20 +116,20 @@ internal static class Problems
     public static Problem Forbidden(string detail) => new("forbidden", 403, "Not allowed", detail);
 
     public static Problem JobUnknown(string id) => new("job-unknown", 404, "Job unknown",
-        $"No job has the id {id}: it never existed in this cluster, or it was pulled or cancelled so long ago that it has "
-        + "been forgotten. Check the id.");
+        $"No job has the ID {id}: it never existed in this cluster, or it was pulled or cancelled and has since expired. "
+        + "Check the ID.");
 
     public static Problem ProofUnknown(string id) => new("proof-unknown", 404, "Proof unknown",
-        $"Job {id} has no proof: send jobs with proof=true to get one.");
+        $"Job {id} has no proof: enqueue jobs with proof=true to get one.");
 
     public static Problem BatchUnknown() => new("batch-unknown", 404, "Batch unknown",
         "There is no batch with this name: GET /batches lists them all.");
 
     public static Problem MemberUnknown(string id) => new("member-unknown", 404, "Member unknown",
-        $"No node has the id {id}: GET /status lists the nodes.");
+        $"No node has the ID {id}: GET /status lists the nodes.");
 
     public static Problem PathUnknown() => new("path-unknown", 404, "Path unknown",
-        "There is nothing at this path: GET /openapi.json lists the calls.");
+        "There is nothing at this path: GET /openapi.json lists the endpoints.");
 
     public static Problem MethodNotAllowed(string allowed) => new("method-not-allowed", 405, "Method not allowed",
         $"This path does not support that method: use {allowed}.");
@@ -140,14 +140,14 @@ internal static class Problems
     public static Problem NotCompleted(string id) => new("not-completed", 409, "Job not completed",
         $"Job {id} has no result to prove: wait for it with GET /jobs/{id}?wait=30s, unless it was cancelled.");
 
-    /// <param name="names">The names of clients that have the same number.</param>
+    /// <param name="names">The names of the clients that share a hash bucket.</param>
     public static Problem ClientAmbiguous(string names) => new("client-ambiguous", 409, "Client ambiguous",
         $"The cluster cannot tell the jobs of {names} apart, so nothing was changed. Select them by \"batch\" or \"search\", "
-        + "with a token that has the scope admin.");
+        + "with a token that has the admin scope.");
 
     public static Problem BodyTooLarge(long maxBytes) => new("body-too-large", 413, "Body too large",
-        $"The body is larger than {maxBytes} bytes, the most that this node accepts: send a smaller one, or start the "
-        + "nodes with a higher --max-body.");
+        $"The body exceeds this node's limit of {maxBytes} bytes: send a smaller one, or start the nodes with a higher "
+        + "--max-body.");
 
     public static Problem EncodingUnknown(string encoding) => new("encoding-unknown", 415, "Encoding unknown",
         $"This node cannot decode the Content-Encoding {encoding}: send the body as gzip, deflate or br, or uncompressed and "
@@ -155,35 +155,36 @@ internal static class Problems
 
     public static Problem IdempotencyKeyReused() => new("idempotency-key-reused", 422, "Idempotency key reused",
         "This Idempotency-Key was used before with a different body, iterations, priority or proof: send a new key for a new "
-        + "job, or repeat the first request exactly to get its id again.");
+        + "job, or repeat the first request exactly to get its ID again.");
 
-    // The cluster cannot do it now. Nothing was changed, unless the outcome is unknown.
+    // The cluster cannot serve the request right now. Nothing was changed, unless the outcome is unknown.
 
     public static Problem MembershipRefused(string detail) =>
-        new("membership-refused", 409, "Membership change refused", detail);
+        new("membership-refused", 409, "Membership change rejected", detail);
 
     public static Problem TooManyJobs(int maxJobs, bool isPerClient) => new("too-many-jobs", 429, "Too many jobs",
         (isPerClient
-            ? $"You have {maxJobs} unfinished or unpulled jobs, the most that one client may have (--max-jobs-per-client)"
-            : $"The cluster has {maxJobs} unfinished or unpulled jobs, the most that this node allows (--max-jobs)")
+            ? $"You have {maxJobs} unfinished or unpulled jobs, the limit per client (--max-jobs-per-client)"
+            : $"The cluster has {maxJobs} unfinished or unpulled jobs, this node's limit (--max-jobs)")
         + ": pull results, then send the job again.",
         30);
 
     public static Problem TooManyConnections() => new("too-many-connections", 503, "Too many connections",
-        "This node, or your address, has as many connections as it may have: close some, or use another node.", 5);
+        "The connection limit for this node or for your address has been reached: close some connections, or use another node.",
+        5);
 
     public static Problem Internal() => new("internal", 500, "Internal error",
-        "The node failed to process the request, and its log says why. Try again, perhaps at another node: with the same "
-        + "Idempotency-Key, it takes effect only once.");
+        "The node failed to process the request; see its log for the cause. Retry, possibly on another node: with the same "
+        + "Idempotency-Key, the request takes effect only once.");
 
-    /// <param name="node">The node, and its version.</param>
+    /// <param name="node">The outdated node and its version.</param>
     public static Problem NodeOutdated(string node) => new("node-outdated", 501, "Node outdated",
-        $"This call needs this version of jobnode on every node: update {node}. Nothing was changed.");
+        $"This request needs this version of jobnode on every node: upgrade {node}. Nothing was changed.");
 
     public static Problem NotReady(string detail) => new("not-ready", 503, "Node not ready", detail, 1);
 
     public static Problem NoQuorum() => new("no-quorum", 503, "No quorum",
-        "This node cannot reach a majority of the voters, so nothing was accepted. Try again, perhaps at another node; "
+        "This node cannot reach a majority of the voters, so nothing was accepted. Try again, possibly on another node; "
         + "if the problem persists, start the nodes that are down (GET /status lists them).",
         2);
 
@@ -193,20 +194,20 @@ internal static class Problems
         2);
 
     public static Problem Stopping() => new("node-stopping", 503, "Node stopping",
-        "This node is shutting down and accepts no more calls: use another node.", 1);
+        "This node is shutting down and accepts no more requests: use another node.", 1);
 
     public static Problem QueueFull() => new("queue-full", 507, "Queue full",
-        "The cluster holds as many jobs as it can: pull results, and send the job again ten minutes later, when pulled "
-        + "jobs can make room.",
+        "The queue is at capacity: pull results, then send the job again after ten minutes, when pulled jobs can be "
+        + "evicted.",
         30);
 
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
-        $"The cluster has {Limits.MaxBatches} batches, the most that it can keep: pull the results of some, or send related "
-        + "jobs as one batch.",
+        $"The cluster has reached its limit of {Limits.MaxBatches} batches: pull the results of some, or group related jobs "
+        + "into one batch.",
         30);
 
     public static Problem TooManyPauses() => new("too-many-pauses", 507, "Too many pauses",
-        $"{Limits.MaxPauses} clients and batches are paused, the most that the cluster can keep: resume some of them first.", 30);
+        $"The cluster has reached its limit of {Limits.MaxPauses} paused clients and batches: resume some of them first.", 30);
 
     public static Problem MemoryLow() => new("memory-low", 507, "Memory low",
         "A voter is short of memory, so the cluster accepts no new jobs: pull results, or try again later.",
@@ -217,14 +218,14 @@ internal static class Problems
         + "space on the nodes that GET /status warns about, or try again later.",
         30);
 
-    /// <summary>Adds a problem to a response that the framework would send without a body.</summary>
+    /// <summary>Writes a problem for an error status that the framework would send without a body.</summary>
     public static Task WriteForStatusAsync(HttpContext http)
     {
         Problem problem = http.Response.StatusCode switch
         {
             StatusCodes.Status404NotFound => PathUnknown(),
             StatusCodes.Status405MethodNotAllowed => MethodNotAllowed(http.Response.Headers.Allow.ToString()),
-            < 500 => RequestMalformed("The request cannot be read: GET /openapi.json describes each call."),
+            < 500 => RequestMalformed("The request cannot be parsed: GET /openapi.json describes each endpoint."),
             _ => Internal(),
         };
         return problem.ExecuteAsync(http);

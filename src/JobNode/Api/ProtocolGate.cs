@@ -20,7 +20,7 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
             if (voters.Protocol > 0 || time.GetElapsedTime(startedAt) > NegotiationTimeout)
             {
                 Report report = monitor.Report ?? throw new ProblemException(Problems.NotReady(
-                    "This node has not heard from the leader yet: try again, perhaps at another node."));
+                    "This node has not heard from the leader yet: try again, possibly on another node."));
                 throw new ProblemException(Problems.NodeOutdated(
                     report.Totals is { Outdated.Length: > 0 } totals ? totals.Outdated : report.Members.FindOutdated()));
             }

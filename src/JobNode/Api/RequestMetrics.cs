@@ -12,7 +12,8 @@ internal static class RequestMetrics
     private static readonly Histogram<double> Duration =
         ProcessMetrics.CreateLatencyHistogram("jobnode.http_request_duration", "Request latency");
 
-    /// <summary>Requests by the problem type that they got. Types with alerts start at zero, so that their first increase shows.
+    /// <summary>
+    /// Request counts by problem type. Types used in alerts start at zero, so that Prometheus sees their first increase.
     /// </summary>
     public static ConcurrentDictionary<string, long> Rejected { get; } = new(
         new[] { "disk-low", "internal", "no-quorum", "outcome-unknown", "queue-full", "too-many-jobs" }
@@ -27,15 +28,15 @@ internal static class RequestMetrics
                 new("route", requests.Key.Route),
                 new("method", requests.Key.Method),
                 new("code", $"{requests.Key.Code}"))),
-            description: "Calls answered");
+            description: "HTTP requests served");
         meter.CreateObservableCounter(
             "jobnode.requests_refused",
             () => Rejected.Select(
                 reason => new Measurement<long>(reason.Value, new KeyValuePair<string, object?>("reason", reason.Key))),
-            description: "Calls answered with a problem");
+            description: "HTTP requests rejected, by problem type");
     }
 
-    /// <summary>Middleware of the API port. It also explains errors for which the framework sends only a status.</summary>
+    /// <summary>Middleware that records request counts and latency. It also adds a problem body to bare error statuses.</summary>
     public static async Task CountAsync(HttpContext http, RequestDelegate next)
     {
         TimeProvider time = http.Time;

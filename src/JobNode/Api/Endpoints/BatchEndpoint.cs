@@ -14,23 +14,25 @@ using Microsoft.Net.Http.Headers;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// <c>POST /jobs</c>: many jobs in one call, as lines of JSON, answered by a line each in the same order, or as a form with
-/// many files. Many programs send all lines before they read the first answer.
+/// <c>POST /jobs</c>: enqueues many jobs from NDJSON or a multipart form, and responds with one line per job, in order. The
+/// response is buffered, because many clients send the whole body before they read anything.
 /// </summary>
 internal static class BatchEndpoint
 {
     private const int MaxLineBytes = 16 << 20;
 
-    /// <summary>Enough to fill a log entry. More would make others wait for this batch.</summary>
+    /// <summary>Enough to fill a log entry. Larger chunks would delay other clients.</summary>
     private const int MaxChunkJobs = 128;
 
-    /// <summary>The jobs of a form begin after this many files, because fields with settings may follow the files.</summary>
+    /// <summary>How many files of a form to hold back before enqueuing, because settings may follow the files.</summary>
     private const int MaxBufferedFiles = 4096;
     private const int MaxInvalidLines = 10;
     private const int MaxReadAheadLineBytes = 512 << 10;
 
-    /// <summary>The longest pause, in multiples of the time that the last jobs took. So a long call takes at most half of the
-    /// cluster's time from clients that send single jobs, and is at most twice as slow beside them.</summary>
+    /// <summary>
+    /// Delay after a chunk, as a multiple of that chunk's latency. At 1, a batch takes at most half of the cluster's time from
+    /// single enqueues, and is at most twice as slow when competing with them.
+    /// </summary>
     private const int BackoffFactor = 1;
     private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
     private static readonly TimeSpan ReadAheadTimeout = TimeSpan.FromMilliseconds(5);
@@ -38,8 +40,8 @@ internal static class BatchEndpoint
     public static void MapBatch(this IEndpointRouteBuilder routes) =>
         routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
             .WithName("EnqueueMany")
-            .WithSummary("Send many jobs")
-            .WithDescription("NDJSON with one job per line, answered in the same order, or a form with one file per part.")
+            .WithSummary("Enqueue many jobs")
+            .WithDescription("Takes NDJSON with one job per line, or a form with one file per part. Responds in the same order.")
             .Accepts<BatchLine>("application/x-ndjson", ApiDescription.AnyMediaType)
             .Produces<EnqueuedJob>(contentType: "application/x-ndjson");
 
@@ -61,7 +63,7 @@ internal static class BatchEndpoint
         PipeReader rawBody = http.Request.BodyReader;
         http.Request.Decompress();
 
-        // Programs that only know JSON get an array.
+        // Clients that accept only JSON get an array.
         bool isArray = http.Request.Headers.Accept == "application/json";
         http.Response.ContentType = isArray ? "application/json" : "application/x-ndjson";
         var fields = new JobFields
@@ -92,7 +94,7 @@ internal static class BatchEndpoint
         }
         catch (Exception error) when (hasOutput && ProblemException.ToProblem(error, http) is { } problem)
         {
-            // It is too late for a status code, so the last line says what went wrong.
+            // The status code has already been sent, so report the error in the last line.
             Write(problem.ToJson(http.Response));
         }
         catch
@@ -114,7 +116,7 @@ internal static class BatchEndpoint
             await output.Writer.CompleteAsync();
             for (long last = -1; !sending.IsCompleted && last != bytesSent;)
             {
-                // Now the client has no more to send, and must read.
+                // The client has finished sending, so it must now keep reading or time out.
                 last = bytesSent;
                 await Task.WhenAny(sending, Task.Delay(options.IdleTimeout, time, http.RequestAborted));
             }
@@ -131,7 +133,7 @@ internal static class BatchEndpoint
         {
             const int ChunkBytes = 1 << 16;
 
-            // Kestrel would end the call of a client that still sends.
+            // Kestrel's minimum response rate would abort a client that is still sending and not yet reading.
             if (http.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             {
                 rate.MinDataRate = null;
@@ -190,7 +192,7 @@ internal static class BatchEndpoint
             if (jobCount + files.Count == 0)
             {
                 throw new ProblemException(Problems.BodyFieldMissing(
-                    "The form has no files, for example: curl \"http://HOST:5000/jobs?iterations=3\" -F a=@file1 -F b=@file2."));
+                    "The form has no files. Example: curl \"http://HOST:5000/jobs?iterations=3\" -F a=@file1 -F b=@file2."));
             }
 
             await EnqueueAsync();
@@ -235,7 +237,7 @@ internal static class BatchEndpoint
                     Write(line);
                     invalidLines += status == StatusCodes.Status400BadRequest ? 1 : 0;
 
-                    // The cluster accepts no more jobs now, so the remaining lines are not even read.
+                    // The cluster is rejecting jobs, so stop reading.
                     isRejected |= status is StatusCodes.Status429TooManyRequests
                         or >= StatusCodes.Status500InternalServerError;
                 }
@@ -245,12 +247,12 @@ internal static class BatchEndpoint
                 if (invalidLines >= MaxInvalidLines)
                 {
                     throw new ProblemException(Problems.LineInvalid(
-                        $"{invalidLines} lines were invalid, so the rest was not read. Correct them, and send all lines again "
-                        + "that got no id."));
+                        $"{invalidLines} lines were invalid, so the rest was not read. Fix them, and resend every line that did "
+                        + "not get an ID."));
                 }
 
-                // Clients that send one job at a time must not wait for those that send thousands. They may be at other nodes;
-                // then slow answers show that the cluster is busy.
+                // Back off so that batches do not starve single enqueues. Those arriving at other nodes are invisible here, so
+                // high latency also counts as contention.
                 TimeSpan allowance = backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance;
                 TimeSpan elapsed = time.GetElapsedTime(startedAt);
                 if (elapsed > allowance)
@@ -259,7 +261,7 @@ internal static class BatchEndpoint
                 }
             }
 
-            // Waits for at least one complete job, and sends all that have arrived. Returns false at the end of the body.
+            // Waits for at least one complete job, then submits all that have arrived. Returns false at the end of the body.
             async Task<bool> StartChunkAsync()
             {
                 var lines = new List<(byte[] Text, int Number)>();
@@ -291,14 +293,14 @@ internal static class BatchEndpoint
 
                 Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++jobCount))];
 
-                // The lanes finish in any order, but the jobs must enter the log in that of their lines.
+                // Lanes finish in any order, but jobs must enter the log in line order.
                 await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 inFlight.AddRange(hashed.Select(SendAsync));
                 return inFlight.Count > 0;
             }
 
-            // One read rarely has enough long lines to fill the lanes. A client that has announced its length does not wait for
-            // an answer before it sends more. A read through a decoder cannot be interrupted without breaking it.
+            // A single read rarely yields enough long lines to fill the lanes. Reading ahead is safe if the client sent
+            // Content-Length, since it then does not wait for responses. Interrupting a read through a decoder would break it.
             bool ShouldReadAhead(List<(byte[] Text, int Number)> lines, long firstAt) =>
                 http.Request.ContentLength is not null
                 && body == rawBody
@@ -337,23 +339,23 @@ internal static class BatchEndpoint
         }
     }
 
-    /// <summary>Returns what has arrived when the time is up, which may be nothing new.</summary>
+    /// <summary>Reads with a timeout. On expiry, returns whatever is buffered, which may be nothing new.</summary>
     private static async ValueTask<ReadResult> ReadWithTimeoutAsync(PipeReader body, TimeSpan timeout, TimeProvider time)
     {
-        // Timers drop fractions of a millisecond.
+        // Round up, because timers truncate to whole milliseconds.
         timeout = TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(timeout.TotalMilliseconds)));
         Task<ReadResult> reading = body.ReadAsync().AsTask();
         await ((Task)reading.WaitAsync(timeout, time)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!reading.IsCompleted)
         {
-            // After a cancelled token, Kestrel would refuse further reads.
+            // Cancelling through a token would make Kestrel fail all further reads.
             body.CancelPendingRead();
         }
 
         return await reading;
     }
 
-    /// <summary>Windows programs save text in UTF-16, with a byte order mark or without.</summary>
+    /// <summary>Transcodes UTF-16 (common on Windows) and UTF-32 bodies to UTF-8, with or without a byte order mark.</summary>
     private static async Task<PipeReader> ReadAsUtf8Async(HttpRequest request, NodeOptions options)
     {
         const int PrefixBytes = 4;

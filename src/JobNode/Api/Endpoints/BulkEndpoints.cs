@@ -8,8 +8,9 @@ using JobNode.Settings;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>Does the same to all unfinished jobs that somebody selects.</summary>
-internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService scheduler, ChangeSequencer sequencer, EventLog log, TimeProvider time)
+/// <summary>Cancels, pauses, resumes or reprioritizes all unfinished jobs that match a <see cref="Selection"/>.</summary>
+internal sealed class BulkEndpoints(
+    ReplicatedJobs jobs, SchedulerService scheduler, ChangeSequencer sequencer, EventLog log, TimeProvider time)
 {
     public static void Map(IEndpointRouteBuilder routes)
     {
@@ -18,7 +19,7 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
         RouteGroupBuilder group = routes.MapGroup("/jobs").RequireScope("enqueue", needsToken: true)
             .AddEndpointFilter(async (context, next) =>
             {
-                // A leader of an earlier version does not know these calls.
+                // Check before forwarding, because an older leader lacks these routes.
                 await gate.RequireAsync(LogProtocol.BulkChanges, context.HttpContext.RequestAborted);
                 return await next(context);
             })
@@ -32,8 +33,8 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
                 bulk.ChangeAsync(http, selection, dryRun, new Change { Kind = ChangeKind.Pause }, "paused"))
             .WithName("PauseJobs")
             .WithSummary("Pause all selected jobs")
-            .WithDescription("Running ones save their progress and stop. Without \"state\" and \"search\", jobs that are sent "
-                + "later are paused, too.")
+            .WithDescription("Running jobs checkpoint and stop. Unless \"state\" or \"search\" is given, matching jobs enqueued "
+                + "later are also paused.")
             .Produces<ChangedJobs>();
         group.MapPost("/resume", (HttpContext http, [AsParameters] Selection selection, string? dryRun, BulkEndpoints bulk) =>
                 bulk.ChangeAsync(http, selection, dryRun, new Change { Kind = ChangeKind.Resume }, "resumed"))
@@ -54,18 +55,18 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
             .Produces<ChangedJobs>();
     }
 
-    /// <param name="http">The call.</param>
-    /// <param name="selection">Which jobs.</param>
-    /// <param name="dryRun">Whether to count them only.</param>
-    /// <param name="change">What to do.</param>
-    /// <param name="verb">Says what was done: "cancelled".</param>
+    /// <param name="http">The request.</param>
+    /// <param name="selection">The jobs to change.</param>
+    /// <param name="dryRun">Whether to count the jobs without changing them.</param>
+    /// <param name="change">The change to apply.</param>
+    /// <param name="verb">Past participle for messages, such as "cancelled".</param>
     private async Task<IResult> ChangeAsync(HttpContext http, Selection selection, string? dryRun, Change change, string verb)
     {
         Caller caller = Caller.Of(http);
         if (selection.IsEmpty)
         {
-            return Problems.PageInvalid("Say which jobs, with \"client\", \"batch\", \"search\" (a part of the name) or "
-                + "\"state\": state=pending selects all unfinished ones.");
+            return Problems.PageInvalid("Select jobs with \"client\", \"batch\", \"search\" (part of the name) or \"state\": "
+                + "state=pending selects all unfinished jobs.");
         }
 
         if (caller.OwnJobsOnly && string.IsNullOrEmpty(selection.Client))
@@ -97,7 +98,8 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
             string suffix = await ChangeFutureJobsAsync(reader.Filter, selection, change.Kind, propose);
             uint count = await ChangeJobsAsync(reader, change, propose, http.RequestAborted);
             string subject = Describe(count);
-            log.Add(http, change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {subject}" : $"{verb} {subject}");
+            log.Add(
+                http, change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {subject}" : $"{verb} {subject}");
             return new JsonResponse(new ChangedJobs(count, $"{subject} {verb}.{suffix}"));
         });
 
@@ -135,12 +137,14 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
         _ => job.Priority != change.Priority,
     };
 
-    /// <summary>Jobs only have the number of their client, which two clients may share.</summary>
+    /// <summary>
+    /// Checks ownership. Jobs store only their client's hash bucket, so a shared bucket is rejected as ambiguous.
+    /// </summary>
     private Problem? CheckClients(int[] clients, int? owner)
     {
         if (owner is not null && clients.Any(client => client != owner))
         {
-            return Problems.Forbidden("These are the jobs of another client: changing them needs a token with the scope admin.");
+            return Problems.Forbidden("These jobs belong to another client: changing them needs a token with the admin scope.");
         }
 
         string[]? names = jobs.Read(
@@ -148,8 +152,8 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
         return names is null ? null : Problems.ClientAmbiguous(string.Join(" and ", names));
     }
 
-    /// <summary>Pauses or resumes what these clients send later, or what goes into this batch.</summary>
-    /// <returns>A sentence about it, if it needs one.</returns>
+    /// <summary>Pauses or resumes future jobs of the selected clients or batch.</summary>
+    /// <returns>A sentence to append to the response, or an empty string.</returns>
     private static async Task<string> ChangeFutureJobsAsync(
         JobFilter filter, Selection selection, ChangeKind kind, Func<Command, Task<Outcome>> propose)
     {
@@ -177,6 +181,6 @@ internal sealed class BulkEndpoints(ReplicatedJobs jobs, SchedulerService schedu
             }
         }
 
-        return kind == ChangeKind.Pause && clients.Length > 0 ? " Those that are sent later will wait, too." : "";
+        return kind == ChangeKind.Pause && clients.Length > 0 ? " Jobs enqueued later will also be paused." : "";
     }
 }

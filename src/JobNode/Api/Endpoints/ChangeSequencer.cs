@@ -8,26 +8,26 @@ using JobNode.Raft.DotNext;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// On the leader, runs the calls whose late copy could undo a later call or hit later jobs: pausing, resuming, changing
-/// priorities, cancelling by selection and ending a quarantine. They run one at a time, and only write to this leader's log.
+/// Serializes, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause,
+/// resume, reprioritize, cancel by selection, and release from quarantine. They append only to this leader's log.
 /// <list type="bullet">
-/// <item>A forwarded call needs the current fencing token, which every call changes. The forwarding node gets it by a first
-/// attempt, and repeats the call only if its client is still connected.</item>
-/// <item>The Idempotency-Key of a finished call is logged, as a pull that found nothing. Its copies change nothing.</item>
+/// <item>A forwarded request must carry the current fencing token, which every request advances. The forwarding node learns it
+/// from a rejected first attempt, and retries only if its client is still connected.</item>
+/// <item>A completed request's Idempotency-Key is recorded in the log as an empty pull, which makes duplicates no-ops.</item>
 /// </list>
 /// </summary>
 internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs)
     : IDisposable
 {
-    /// <summary>The header with the fencing token. Nodes up to version 0.9 send none, and are not fenced.</summary>
+    /// <summary>Carries the fencing token. Nodes up to version 0.9 omit it and are not fenced.</summary>
     public const string FenceHeader = "Jobnode-Fence";
 
     private readonly SemaphoreSlim _mutex = new(1);
     private long _sequence;
 
-    /// <param name="http">The call, behind <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
-    /// <param name="change">Makes the change with the function that it gets.</param>
-    /// <exception cref="LeaderLostException">The call must be repeated at the next leader.</exception>
+    /// <param name="http">A request that has passed <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
+    /// <param name="change">Performs the change, using the propose function passed to it.</param>
+    /// <exception cref="LeaderLostException">The request must be retried on the next leader.</exception>
     public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, Task<IResult>> change)
     {
         CancellationToken leaderToken = raft.LeadershipToken;
@@ -41,7 +41,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         await _mutex.WaitAsync(http.RequestAborted);
         try
         {
-            // An abandoned call may have left a command in the queue.
+            // Barrier: an abandoned request may have left a command in the proposer's queue.
             await ProposeAsync([]);
             if (key != 0 && jobs.Read(tables => tables.Pulls.Records.Find(key) >= 0))
             {
@@ -70,7 +70,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
 
     public void Dispose() => _mutex.Dispose();
 
-    /// <summary>The same key may be used for different calls.</summary>
+    /// <summary>Scopes a key to the path and query, so that clients may reuse it for different requests.</summary>
     private static string KeyScope(HttpRequest request) => $"{request.Path}{request.QueryString}";
 
     private bool TryAdmit(HttpContext http)

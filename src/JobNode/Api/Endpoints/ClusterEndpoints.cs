@@ -16,7 +16,7 @@ namespace JobNode.Api.Endpoints;
 
 internal static class ClusterEndpoints
 {
-    // What a backup contains.
+    // Response headers that describe a backup.
     public const string IndexHeader = "Jobnode-Index";
     public const string DigestHeader = "Jobnode-Digest";
     public const string JobsHeader = "Jobnode-Jobs";
@@ -26,7 +26,7 @@ internal static class ClusterEndpoints
         routes.MapGet("/status", async (HttpContext http, StatusView status) =>
                 new JsonResponse(await status.DescribeAllAsync(http.RequestAborted)))
             .WithName("ReadStatus")
-            .WithSummary("Read the state of this node, the cluster and the queue")
+            .WithSummary("Get the status of this node, the cluster and the queue")
             .Produces<ClusterStatus>();
         routes.MapGet("/livez", () => Results.Text("alive\n")).AllowAnonymous()
             .WithName("CheckAlive")
@@ -43,7 +43,7 @@ internal static class ClusterEndpoints
         routes.MapPost("/drain", Drain).RequireScope("admin")
             .WithName("Drain")
             .WithSummary("Stop this node gracefully")
-            .WithDescription("It hands over its work and stops. With leave=true, it also gives up its vote.")
+            .WithDescription("The node hands over its work and stops. With leave=true, it is also removed from the voters.")
             .Produces<Done>();
 
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
@@ -52,12 +52,12 @@ internal static class ClusterEndpoints
             .RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReleaseMember")
-            .WithSummary("End a node's quarantine")
+            .WithSummary("Release a node from quarantine")
             .Produces<Done>();
         routes.MapDelete("/members/{id}", RemoveAsync).RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("RemoveMember")
-            .WithSummary("Remove a voter that will not come back")
+            .WithSummary("Remove a permanently lost voter")
             .Produces<Done>();
         routes.MapPost("/transfer", TransferAsync).RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
@@ -82,7 +82,7 @@ internal static class ClusterEndpoints
         }
 
         lifetime.IsLeaving = isLeaving;
-        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " for good" : "")}");
+        lifetime.Stop($"{Caller.Of(http).Name} drained this node{(isLeaving ? " permanently" : "")}");
         return Ok($"{self.Api} is handing over its work and will then stop.");
     }
 
@@ -95,8 +95,8 @@ internal static class ClusterEndpoints
             return Ok($"{id} is not in quarantine.");
         }
 
-        log.Add(http, $"ended the quarantine of {id}", id);
-        return Ok($"{id} gets work again.");
+        log.Add(http, $"released {id} from quarantine", id);
+        return Ok($"{id} was released from quarantine.");
     }
 
     private static async Task<IResult> RemoveAsync(
@@ -157,17 +157,17 @@ internal static class ClusterEndpoints
             : Problems.MembershipRefused($"{name} is the leader now, because {Verdict.NameOf(target)} was too slow. Try again.");
     }
 
-    /// <summary>Returns null if one of these nodes can take over from the leader.</summary>
+    /// <summary>Returns why none of these nodes can take over leadership, or null if one can.</summary>
     internal static string? FindTransferBlocker(IEnumerable<MemberStatus> candidates)
     {
         (string Name, string? Reason)[] nodes = [.. candidates.Select(node => (Verdict.NameOf(node), node switch
         {
-            { Role: "worker" } => "has no vote",
-            { Alive: false } => "does not answer",
+            { Role: "worker" } => "is not a voter",
+            { Alive: false } => "is unreachable",
             { Draining: true } => "is shutting down",
-            { Failure: not null } => "had to start over moments ago",
+            { Failure: not null } => "just restarted after a failure",
             { Stalled: true } => "is stalled",
-            { EntriesBehind: > 0 } => "lacks a part of the log",
+            { EntriesBehind: > 0 } => "is behind on the log",
             _ => null,
         }))];
         return nodes.Length == 0 ? "This is the only voter, so no other node can lead."
@@ -184,7 +184,7 @@ internal static class ClusterEndpoints
         http.Response.Headers[DigestHeader] = $"{digest:x32}";
         http.Response.Headers[JobsHeader] = $"{count}";
 
-        // Snapshots are written synchronously, by a thread of their own.
+        // Snapshots are written synchronously, on a dedicated thread.
         http.Features.GetRequiredFeature<IHttpBodyControlFeature>().AllowSynchronousIO = true;
         return Results.Stream(WriteAsync, "application/octet-stream", "jobnode.backup");
 

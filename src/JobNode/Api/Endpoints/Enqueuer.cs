@@ -8,10 +8,10 @@ using JobNode.Settings;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>Sends jobs whose bodies have been hashed to the leader.</summary>
+/// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOptions options, TimeProvider time)
 {
-    /// <summary>Returns the job's id, or that of the earlier job with the same key.</summary>
+    /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<(string Id, bool IsDuplicate)> EnqueueAsync(Job job, HttpContext http)
     {

@@ -23,8 +23,8 @@ internal static class JobEndpoints
     {
         routes.MapMethods("/enqueue", ["PUT", "POST"], EnqueueAsync).RequireScope("enqueue")
             .WithName("Enqueue")
-            .WithSummary("Send a job")
-            .WithDescription("Answers once a majority of the voters has the job on disk. The body is hashed as it streams in.")
+            .WithSummary("Enqueue a job")
+            .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in.")
             .Produces<EnqueuedJob>();
         routes.MapDelete("/jobs/{id}", CancelAsync).RequireScope("enqueue", needsToken: true)
             .WithName("CancelJob")
@@ -51,21 +51,21 @@ internal static class JobEndpoints
         routes.MapGet("/clients", ListClients).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListClients")
             .WithSummary("List clients with jobs")
-            .WithDescription("Those with unfinished jobs, or with results that nobody has pulled.")
+            .WithDescription("Lists clients that have unfinished jobs or unpulled results.")
             .Produces<List<ClientView>>();
         routes.MapGet("/jobs/{id}", GetAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadJob")
-            .WithSummary("Read a job")
-            .WithDescription("Instead of an id, \"key:\" followed by the Idempotency-Key of the enqueue also works.")
+            .WithSummary("Get a job")
+            .WithDescription("In place of the ID, you can pass \"key:\" followed by the enqueue's Idempotency-Key.")
             .Produces<JobView>();
         routes.MapGet("/jobs/{id}/history", JobHistory.ReadAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadHistory")
-            .WithSummary("Read what has happened to a job")
+            .WithSummary("Get a job's history")
             .Produces<List<PastStep>>();
         routes.MapGet("/jobs/{id}/proof", GetProof).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadProof")
-            .WithSummary("Read the proof of a result")
-            .WithDescription("For jobs that were sent with proof=true: a line for each checkpoint, with its position and digest.")
+            .WithSummary("Get the proof of a result")
+            .WithDescription("For jobs enqueued with proof=true: one line per checkpoint, with its position and digest.")
             .Produces<string>(contentType: "text/plain");
     }
 
@@ -130,7 +130,10 @@ internal static class JobEndpoints
         bool exists = false;
         foreach (UInt128 key in LegacySpellings.BatchKeys(name))
         {
-            var command = new Command { CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.MaxJobsPerCommand } };
+            var command = new Command
+            {
+                CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.MaxJobsPerCommand },
+            };
             Outcome outcome;
             do
             {
@@ -200,8 +203,10 @@ internal static class JobEndpoints
             client.Completed,
             client.Pending == 0 ? null : eta.OfClient(client.Number))));
 
-    /// <summary>Waits between the parts of a long answer, because a thread that takes a lock again at once mostly gets it before
-    /// those that wait for it.</summary>
+    /// <summary>
+    /// Yields between the reads of a long scan. The lock is not fair, so a thread that reacquires it immediately would starve the
+    /// waiters.
+    /// </summary>
     private static Task YieldLockAsync(bool isFirst, HttpContext http) =>
         isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);
 
@@ -224,7 +229,7 @@ internal static class JobEndpoints
         if (cursor is not null && !PageCursor.TryParse(cursor, out from))
         {
             throw new ProblemException(Problems.PageInvalid(
-                "\"cursor\" must be the nextCursor of the previous page; leave it out for the first page."));
+                "\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
         }
 
         var selection = new Selection { State = state, Batch = batch, Search = search, Client = client };
@@ -261,7 +266,7 @@ internal static class JobEndpoints
         {
             string text = Query.LastPathSegment(http)[KeyPrefix.Length..];
 
-            // Refuses a key that is too long.
+            // Rejects an overlong key.
             _ = Query.ParseKey(text, "enqueue");
             job = new JobId(jobs.Read(tables => LegacySpellings.KeyVariants(text, "enqueue")
                 .Select(key => tables.FindByKey(key.ToUInt128())).FirstOrDefault(known => known is not null))?.Id ?? 0);
@@ -335,6 +340,6 @@ internal static class JobEndpoints
             running is null ? estimate.SecondsToStart : null);
     }
 
-    /// <summary>A job, and the names of the client that sent it; empty if unknown.</summary>
+    /// <summary>A job with its label and its client's name, which is null if unknown.</summary>
     private sealed record LabeledJob(JobRecord Job, JobLabel Label, string? Client);
 }

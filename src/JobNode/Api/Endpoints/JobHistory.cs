@@ -6,7 +6,7 @@ using JobNode.Scheduler;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>Tells what has happened to a job, as far as the cluster still knows.</summary>
+/// <summary>Reconstructs a job's timeline from what the cluster still retains.</summary>
 internal static class JobHistory
 {
     public static async Task<IResult> ReadAsync(HttpContext http, string id, ReplicatedJobs jobs, SchedulerService scheduler)
@@ -19,10 +19,11 @@ internal static class JobHistory
             : Problems.JobUnknown(id);
     }
 
-    private static List<PastStep> BuildSteps(JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
+    private static List<PastStep> BuildSteps(
+        JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
         var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Sent{By(tables.ClientNameOf(job))}") };
-        steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Given to {assignment.Node}")));
+        steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
             steps.Add(Step(job.FinishedMs, job.State == JobState.Cancelled ? "Cancelled" : "Finished"));
@@ -32,7 +33,7 @@ internal static class JobHistory
         {
             string? client = tables.ClientNameOf(pull);
             steps.Add(Step(pull.TimeMs, pull.Kind == PullKind.Leased
-                ? $"Returns to the queue, unless {client ?? "its consumer"} acknowledges it"
+                ? $"Returns to the queue unless {client ?? "its consumer"} acknowledges it"
                 : $"Pulled{By(client)}"));
         }
 

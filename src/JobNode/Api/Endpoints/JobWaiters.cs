@@ -5,7 +5,7 @@ using JobNode.Runtime;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>Lets calls at the leader wait until a job is finished.</summary>
+/// <summary>Long polling for <c>GET /jobs/{id}</c>: parks requests on the leader until their job finishes.</summary>
 internal sealed class JobWaiters
 {
     private readonly Lock _lock = new();
@@ -20,10 +20,10 @@ internal sealed class JobWaiters
         jobs.Changed += OnJobsChanged;
     }
 
-    /// <summary>Number of jobs that calls are waiting for.</summary>
+    /// <summary>Number of jobs with at least one waiter.</summary>
     public int Count => _waiters.Count;
 
-    /// <summary>Waits until the job is finished, the time is up, the client has gone or this node stops.</summary>
+    /// <summary>Waits until the job finishes, the timeout expires, the client disconnects or this node stops.</summary>
     public async Task WaitAsync(JobId id, TimeSpan timeout, CancellationToken token)
     {
         using var cts = new TimeoutTokenSource(timeout, _time, token, _lifetime.ApplicationStopping);
@@ -38,7 +38,7 @@ internal sealed class JobWaiters
             waiters.Add(finished);
         }
 
-        // Check only after registering, so that the job cannot finish unnoticed in between.
+        // Check after registering to avoid a lost wakeup.
         if (_jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending })
         {
             await finished.Task.WaitAsync(cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -46,7 +46,8 @@ internal sealed class JobWaiters
 
         lock (_lock)
         {
-            if (_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters) && waiters.Remove(finished) && waiters.Count == 0)
+            if (_waiters.TryGetValue(id, out List<TaskCompletionSource>? waiters)
+                && waiters.Remove(finished) && waiters.Count == 0)
             {
                 _waiters.Remove(id);
             }
@@ -64,7 +65,7 @@ internal sealed class JobWaiters
 
             foreach (JobEvent change in changes)
             {
-                // A snapshot does not say what has changed, so all callers must look.
+                // Installing a snapshot may have changed any job, so wake every waiter.
                 JobId[] finished = change.Kind switch
                 {
                     JobEventKind.Finished => [change.Id],

@@ -8,26 +8,26 @@ using Microsoft.AspNetCore.Http.Features;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// Calls that only the leader can answer, because only it knows the progress of running jobs. Other nodes forward them
-/// unchanged, with the caller's token, to the leader's cluster port.
+/// Routes requests that only the leader can serve, for example because only it tracks the progress of running jobs. Other nodes
+/// forward them unchanged, with the caller's token, to the leader's cluster port.
 /// </summary>
 internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHostApplicationLifetime node, TimeProvider time)
 {
-    /// <summary>Path of the API on the cluster port.</summary>
+    /// <summary>Path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
 
-    /// <summary>The header of a forwarded call that names the caller, for the log of events.</summary>
+    /// <summary>Names the original caller of a forwarded request, for the event log.</summary>
     private const string CallerHeader = "Jobnode-Caller";
 
-    /// <summary>The answer to a forwarded call if this node is not the leader.</summary>
+    /// <summary>Status returned for a forwarded request if this node is not the leader.</summary>
     private const int NotLeader = StatusCodes.Status421MisdirectedRequest;
 
-    /// <summary>A fencing token goes stale whenever another change gets ahead (<see cref="ChangeSequencer"/>).</summary>
+    /// <summary>A fencing token goes stale whenever another change wins the race (<see cref="ChangeSequencer"/>).</summary>
     private const int MaxFencedAttempts = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>Serves the API on the cluster port, with the same checks.</summary>
+    /// <summary>Rewrites a request on the cluster port so that the regular API pipeline, with its checks, serves it.</summary>
     public static void AcceptForwarded(HttpContext http, PathString rest)
     {
         Caller node = Caller.Of(http);
@@ -35,12 +35,12 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         http.Features.Set(node with { IsForwarded = true, Name = name.Length > 0 ? Uri.UnescapeDataString(name) : node.Name });
         http.Request.Path = rest;
 
-        // Headers between nodes are ASCII.
+        // The forwarding node percent-encoded the key, because headers between nodes are ASCII.
         http.Request.Headers[JobEndpoints.KeyHeader] =
             Uri.UnescapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString());
     }
 
-    /// <summary>Endpoint filter: runs the call if this node is the leader, and forwards it otherwise.</summary>
+    /// <summary>Endpoint filter: runs the request if this node is the leader, and forwards it otherwise.</summary>
     public async ValueTask<object?> RunOnLeaderAsync(
         EndpointFilterInvocationContext context, EndpointFilterDelegate next)
     {
@@ -63,7 +63,9 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         {
             if (leader.IsSelf)
             {
-                return await raft.ReadBarrierAsync(token) ? await next(context) : throw new LeaderLostException(mayBeLogged: false);
+                return await raft.ReadBarrierAsync(token)
+                    ? await next(context)
+                    : throw new LeaderLostException(mayBeLogged: false);
             }
 
             if (Caller.Of(http).IsForwarded)
@@ -71,7 +73,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
                 return Results.StatusCode(NotLeader);
             }
 
-            // The request itself may take minutes, so the timeout is suspended. A failed connection shows within seconds.
+            // The request may take minutes, so suspend the timeout. A broken connection is detected within seconds.
             long attemptAt = time.GetTimestamp();
             timeout.Restart(Timeout.InfiniteTimeSpan);
             if (await TryForwardAsync(http, leader, token))
@@ -92,7 +94,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     {
         http.ThrowIfDisconnected();
 
-        // As it was sent, because the decoded path no longer tells %2F from %252F.
+        // Forward the raw target, because the decoded path cannot distinguish %2F from %252F.
         string target = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         string path = Prefix
             + (target.StartsWith('/') ? target : $"{http.Request.Path.ToUriComponent()}{http.Request.QueryString}");

@@ -13,22 +13,24 @@ namespace JobNode.Api.Endpoints;
 
 internal static class ResultEndpoints
 {
-    /// <summary>A connection whose close was lost still looks open. So a call that took longer than this to reach the leader
-    /// does not count as a new poll, and is answered with 503. Only reusable keys need this.</summary>
+    /// <summary>
+    /// A half-open connection looks alive, so a request that took longer than this to reach the leader gets a 503 instead of
+    /// counting as a new poll. Applies only to reusable keys.
+    /// </summary>
     private static readonly TimeSpan HalfOpenTimeout = TimeSpan.FromSeconds(3);
 
     public static void MapResults(this IEndpointRouteBuilder routes)
     {
         routes.MapPost("/pullCompleted", PullAsync).RequireScope("pull")
             .WithName("PullCompleted")
-            .WithSummary("Take results")
+            .WithSummary("Pull results")
             .WithDescription("With a lease, each result returns to the queue unless it is acknowledged in time. To retry safely, "
                 + $"send a new Idempotency-Key that begins with \"{PullOperation.OncePrefix}\".")
             .Produces<List<PulledJob>>();
         routes.MapPost("/ack", AcknowledgeAsync).RequireScope("pull")
             .WithName("Acknowledge")
             .WithSummary("Acknowledge results that were pulled with a lease")
-            .WithDescription("Answers with the ids that this call has acknowledged.")
+            .WithDescription("Returns the IDs that this request acknowledged.")
             .Accepts<List<string>>("application/json", ApiDescription.AnyMediaType)
             .Produces<List<string>>();
     }
@@ -74,7 +76,7 @@ internal static class ResultEndpoints
             : PullKeyKind.Reusable);
         while (true)
         {
-            // Without a key, each attempt gets its own, so that a late copy of it finds what it found.
+            // Without a client key, generate one per attempt, so that a delayed duplicate replays that attempt's outcome.
             pull.Key = clientKey == 0 ? NewKey().ToBytes() : pull.Key;
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
@@ -126,22 +128,22 @@ internal static class ResultEndpoints
         if (await http.Request.ReadBodyAsync(MaxBytes, options) is not { } body)
         {
             return Problems.AckInvalid(
-                $"The body is longer than {MaxBytes} bytes: send at most {Limits.MaxJobsPerCommand} ids in one call.");
+                $"The body is longer than {MaxBytes} bytes: send at most {Limits.MaxJobsPerCommand} IDs per request.");
         }
 
         try
         {
-            // As a stream, it may begin with a byte order mark.
+            // The stream overload skips a byte order mark.
             ids = JsonSerializer.Deserialize(new MemoryStream(body), ApiJson.Default.ListString) ?? [];
         }
         catch (JsonException)
         {
-            return Problems.AckInvalid($"The body must be a list of ids in JSON, {Example}.");
+            return Problems.AckInvalid($"The body must be a JSON array of job IDs, {Example}.");
         }
 
         if (ids.Count > Limits.MaxJobsPerCommand)
         {
-            return Problems.AckInvalid($"The body has {ids.Count} ids: send at most {Limits.MaxJobsPerCommand} in one call.");
+            return Problems.AckInvalid($"The body has {ids.Count} IDs: send at most {Limits.MaxJobsPerCommand} per request.");
         }
 
         if (ids.Count == 0)
@@ -155,7 +157,7 @@ internal static class ResultEndpoints
             Client = Caller.Of(http).ToClientName(),
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
-            Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not the id of a job, {Example}."))));
+            Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."))));
         await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         Outcome outcome = await router.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());

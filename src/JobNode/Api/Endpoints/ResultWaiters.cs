@@ -8,17 +8,17 @@ using JobNode.Runtime;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// Lets pulls wait for results, at the leader, which knows at once when there are some. Each result wakes the pull that has
-/// waited longest for one like it.
+/// Long polling for pulls. They wait on the leader, which is the first to know of new results. Each result wakes the
+/// longest-waiting pull that matches it.
 /// </summary>
 internal sealed class ResultWaiters : IDisposable
 {
-    /// <summary>How often to look whether there are results although pulls wait: a client that was told may be gone.</summary>
+    /// <summary>How often to check for unclaimed results, since the client of a woken pull may have disconnected.</summary>
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _lock = new();
 
-    /// <summary>The waiting pulls by the key of a batch, or zero for all jobs. A pull may wait for several batches.</summary>
+    /// <summary>FIFO queues of waiters by batch key; zero means any batch. A waiter may be in several queues.</summary>
     private readonly Dictionary<UInt128, LinkedList<Waiter>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
     private readonly LeaderClient _leader;
@@ -34,10 +34,10 @@ internal sealed class ResultWaiters : IDisposable
         jobs.Changed += OnChanged;
     }
 
-    /// <summary>Waits until a pull would probably find something, or the time is up.</summary>
-    /// <param name="batches">The keys of some batches; zero for all jobs.</param>
+    /// <summary>Waits until a pull is likely to find results, or the timeout expires.</summary>
+    /// <param name="batches">Batch keys; zero means any batch.</param>
     /// <param name="timeout">How long to wait.</param>
-    /// <param name="token">Ends the wait with an exception.</param>
+    /// <param name="token">Cancels the wait with an exception.</param>
     public async Task WaitAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
     {
         var request = new ResultsRequest { WaitMs = (uint)timeout.TotalMilliseconds };
@@ -66,13 +66,13 @@ internal sealed class ResultWaiters : IDisposable
         }
     }
 
-    /// <summary>Waits at the leader.</summary>
+    /// <summary>Waits on this node, which should be the leader.</summary>
     public async Task WaitLocallyAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
     {
         Waiter waiter = Add(batches);
         try
         {
-            // Look only after this, so that no result arrives unnoticed in between.
+            // Check after registering to avoid a lost wakeup.
             if (!HasResults(batches))
             {
                 await waiter.Signal.Task.WaitAsync(timeout, _time, token);
@@ -80,7 +80,7 @@ internal sealed class ResultWaiters : IDisposable
         }
         catch (TimeoutException)
         {
-            // There was none.
+            // No result arrived in time.
         }
         finally
         {
@@ -170,7 +170,7 @@ internal sealed class ResultWaiters : IDisposable
         Waiter? FirstOf(UInt128 batch) => _waiting.GetValueOrDefault(batch)?.First?.Value;
     }
 
-    /// <summary>Wakes all pulls for which there may be results. Without leadership, nobody should wait here.</summary>
+    /// <summary>Wakes every pull that has matching results or, after losing leadership, every pull.</summary>
     private void WakeAll(bool onlyForResults)
     {
         UInt128[] batches;
@@ -202,7 +202,7 @@ internal sealed class ResultWaiters : IDisposable
 
     private bool HasResults(UInt128[] batches) => _jobs.Read(tables => tables.HasResults(batches, _clock.NowMs(tables)));
 
-    /// <param name="number">Smaller numbers have waited longer.</param>
+    /// <param name="number">Arrival order: lower numbers have waited longer.</param>
     private sealed class Waiter(long number)
     {
         public long Number => number;

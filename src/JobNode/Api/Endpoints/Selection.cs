@@ -8,7 +8,7 @@ using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>Selects jobs with the parameters of <c>GET /jobs</c>.</summary>
+/// <summary>A job filter, in the query parameters of <c>GET /jobs</c>.</summary>
 internal sealed record Selection
 {
     private const string Running = "running";
@@ -28,13 +28,14 @@ internal sealed record Selection
 
     public bool IsEmpty => string.IsNullOrEmpty(State + Batch + Search + Client);
 
-    /// <summary>Names these jobs, after their number: " of client a in batch b".</summary>
+    /// <summary>A phrase to follow a job count, such as " of client a in batch b".</summary>
     public string Description => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
         + (string.IsNullOrEmpty(Batch) ? "" : $" in batch {Batch}")
         + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name");
 
-    /// <exception cref="ProblemException">There is no such state.</exception>
-    public async Task<JobReader> CreateReaderAsync(ReplicatedJobs jobs, SchedulerService scheduler, string? order, CancellationToken token)
+    /// <exception cref="ProblemException">The state or order is invalid.</exception>
+    public async Task<JobReader> CreateReaderAsync(
+        ReplicatedJobs jobs, SchedulerService scheduler, string? order, CancellationToken token)
     {
         string? state = State?.ToLowerInvariant();
         JobState jobState = state switch
@@ -68,7 +69,7 @@ internal sealed record Selection
 
 /// <summary>Reads the selected jobs in pages.</summary>
 /// <param name="Filter">Which jobs to read.</param>
-/// <param name="Running">The ids of the running jobs, if only those are wanted; else null.</param>
+/// <param name="Running">The IDs of the running jobs if only those are selected; otherwise null.</param>
 internal sealed record JobReader(JobFilter Filter, JobId[]? Running)
 {
     public PageCursor Start => Running is null ? Filter.Start : default;

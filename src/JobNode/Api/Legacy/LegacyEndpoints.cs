@@ -1,4 +1,4 @@
-// Needed for programs that were written for version 0.1.
+// Kept for clients written against version 0.1.
 using System.Text.Json;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
@@ -6,7 +6,7 @@ using JobNode.Cli;
 
 namespace JobNode.Api.Legacy;
 
-/// <summary>Calls that programs for earlier versions still make. New ones should use those in docs/http.md.</summary>
+/// <summary>Endpoints that legacy clients still call. New clients should use those in docs/http.md.</summary>
 internal static partial class LegacyEndpoints
 {
     public const string EventStream = "text/event-stream";
@@ -39,11 +39,13 @@ internal static partial class LegacyEndpoints
             new Done($"Nothing to do for {id}: the cluster chooses its voters itself, and GET /status lists them."));
     }
 
-    /// <summary>Whether a program wants what <c>GET /events</c> used to answer. Many named no type.</summary>
+    /// <summary>
+    /// Whether the client expects the legacy <c>GET /events</c> stream. Many legacy clients send no Accept header.
+    /// </summary>
     public static bool WantsStatusStream(HttpRequest request) => request.Headers.Accept is { Count: 0 } or [""]
         || request.Headers.Accept.ToString().Contains(EventStream, StringComparison.OrdinalIgnoreCase);
 
-    /// <summary>Server-sent events with the status, whenever it has changed.</summary>
+    /// <summary>Streams the status as server-sent events, one per change.</summary>
     public static async Task StreamStatusAsync(HttpContext http, StatusView view, IHostApplicationLifetime lifetime)
     {
         using var cts = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, lifetime.ApplicationStopping);
@@ -62,7 +64,7 @@ internal static partial class LegacyEndpoints
         }
     }
 
-    /// <summary>The type of a problem is a path, and people follow it.</summary>
+    /// <summary>Makes problem type URIs resolvable by serving the embedded docs/http.md from its "Errors" heading on.</summary>
     private static IResult GetProblemDocs(HttpContext http)
     {
         using Stream file = typeof(LegacyEndpoints).Assembly.GetManifestResourceStream("JobNode.Api.http.md")!;
@@ -73,7 +75,7 @@ internal static partial class LegacyEndpoints
             : Problems.PathUnknown();
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "A program still calls POST /members/ID/promote, which does nothing any more: remove the "
-        + "call. GET /status lists the voters.", EventName = "LogPromotion")]
+    [LoggerMessage(1, LogLevel.Warning, "A client still calls POST /members/ID/promote, which no longer has any effect: remove "
+        + "the call. GET /status lists the voters.", EventName = "LogPromotion")]
     private static partial void LogPromotion(ILogger logger);
 }

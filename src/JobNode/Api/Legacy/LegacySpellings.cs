@@ -1,4 +1,4 @@
-// Needed for jobs and pulls that versions 0.1 to 0.5 have stored.
+// Kept for jobs and pulls stored by versions 0.1 to 0.5.
 using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
@@ -6,12 +6,16 @@ using JobNode.Protocol;
 
 namespace JobNode.Api.Legacy;
 
-/// <summary>All forms that a key or the name of a batch may have in the state. Of those in a command, the leader chooses the one
-/// that is known.</summary>
+/// <summary>
+/// The spellings under which an idempotency key or batch name may be stored. A command carries all of them, and the leader picks
+/// the one that exists.
+/// </summary>
 internal static class LegacySpellings
 {
-    /// <summary>What earlier versions may have made of this key, beginning with the way in which it is written: up to 0.4,
-    /// quotation marks counted.</summary>
+    /// <summary>
+    /// Returns the hashes that older versions may have stored for this key, the literal spelling first. Up to 0.4, surrounding
+    /// quotes were part of the key.
+    /// </summary>
     /// <inheritdoc cref="Query.ParseKey"/>
     public static ByteString[] KeyVariants(string? text, string scope, int part = 0)
     {
@@ -23,16 +27,19 @@ internal static class LegacySpellings
         string other = text == unquoted ? $"\"{unquoted}\"" : unquoted;
         UInt128[] keys = [Query.HashKey(text!, scope, part), Query.HashKey(other, scope, part)];
 
-        // As version 0.1 did.
+        // Version 0.1 used a colon as the separator.
         UInt128[] oldest = part > 0 ? [] : [Query.Hash($"{scope}:{other}"), Query.Hash($"{scope}:{text}")];
         return [.. keys.Concat(oldest).Select(key => key.ToBytes())];
     }
 
-    /// <summary>The keys that this batch may have; the last one is that of new jobs, and zero stands for all jobs. Up to 0.4,
-    /// names were stored exactly as they were written: with separate accents on a Mac, or a space at the end.</summary>
-    public static UInt128[] BatchKeys(string? text) => Query.ParseBatch(text) is { Length: > 0 } name ? NameVariants(name, text!) : [0];
+    /// <summary>
+    /// Returns the keys this batch may be stored under. The last is used for new jobs; zero means all jobs. Up to 0.4, names were
+    /// stored verbatim, possibly decomposed (macOS) or with a trailing space.
+    /// </summary>
+    public static UInt128[] BatchKeys(string? text) =>
+        Query.ParseBatch(text) is { Length: > 0 } name ? NameVariants(name, text!) : [0];
 
-    /// <summary>The name under which a batch is listed. A batch that was stored in two forms appears once.</summary>
+    /// <summary>Returns the name to list a batch under, so that one stored under two spellings appears once.</summary>
     public static string DisplayName(string stored)
     {
         string name = UnicodeNfc.Compose(stored).Trim();
@@ -41,7 +48,7 @@ internal static class LegacySpellings
 
     public static void AddTo(Pull pull, string? key, string? batch)
     {
-        // Version 0.5 made a second pull if the name of the batch was not in its usual form.
+        // Version 0.5 issued a second pull if the batch name was not normalized.
         pull.OldKeys.Add(Query.NormalizeName(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
         pull.OldKeys.Add(KeyVariants(key, "pull"));
         pull.OldBatchKeys.Add(BatchKeys(batch)[..^1].Select(old => old.ToBytes()));
@@ -50,6 +57,7 @@ internal static class LegacySpellings
     private static UInt128[] NameVariants(string name, string original)
     {
         string decomposed = UnicodeNfc.Decompose(name);
-        return [.. new[] { name, $"{name} ", decomposed, $"{decomposed} ", original }.Distinct().Reverse().Select(Query.BatchKey)];
+        string[] spellings = [name, $"{name} ", decomposed, $"{decomposed} ", original];
+        return [.. spellings.Distinct().Reverse().Select(Query.BatchKey)];
     }
 }

@@ -5,16 +5,18 @@ using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>The names of parameters or fields that something accepts. Case, hyphens and underscores do not matter.</summary>
+/// <summary>A set of accepted parameter or field names. Lookups ignore case, hyphens and underscores.</summary>
 internal sealed class FieldNames(params IReadOnlyList<string> names)
 {
-    /// <summary>Libraries add a parameter with this name and the time, so that no cache answers.</summary>
+    /// <summary>Libraries such as jQuery add a timestamp under this name to bypass caches.</summary>
     private const string CacheBuster = "_";
 
     private readonly Dictionary<string, string> _byNormalizedName = names.ToDictionary(Spelling.Canonical);
 
-    /// <summary>Middleware that refuses parameters that the call does not have. Ignored, a misspelt filter would select
-    /// everything.</summary>
+    /// <summary>
+    /// Middleware that rejects unknown and repeated query parameters. If a misspelled filter were ignored, it would select
+    /// everything.
+    /// </summary>
     public static Task ValidateQueryAsync(HttpContext http, RequestDelegate next)
     {
         if (http.Request.QueryString.HasValue
@@ -33,7 +35,7 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
                     if (values.Count > 1)
                     {
                         throw new ProblemException(Problems.ParameterInvalid(
-                            $"The parameter \"{name}\" is there {values.Count} times: send it once."));
+                            $"The parameter \"{name}\" appears {values.Count} times: send it once."));
                     }
                 }
             }
@@ -42,7 +44,10 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
         return next(http);
     }
 
-    /// <summary>Adds the names of its parameters to an endpoint. Probes accept any, because monitors add their own.</summary>
+    /// <summary>
+    /// Attaches an endpoint's query parameter names as metadata. Anonymous endpoints accept any, because health checkers add
+    /// their own.
+    /// </summary>
     public static void AddTo(EndpointBuilder endpoint)
     {
         if (!endpoint.Metadata.OfType<IAllowAnonymous>().Any())
@@ -56,18 +61,22 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
         }
     }
 
-    /// <summary>Returns the name as it is written here. The error says which kind it is: a parameter or a field.</summary>
-    /// <exception cref="ProblemException">There is no such name.</exception>
+    /// <summary>
+    /// Returns the canonical spelling. <paramref name="kind"/> is "parameter" or "field", for the error message.
+    /// </summary>
+    /// <exception cref="ProblemException">The name is unknown.</exception>
     public string Find(string input, string kind) => TryFind(input) ?? throw UnknownName(input, kind);
 
-    /// <summary>Like <see cref="Find"/>, but returns null for what else a web page has in its form, such as the name of a
-    /// button.</summary>
+    /// <summary>
+    /// Like <see cref="Find"/>, but returns null for a name that is not a likely typo. HTML forms carry unrelated fields, such as
+    /// buttons.
+    /// </summary>
     public string? FindInForm(string input) => TryFind(input)
         ?? (Spelling.FindNearest(input, names) is null ? null : throw UnknownName(input, "field"));
 
     public string? TryFind(string input) => _byNormalizedName.GetValueOrDefault(Spelling.Canonical(input));
 
-    /// <summary>Whether all are there once, as they are written here. It is quicker than to look for errors.</summary>
+    /// <summary>Fast path: whether every query parameter is a known name that appears exactly once.</summary>
     private bool MatchesExactly(IQueryCollection query)
     {
         int found = 0;
@@ -80,8 +89,8 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
     }
 
     private ProblemException UnknownName(string input, string kind) => new(Problems.ParameterInvalid(
-        $"There is no {kind} \"{Query.Excerpt(input)}\" here: "
-        + (Spelling.FindNearest(input, names) is { } nearest ? $"write \"{nearest}\"."
-            : names.Count == 0 ? "leave it out."
-            : $"leave it out, or write one of {string.Join(", ", names)}.")));
+        $"Unknown {kind} \"{Query.Excerpt(input)}\": "
+        + (Spelling.FindNearest(input, names) is { } nearest ? $"did you mean \"{nearest}\"?"
+            : names.Count == 0 ? "omit it."
+            : $"omit it, or use one of {string.Join(", ", names)}.")));
 }

@@ -6,15 +6,15 @@ using JobNode.Jobs;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Hashes the files of one form together in lanes. They arrive one after the other, so each is copied, and hashed while the next
-/// ones are read. A copy is released as soon as it is hashed, however slow the client is.
+/// Hashes the files of one form in parallel lanes. Files arrive sequentially, so each is copied and hashed while the next ones
+/// are read. A copy is released as soon as it is hashed, so a slow client does not pin memory.
 /// </summary>
 internal sealed class FileHashes(MessageLanes lanes, long maxFileBytes)
 {
-    /// <summary>How far a request reads ahead: two of the largest usual files.</summary>
+    /// <summary>Read-ahead per lane and request: two typical large files.</summary>
     private const int BytesPerLane = 512 << 10;
 
-    /// <summary>The copies of all requests. Above this, there are enough to fill the lanes without reading ahead.</summary>
+    /// <summary>Limit on copies across all requests. Beyond it, the lanes are full without read-ahead.</summary>
     private const long MaxTotalBytes = 32 << 20;
 
     private static long _totalBytes;
@@ -23,8 +23,8 @@ internal sealed class FileHashes(MessageLanes lanes, long maxFileBytes)
     private int _inFlightBytes;
 
     /// <summary>Reads a file to its end.</summary>
-    /// <returns>Its length, and its digest, which may not be computed yet.</returns>
-    /// <exception cref="ProblemException">It is too large.</exception>
+    /// <returns>The file's length, and its digest, which may still be pending.</returns>
+    /// <exception cref="ProblemException">The file is too large.</exception>
     public async ValueTask<(long Length, Task<Digest512> Digest)> ReadAsync(PipeReader file)
     {
         Task<BodyHasher> hasher = Task.FromResult(new BodyHasher());
@@ -68,7 +68,9 @@ internal sealed class FileHashes(MessageLanes lanes, long maxFileBytes)
     private async ValueTask ApplyBackpressureAsync()
     {
         while (_inFlight.TryPeek(out (Task Hashed, int Bytes) oldest)
-            && (oldest.Hashed.IsCompleted || _inFlightBytes > lanes.Lanes * BytesPerLane || Volatile.Read(ref _totalBytes) > MaxTotalBytes))
+            && (oldest.Hashed.IsCompleted
+                || _inFlightBytes > lanes.Lanes * BytesPerLane
+                || Volatile.Read(ref _totalBytes) > MaxTotalBytes))
         {
             await oldest.Hashed;
             _inFlightBytes -= _inFlight.Dequeue().Bytes;

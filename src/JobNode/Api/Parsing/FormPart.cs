@@ -5,15 +5,15 @@ using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>A field of a form. If it has text, it has no name of a file.</summary>
+/// <summary>One part of a multipart form. Text fields have no file name.</summary>
 internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
 {
     private const int MaxTextBytes = 4096;
 
-    /// <summary>Whether this is what a browser sends if no file was chosen, provided that it is empty.</summary>
+    /// <summary>Browsers send an empty file name and an empty body if no file was chosen.</summary>
     public bool MayBePlaceholder => FileName is "";
 
-    /// <summary>Skips the rest of the current part.</summary>
+    /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
     /// <returns>Null at the end of the form.</returns>
     public static async ValueTask<FormPart?> ReadNextAsync(MultipartPipeReader form)
     {
@@ -22,10 +22,11 @@ internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
             return null;
         }
 
-        if (GetHeader("Content-Transfer-Encoding") is { } encoding && encoding.ToLowerInvariant() is "base64" or "quoted-printable")
+        if (GetHeader("Content-Transfer-Encoding") is { } encoding
+            && encoding.ToLowerInvariant() is "base64" or "quoted-printable")
         {
             throw new ProblemException(Problems.MultipartMalformed(
-                $"A file in the form is encoded as {encoding}: let your HTTP client send its bytes as they are."));
+                $"A file in the form is encoded as {encoding}: configure your HTTP client to send the raw bytes."));
         }
 
         _ = ContentDispositionHeaderValue.TryParse(
@@ -34,7 +35,7 @@ internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
             : header?.FileName.HasValue == true ? header.FileName.Value
             : null;
 
-        // Browsers and curl write a quotation mark as %22, and nothing else in this way.
+        // Browsers and curl escape a quote as %22, but leave percent signs alone, so do not URL-decode the name.
         return new FormPart(
             HeaderUtilities.RemoveQuotes(header?.Name ?? default).ToString(),
             file?.Replace("\\\"", "\"", StringComparison.Ordinal).Replace("%22", "\"", StringComparison.Ordinal),
@@ -43,16 +44,19 @@ internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
         string? GetHeader(string name) => headers.Find(line => line.Name.Equals(name, StringComparison.OrdinalIgnoreCase)).Value;
     }
 
-    /// <summary>Reads the part if it has no data: a setting, or what else a web page has in its form.</summary>
-    /// <param name="fields">Gets the setting; null if it is too late for one.</param>
+    /// <summary>
+    /// Handles the part if it is a setting or an unrelated HTML form field. Returns false if it holds job data.
+    /// </summary>
+    /// <param name="fields">Receives the setting; null if jobs were already enqueued and it is too late.</param>
     public async Task<bool> TryReadSettingAsync(JobFields? fields)
     {
-        if (FileName is not null || (JobFields.FormFields.FindInForm(Name) is var name && name is not null && JobFields.IsData(name)))
+        if (FileName is not null
+            || (JobFields.FormFields.FindInForm(Name) is var name && name is not null && JobFields.IsData(name)))
         {
             return false;
         }
 
-        // A field that a web page leaves empty is not set.
+        // HTML forms submit blank inputs as empty fields. Treat those as unset.
         if (name is not null && await ReadTextAsync() is { Length: > 0 } value)
         {
             (fields ?? throw new ProblemException(Problems.MultipartMalformed(

@@ -4,7 +4,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>What a client asks for a job: in the query, in fields of a form, or in a line of JSON.</summary>
+/// <summary>A job's unparsed settings, collected from the query, form fields or a JSON line.</summary>
 internal sealed class JobFields
 {
     private static readonly string[] _settingNames = ["iterations", "priority", "name", "batch", "idempotencyKey", "proof"];
@@ -27,7 +27,7 @@ internal sealed class JobFields
 
     public static bool IsData(string name) => name is "data" or "file" or "text";
 
-    /// <exception cref="ProblemException">The field already has another value.</exception>
+    /// <exception cref="ProblemException">The field is already set to a different value.</exception>
     public void Set(string field, string value)
     {
         _ = field switch
@@ -42,12 +42,12 @@ internal sealed class JobFields
 
         string SetOnce(string? current) => current is null || current == value ? value
             : throw new ProblemException(Problems.ParameterInvalid(
-                $"\"{field}\" is there twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
+                $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
     }
 
-    /// <summary>The job, without its data.</summary>
-    /// <param name="maxIterations">The most that this node allows.</param>
-    /// <param name="part">Its number, if it shares the key with other jobs of the same call.</param>
+    /// <summary>Validates the settings and builds a job without its digest.</summary>
+    /// <param name="maxIterations">This node's iteration limit.</param>
+    /// <param name="part">The job's 1-based position if the jobs of a request share one idempotency key; otherwise 0.</param>
     public Job ToJob(ulong maxIterations, int part = 0) => new()
     {
         Iterations = Query.ParseIterations(Iterations, maxIterations),

@@ -8,24 +8,24 @@ using JobNode.Protocol;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Finds the jobs in a body of JSON: one on each line, in an array, or each over several lines, as editors format it. After a
-/// mistake, it continues with the next line.
+/// Incrementally splits a JSON body into jobs. Accepts NDJSON, arrays and pretty-printed objects, and resynchronizes at the next
+/// line after a syntax error.
 /// </summary>
 internal sealed class JsonJobs
 {
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 
-    /// <summary>How much of the next object has been searched for its end.</summary>
+    /// <summary>Bytes of the next object already scanned for its end.</summary>
     private long _scanned;
     private int _depth;
     private bool _isInString;
     private bool _isAtLineStart;
 
-    /// <summary>The line at which the rest of the body begins.</summary>
+    /// <summary>Line number at which the unconsumed input starts.</summary>
     public int Line { get; private set; } = 1;
 
-    /// <summary>Takes the next object, or a line that is none, from the front of what has arrived.</summary>
-    /// <returns>False if it is not complete yet.</returns>
+    /// <summary>Consumes the next object, or the next line if it does not start with one.</summary>
+    /// <returns>False if more input is needed.</returns>
     public bool TryTake(ref ReadOnlySequence<byte> body, bool isEnd, out byte[] json, out int line)
     {
         if (_scanned == 0)
@@ -51,8 +51,10 @@ internal sealed class JsonJobs
         return true;
     }
 
-    /// <summary>Reads a job from an object that <see cref="TryTake"/> has found. <paramref name="defaults"/> has the settings that
-    /// are for all jobs of the call. Errors name the line.</summary>
+    /// <summary>
+    /// Parses an object returned by <see cref="TryTake"/>. <paramref name="defaults"/> holds the request-wide settings. Errors
+    /// include the line number.
+    /// </summary>
     /// <returns>The job without its digest, and the data to hash.</returns>
     public static (Job Job, ReadOnlyMemory<byte> Data) Parse(
         byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
@@ -79,7 +81,7 @@ internal sealed class JsonJobs
         if (!Utf8.IsValid(json))
         {
             throw new ProblemException(Problems.LineInvalid(
-                "The text is not in UTF-8: save the file as UTF-8, and send it again."));
+                "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
         }
 
         var fields = new JobFields();
@@ -109,7 +111,7 @@ internal sealed class JsonJobs
             {
                 string expected = name is "iterations" or "priority" ? "a number"
                     : name == "proof" ? "true or false"
-                    : "a text in quotation marks";
+                    : "a string in quotation marks";
                 throw new ProblemException(Problems.LineInvalid($"\"{Query.Excerpt(property)}\" must be {expected}, {Example}."));
             }
 
@@ -126,7 +128,7 @@ internal sealed class JsonJobs
                 : name == "text" ? value.ToArray() : FromBase64(value);
         }
 
-        // Nothing but the end may follow.
+        // Throws if anything follows the object.
         reader.Read();
 
         fields.Iterations ??= defaults.Iterations;
@@ -137,10 +139,10 @@ internal sealed class JsonJobs
         part = fields.Key is null ? part : 0;
         fields.Key ??= defaults.Key;
         return (fields.ToJob(maxIterations, part), data ?? throw new ProblemException(Problems.LineInvalid(
-            $"The job has no data: put it into \"text\", or into \"data\" as base64, {Example}.")));
+            $"The job has no data: put it in \"text\", or in \"data\" as base64, {Example}.")));
     }
 
-    /// <summary>Also accepts base64 for URLs, and without padding.</summary>
+    /// <summary>Also accepts base64url and missing padding.</summary>
     private static ReadOnlyMemory<byte> FromBase64(ReadOnlySpan<byte> text)
     {
         byte[] data = GC.AllocateUninitializedArray<byte>(Base64.GetMaxDecodedFromUtf8Length(text.Length + 3));
@@ -153,10 +155,10 @@ internal sealed class JsonJobs
         return Convert.TryFromBase64String(standard.PadRight((standard.Length + 3) / 4 * 4, '='), data, out length)
             ? data.AsMemory(0, length)
             : throw new ProblemException(Problems.LineInvalid(
-                "\"data\" is not base64: correct it, or put plain text into \"text\"."));
+                "\"data\" is not base64: correct it, or put plain text in \"text\"."));
     }
 
-    /// <summary>Between jobs, there may be line ends, commas, the brackets of an array, and a byte order mark.</summary>
+    /// <summary>Skips whitespace, commas, array brackets and byte order marks between jobs.</summary>
     private void SkipSeparators(ref ReadOnlySequence<byte> body)
     {
         var reader = new SequenceReader<byte>(body);
@@ -170,7 +172,7 @@ internal sealed class JsonJobs
         body = body.Slice(reader.Position);
     }
 
-    /// <summary>Returns the length of what is at the front, or null if its end has not arrived.</summary>
+    /// <summary>Returns the length of the leading object or line, or null if it is incomplete.</summary>
     private long? FindEnd(in ReadOnlySequence<byte> body)
     {
         if (body.IsEmpty)
@@ -192,14 +194,14 @@ internal sealed class JsonJobs
             reader.TryRead(out byte next);
             switch ((char)next)
             {
-                // A text never contains a line end, so its quotation mark is missing.
+                // JSON strings cannot contain a raw newline, so the closing quote is missing.
                 case '\n' when _isInString:
                     return reader.Consumed;
                 case '\n':
                     _isAtLineStart = true;
                     continue;
                 case '\\' when _isInString && reader.End:
-                    // What it escapes has not arrived.
+                    // The escaped character has not arrived yet.
                     _scanned = reader.Consumed - 1;
                     return null;
                 case '\\' when _isInString:
@@ -209,7 +211,7 @@ internal sealed class JsonJobs
                     _isInString = !_isInString;
                     break;
 
-                // A line that begins with a brace begins the next job, so the last one has no end.
+                // A brace at the start of a line begins the next job, so the current one is unterminated.
                 case '{' when _isAtLineStart:
                     return reader.Consumed - 1;
                 case '{':

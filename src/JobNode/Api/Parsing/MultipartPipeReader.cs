@@ -6,11 +6,13 @@ using System.Text;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Reads a multipart body (RFC 2046, section 5.1). As a <see cref="PipeReader"/>, it returns the content of the current part
-/// straight from Kestrel's buffers. The framework's MultipartReader would copy it twice, and keep a buffer per request.
+/// Reads a multipart body (RFC 2046, section 5.1). As a <see cref="PipeReader"/>, it exposes the current part's content directly
+/// from Kestrel's buffers. ASP.NET Core's MultipartReader would copy it twice and hold a buffer per request.
 /// </summary>
-/// <remarks>As that one does, it throws <see cref="IOException"/> if the body ends early, and <see cref="InvalidDataException"/>
-/// if it is malformed. It aborts the request if the client stalls.</remarks>
+/// <remarks>
+/// Like MultipartReader, throws <see cref="IOException"/> if the body is truncated and <see cref="InvalidDataException"/> if it
+/// is malformed. Aborts the request if the client stalls.
+/// </remarks>
 internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan idleTimeout) : PipeReader
 {
     private const int MaxHeaderBytes = 16 << 10;
@@ -19,19 +21,19 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     private readonly PipeReader _body = http.Request.BodyReader;
     private readonly byte[] _delimiter = Encoding.UTF8.GetBytes($"\r\n--{boundary}");
 
-    /// <summary>What was last read from the body, and the content of the part in it.</summary>
+    /// <summary>The last buffer read from the body. <see cref="_content"/> is the current part's slice of it.</summary>
     private ReadOnlySequence<byte> _buffer;
     private ReadResult _content;
     private bool _isInPreamble = true;
 
-    /// <summary>Whether the current part has been consumed, with the delimiter after it.</summary>
+    /// <summary>Whether the current part and its trailing delimiter have been consumed.</summary>
     private bool _isPartConsumed;
 
-    /// <summary>The body may begin with the first boundary, without a line end before it.</summary>
+    /// <summary>The first boundary needs no preceding CRLF.</summary>
     private ReadOnlySpan<byte> Delimiter => _delimiter.AsSpan(_isInPreamble ? 2 : 0);
 
-    /// <summary>Skips the rest of the current part.</summary>
-    /// <returns>The header lines of the next part, or null at the end of the form.</returns>
+    /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
+    /// <returns>The part's headers, or null at the end of the form.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<List<(string Name, string Value)>?> ReadHeadersAsync()
     {
@@ -103,7 +105,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>Not supported: what is not consumed is returned again at once.</summary>
+    /// <summary>Not supported: the next read returns unconsumed bytes immediately.</summary>
     public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => throw new NotSupportedException();
 
     public override bool TryRead(out ReadResult result) => throw new NotSupportedException();
@@ -112,10 +114,12 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
 
     public override void Complete(Exception? exception = null)
     {
-        // The body belongs to the request.
+        // The request owns the underlying reader.
     }
 
-    /// <summary>Returns the offset of the first delimiter, or of a prefix of one at the end, or else the length.</summary>
+    /// <summary>
+    /// Returns the offset of the first delimiter, or of a partial match at the end, or else the buffer's length.
+    /// </summary>
     private static long FindDelimiter(in ReadOnlySequence<byte> buffer, ReadOnlySpan<byte> delimiter, out bool isFullMatch)
     {
         Span<byte> candidate = stackalloc byte[delimiter.Length];
@@ -129,7 +133,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
                 return offset + found;
             }
 
-            // It may straddle segments.
+            // The delimiter may straddle segments.
             for (int at = Math.Max(0, bytes.Length - delimiter.Length + 1); at < bytes.Length; at++)
             {
                 if (bytes[at] == delimiter[0])
@@ -176,7 +180,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>Reads to the end, because only that shows whether a compressed or chunked body is intact.</summary>
+    /// <summary>Reads the body to its end, because only then is a compressed or chunked body known to be intact.</summary>
     private async ValueTask SkipEpilogueAsync()
     {
         for (long skipped = 0; skipped <= MaxHeaderBytes;)

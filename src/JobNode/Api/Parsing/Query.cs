@@ -10,15 +10,15 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>Reads parameters. Errors say what is allowed.</summary>
+/// <summary>Parses and validates request parameters. Errors state the allowed values.</summary>
 internal static class Query
 {
     private const int MaxKeyLength = 255;
 
-    /// <summary>No number or time is longer.</summary>
+    /// <summary>Upper bound on the length of a valid number or duration.</summary>
     private const int MaxValueLength = 100;
 
-    /// <summary>Composed letters have at least a third of the bytes of their parts, as in Hangul.</summary>
+    /// <summary>NFC shrinks text by at most this factor (three Hangul jamo become one syllable).</summary>
     private const int MaxNfcShrinkFactor = 3;
 
     public static ulong ParseIterations(string? text, ulong max) => text is null
@@ -36,15 +36,16 @@ internal static class Query
         "priority",
         0,
         Limits.MaxPriority,
-        static max => $"must be a whole number from 0 to {max}; higher goes first",
+        static max => $"must be a whole number from 0 to {max}; higher runs first",
         Problems.PriorityInvalid);
 
-    /// <summary>How many results the client wants. It gets what one call can give.</summary>
+    /// <summary>Parses the number of results to pull, clamped to the per-request maximum.</summary>
     public static int ParseTop(string? text) => text is null ? throw new ProblemException(Problems.TopMissing()) : ParseClamped(
         Limits.MaxJobsPerCommand, text, "top", "; pull again for more", Problems.TopInvalid);
 
-    /// <summary>How many jobs the client wants on a page. The next page has those beyond the limit.</summary>
-    public static int ParseLimit(string? text) => text is null ? 100 : ParseClamped(1000, text, "limit", "", Problems.PageInvalid);
+    /// <summary>Parses the page size, clamped to 1000.</summary>
+    public static int ParseLimit(string? text) =>
+        text is null ? 100 : ParseClamped(1000, text, "limit", "", Problems.PageInvalid);
 
     public static bool IsNewestFirst(string? order) => order?.ToLowerInvariant() switch
     {
@@ -53,7 +54,7 @@ internal static class Query
         _ => throw new ProblemException(Problems.OrderInvalid("\"order\" must be oldest (the default) or newest.")),
     };
 
-    /// <summary>Whether a list of jobs begins with the newest, and whether it has all states together.</summary>
+    /// <summary>Returns the sort direction, and whether all states are merged into one list instead of grouped.</summary>
     public static (bool IsNewestFirst, bool IsOneList) ParseListOrder(string? order) => order?.ToLowerInvariant() switch
     {
         null or "oldest" => (false, false),
@@ -64,10 +65,10 @@ internal static class Query
             "\"order\" must be oldest (the default) or newest, which apply to each state, or first-sent or last-sent.")),
     };
 
-    /// <summary>Hashes a client's key to 128 bits; zero means none.</summary>
-    /// <param name="text">The key. Some clients send it in quotation marks, as the draft of the header's standard has it.</param>
-    /// <param name="scope">Keeps the keys of enqueues, pulls and batches apart.</param>
-    /// <param name="part">The number of a job that shares its key with others of the same call; 0 if it does not.</param>
+    /// <summary>Hashes an idempotency key to 128 bits; zero means none.</summary>
+    /// <param name="text">The key, optionally quoted as the IETF Idempotency-Key draft specifies.</param>
+    /// <param name="scope">A namespace that separates the keys of different operations.</param>
+    /// <param name="part">The job's 1-based position if the jobs of a request share one key; otherwise 0.</param>
     public static UInt128 ParseKey(string? text, string scope, int part = 0)
     {
         text = Unquote(text);
@@ -94,19 +95,19 @@ internal static class Query
 
     public static string? Unquote(string? text) => text is ['"', .. var quoted, '"'] ? quoted : text;
 
-    /// <summary>The name of a batch; empty for none. Different ways to write the same one give the same text.</summary>
+    /// <summary>Trims, normalizes to NFC and validates a name. Returns an empty string for none.</summary>
     public static string NormalizeName(string? text)
     {
         string name = text?.Trim() ?? "";
         return ValidateName(name.Length <= MaxNfcShrinkFactor * Limits.MaxNameBytes ? UnicodeNfc.Compose(name) : name);
     }
 
-    /// <summary>The name of a job; empty for none. It stays as it is, because it may be that of a file.</summary>
+    /// <summary>Validates a job name; empty for none. It may be a file name, so it is not normalized unless too long.</summary>
     public static string ParseJobName(string? text) =>
         string.IsNullOrWhiteSpace(text) || Encoding.UTF8.GetByteCount(text) > Limits.MaxNameBytes ? NormalizeName(text)
             : ValidateName(text.Trim('\r', '\n', '\t'));
 
-    /// <summary>The name of an uploaded file. No upload fails because of it.</summary>
+    /// <summary>Turns an uploaded file's name into a valid job name. Never rejects the upload.</summary>
     public static string SanitizeFileName(string text)
     {
         string name = !HasControlChars(text) ? text
@@ -116,7 +117,7 @@ internal static class Query
             : Truncate(UnicodeNfc.Compose(name), Limits.MaxNameBytes);
     }
 
-    /// <summary>Cuts a name after a whole character, with its accents.</summary>
+    /// <summary>Truncates at a grapheme cluster boundary.</summary>
     private static string Truncate(string name, int maxBytes)
     {
         if (Encoding.UTF8.GetByteCount(name) <= maxBytes)
@@ -140,20 +141,22 @@ internal static class Query
         return name[..end];
     }
 
-    /// <summary>What a client has written, for an error: the beginning is enough to recognize it.</summary>
+    /// <summary>Shortens client input for quoting in an error message.</summary>
     public static string Excerpt(string text) => text.Length <= MaxValueLength ? text : $"{text[..MaxValueLength]}…";
 
-    /// <summary>The name of a batch; empty for none. A blank name is a mistake: the results of all batches would match.</summary>
+    /// <summary>Parses a batch name; empty for none. A blank name is rejected, because it would match every batch.</summary>
     public static string ParseBatch(string? text) => NormalizeName(text) is { Length: > 0 } name ? name
         : string.IsNullOrEmpty(text) ? ""
         : throw new ProblemException(Problems.NameInvalid(
-            "The name of the batch has only spaces: write its name, or leave it out."));
+            "The batch name is blank: specify a name, or omit it."));
 
     /// <param name="name">The result of <see cref="ParseBatch"/>.</param>
     public static UInt128 BatchKey(string name) => name.Length == 0 ? UInt128.Zero : Hash($"batch\0{name}");
 
-    /// <summary>The last part of the path, decoded once. ASP.NET Core leaves slashes encoded, so it cannot tell %2F from
-    /// %252F.</summary>
+    /// <summary>
+    /// Returns the last path segment, decoded exactly once. ASP.NET Core leaves slashes encoded, so its decoded path cannot
+    /// distinguish %2F from %252F.
+    /// </summary>
     public static string LastPathSegment(HttpContext http)
     {
         string path = http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0].TrimEnd('/');
@@ -161,17 +164,17 @@ internal static class Query
     }
 
     public static JobId ParseJobId(string text) => JobId.TryParse(text, out JobId id) ? id : throw new ProblemException(
-        Problems.JobIdInvalid("The id in the path must be a UUID, as returned by an enqueue."));
+        Problems.JobIdInvalid("The ID in the path must be a UUID, as returned by an enqueue."));
 
-    /// <summary>A time up to five minutes; without a unit, in seconds.</summary>
+    /// <summary>Parses a duration of up to five minutes. A bare number means seconds.</summary>
     public static TimeSpan ParseWait(string? text) => ParseDuration(
-        text, "wait", TimeSpan.Zero, TimeSpan.FromMinutes(5), "a time up to 300 seconds, such as 500ms, 30s or 2m",
+        text, "wait", TimeSpan.Zero, TimeSpan.FromMinutes(5), "a duration up to 300 seconds, such as 500ms, 30s or 2m",
         Problems.WaitInvalid);
 
-    /// <summary>How long a client holds results; zero if it takes them at once.</summary>
+    /// <summary>Parses a lease duration; zero means no lease.</summary>
     public static TimeSpan ParseLease(string? text) => ParseDuration(
         text, "lease", TimeSpan.FromSeconds(1), TimeSpan.FromMilliseconds(Limits.MaxLeaseMs),
-        "a time from 1 second to 12 hours, such as 60s or 10m", Problems.LeaseInvalid);
+        "a duration from 1 second to 12 hours, such as 60s or 10m", Problems.LeaseInvalid);
 
     public static bool ParseProof(string? text) => ParseBool(text, "proof", Problems.ProofInvalid);
 
@@ -182,8 +185,9 @@ internal static class Query
             reject($"\"{name}\" is '{Excerpt(text)}', but it must be true or false."));
     }
 
-    /// <summary>Whether the client prefers plain text to JSON. Many libraries name it although they accept anything, and expect
-    /// JSON.</summary>
+    /// <summary>
+    /// Whether the client prefers plain text to JSON. Many libraries list text/plain next to a wildcard and still expect JSON.
+    /// </summary>
     public static bool WantsText(HttpRequest request)
     {
         string accepted = request.Headers.Accept.ToString();
@@ -226,23 +230,28 @@ internal static class Query
         string? hint = null;
         TimeSpan time = TimeSpan.Zero;
         return string.IsNullOrEmpty(text) || (text.Length <= MaxValueLength
-            && InputParser.TryParseDuration(RestorePlus(text), needsUnit: false, out time, out hint) && time >= min && time <= max)
+            && InputParser.TryParseDuration(RestorePlus(text), needsUnit: false, out time, out hint)
+            && time >= min && time <= max)
             ? time
             : throw new ProblemException(reject(
                 $"\"{name}\" is '{Excerpt(text)}', but {(hint is null ? "" : hint + "; ")}it must be {rule}."));
     }
 
-    private static int ParseClamped(int max, string text, string name, string advice, Func<string, Problem> reject) => (int)Math.Min(
-        (ulong)max, ParseCount(text, name, 1, ulong.MaxValue, _ => $"must be a whole number from 1 to {max}{advice}", reject));
+    private static int ParseClamped(int max, string text, string name, string advice, Func<string, Problem> reject) =>
+        (int)Math.Min(
+            (ulong)max,
+            ParseCount(text, name, 1, ulong.MaxValue, _ => $"must be a whole number from 1 to {max}{advice}", reject));
 
-    /// <summary>Spreadsheets and programs write 1e+06, and in a URL, the plus sign means a space.</summary>
+    /// <summary>Restores the plus in a number such as 1e+06, which URL decoding turns into a space.</summary>
     private static string RestorePlus(string text) =>
         text.IndexOf("e ", StringComparison.OrdinalIgnoreCase) is > 0 and var e && e + 2 < text.Length
             && char.IsAsciiDigit(text[e - 1]) && char.IsAsciiDigit(text[e + 2])
             ? $"{text[..(e + 1)]}+{text[(e + 2)..]}"
             : text;
 
-    /// <summary>The rule says what is allowed. It is a function because it is long, and hardly ever needed.</summary>
+    /// <summary>
+    /// <paramref name="rule"/> describes the allowed values. It is a delegate so that the message is built only on failure.
+    /// </summary>
     private static ulong ParseCount(
         string text, string name, ulong min, ulong max, Func<ulong, string> rule, Func<string, Problem> reject)
     {
@@ -273,11 +282,12 @@ internal static class Query
                 $"A name must have at most {Limits.MaxNameBytes} bytes in UTF-8, and no control characters."));
 }
 
-/// <summary>A JSON response that ends with a line feed, so that the shell's prompt appears on a new line.</summary>
+/// <summary>A JSON response with a trailing newline, so that the shell prompt starts on its own line.</summary>
 internal sealed class JsonResponse(object value) : IResult
 {
-    /// <summary>Its memory is from a pool. A thousand results would be a large object, which costs a collection of the whole
-    /// heap.</summary>
+    /// <summary>
+    /// Backed by pooled memory. A thousand results would otherwise land on the large object heap and trigger full GCs.
+    /// </summary>
     [ThreadStatic]
     private static PoolingBufferWriter<byte>? s_json;
 

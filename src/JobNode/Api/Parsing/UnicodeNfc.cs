@@ -4,9 +4,9 @@ using System.Runtime.InteropServices;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Composes letters and their accents, which macOS sends separately (UAX 15, normalization form C). In .NET, this needs ICU, a
-/// library that many machines lack. Hangul is composed by arithmetic (Unicode 3.12). Rare characters outside the basic plane, and
-/// those that only exist for compatibility, stay as they are.
+/// Unicode normalization (UAX #15), needed because macOS sends file names decomposed. .NET's implementation requires ICU, which
+/// many machines lack. Hangul is composed algorithmically (Unicode Standard, section 3.12). Characters outside the BMP and
+/// compatibility characters are left unchanged.
 /// </summary>
 internal static partial class UnicodeNfc
 {
@@ -53,7 +53,7 @@ internal static partial class UnicodeNfc
         return new string(CollectionsMarshal.AsSpan(composed));
     }
 
-    /// <summary>Separates letters and their accents, as macOS does (normalization form D).</summary>
+    /// <summary>Normalizes to NFD, the form that macOS uses.</summary>
     public static string Decompose(string text) => new(CollectionsMarshal.AsSpan(DecomposeToList(text)));
 
     private static List<char> DecomposeToList(string text)
@@ -91,7 +91,7 @@ internal static partial class UnicodeNfc
         }
     }
 
-    /// <summary>Sorts the accents of each letter by class. Those of one class stay in their order.</summary>
+    /// <summary>Canonical ordering: stably sorts each run of combining marks by combining class.</summary>
     private static void SortMarks(List<char> decomposed)
     {
         for (int start = 0, end; start < decomposed.Count; start = end + 1)
@@ -117,7 +117,8 @@ internal static partial class UnicodeNfc
         int syllable = first - HangulSyllable;
         return lead is >= 0 and < LeadCount && vowel is >= 0 and < VowelCount
             ? (char)(HangulSyllable + (((lead * VowelCount) + vowel) * TailCount))
-            : syllable is >= 0 and < LeadCount * VowelCount * TailCount && syllable % TailCount == 0 && tail is > 0 and < TailCount
+            : syllable is >= 0 and < LeadCount * VowelCount * TailCount
+                && syllable % TailCount == 0 && tail is > 0 and < TailCount
             ? (char)(first + tail)
             : _compositions.TryGetValue((first, second), out char composite) ? composite : null;
     }

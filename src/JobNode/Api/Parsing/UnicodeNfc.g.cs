@@ -3,7 +3,7 @@ namespace JobNode.Api.Parsing;
 
 internal static partial class UnicodeNfc
 {
-    // Two characters, and the one that they compose.
+    // Triples: two characters and their canonical composite.
     private const string Pairs =
         "\u0041\u0300\u00c0\u0041\u0301\u00c1\u0041\u0302\u00c2\u0041\u0303\u00c3\u0041\u0308\u00c4\u0041\u030a\u00c5"
         + "\u0043\u0327\u00c7\u0045\u0300\u00c8\u0045\u0301\u00c9\u0045\u0302\u00ca\u0045\u0308\u00cb\u0049\u0300\u00cc"
@@ -161,7 +161,7 @@ internal static partial class UnicodeNfc
         + "\u30d8\u3099\u30d9\u30d8\u309a\u30da\u30db\u3099\u30dc\u30db\u309a\u30dd\u30a6\u3099\u30f4\u30ef\u3099\u30f7"
         + "\u30f0\u3099\u30f8\u30f1\u3099\u30f9\u30f2\u3099\u30fa\u30fd\u3099\u30fe";
 
-    // The first and the last of some marks, and their canonical combining class.
+    // Triples: the first and last mark of a range, and their canonical combining class.
     private const string Classes =
         "\u0300\u0314\u00e6\u0315\u0315\u00e8\u0316\u0319\u00dc\u031a\u031a\u00e8\u031b\u031b\u00d8\u031c\u0320\u00dc"
         + "\u0321\u0322\u00ca\u0323\u0326\u00dc\u0327\u0328\u00ca\u0329\u0333\u00dc\u0334\u0338\u0001\u0339\u033c\u00dc"

@@ -12,15 +12,15 @@ using Microsoft.Net.Http.Headers;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Hashes bodies as they stream in, so that an upload of any size needs only one buffer, and the cluster keeps 64 bytes
-/// of it.
+/// Hashes request bodies as they stream in. An upload of any size needs one buffer, and the cluster stores only its 64-byte
+/// digest.
 /// </summary>
 internal static class Uploads
 {
     private const int MaxBoundaryLength = 200;
     private const int ChunkBytes = 256 << 10;
 
-    /// <summary>Each needs memory of its own.</summary>
+    /// <summary>Limits stacked Content-Encodings, because each decoder allocates its own buffers.</summary>
     private const int MaxEncodings = 4;
 
     private static readonly StreamPipeReaderOptions ReaderOptions = new(bufferSize: 64 << 10, leaveOpen: true);
@@ -29,13 +29,12 @@ internal static class Uploads
     public static bool IsMultipart(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
 
-    /// <summary>True for what <c>curl -d</c> sends, but also <c>curl --data-binary @file</c>: only the body tells them
-    /// apart.</summary>
+    /// <summary>True for both <c>curl -d</c> and <c>curl --data-binary @file</c>; only the body tells them apart.</summary>
     public static bool IsUrlEncoded(this HttpRequest request) =>
         request.ContentType?.StartsWith("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) == true;
 
-    /// <summary>Decodes a compressed body while it is read.</summary>
-    /// <exception cref="ProblemException">The encoding is unknown, or the body is only a part of a file.</exception>
+    /// <summary>Wraps the body in streaming decoders according to its Content-Encoding.</summary>
+    /// <exception cref="ProblemException">The encoding is unsupported, or Content-Range indicates a partial upload.</exception>
     public static void Decompress(this HttpRequest request)
     {
         string range = request.Headers.ContentRange.ToString();
@@ -43,8 +42,8 @@ internal static class Uploads
             && part.From == 0 && part.To + 1 == part.Length))
         {
             throw new ProblemException(Problems.RequestMalformed(
-                $"The body is only a part of a file (Content-Range: {Query.Excerpt(range)}): send the whole file. curl does so "
-                + "without -C."));
+                $"The body is only part of a file (Content-Range: {Query.Excerpt(range)}): send the whole file. With curl, "
+                + "omit -C."));
         }
 
         if (request.Headers.ContentEncoding.Count == 0)
@@ -71,14 +70,16 @@ internal static class Uploads
             };
         }
 
-        // The request's own reader would decode it in small pieces.
+        // The default BodyReader would decode in small chunks.
         var decoded = PipeReader.Create(request.Body, ReaderOptions);
         request.HttpContext.Features.Set<IRequestBodyPipeFeature>(new DecodedBody(decoded));
         request.HttpContext.Response.OnCompleted(() => decoded.CompleteAsync().AsTask());
     }
 
-    /// <summary>Returns the SHA-512 of a raw body, or that of the only file in a form and its name. Adds the form's other fields
-    /// to those of the query.</summary>
+    /// <summary>
+    /// Returns the SHA-512 of a raw body, or the digest and name of a form's only file. Merges the form's other fields into
+    /// <paramref name="fields"/>.
+    /// </summary>
     /// <exception cref="ProblemException">The body is too large, malformed or ambiguous.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public static async ValueTask<(Digest512 Digest, string File)> HashBodyAsync(
@@ -87,7 +88,7 @@ internal static class Uploads
         HttpContext http = request.HttpContext;
         if (!request.IsMultipart())
         {
-            // If the length is known, an oversized body is refused without reading it.
+            // With a Content-Length, an oversized body is rejected without reading it.
             if (request.ContentLength > options.MaxBodyBytes)
             {
                 throw new ProblemException(Problems.BodyTooLarge(options.MaxBodyBytes));
@@ -111,13 +112,13 @@ internal static class Uploads
         MultipartPipeReader form = request.OpenForm(options);
         while (await FormPart.ReadNextAsync(form) is { } part)
         {
-            // Later parts are read, too, because only the closing boundary proves that the upload is complete.
+            // Keep reading after the file, because only the closing boundary proves that the upload is complete.
             if (!await part.TryReadSettingAsync(fields)
                 && await HashAsync(part.Body, lanes, options.MaxBodyBytes) is var digest
                 && !(part.MayBePlaceholder && digest == EmptyDigest))
             {
                 found = found is null ? (digest, part.FileName ?? "") : throw new ProblemException(Problems.MultipartMalformed(
-                    "The form has several files, but this call takes one: send it to POST /jobs, which creates a job for each."));
+                    "The form has several files, but this endpoint takes one: use POST /jobs, which creates a job per file."));
             }
         }
 
@@ -125,7 +126,7 @@ internal static class Uploads
             $"The form has no file, and no field named \"data\"; put the job's bytes there, {Problems.EnqueueExample}."));
     }
 
-    /// <exception cref="ProblemException">The request names no boundary.</exception>
+    /// <exception cref="ProblemException">The Content-Type has no valid boundary.</exception>
     public static MultipartPipeReader OpenForm(this HttpRequest request, NodeOptions options)
     {
         string? boundary = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type)
@@ -141,8 +142,8 @@ internal static class Uploads
         return new MultipartPipeReader(request.HttpContext, boundary, options.IdleTimeout);
     }
 
-    /// <summary>Reads a body that is small, unless it is wrong.</summary>
-    /// <returns>Null if it is longer.</returns>
+    /// <summary>Buffers a body that is expected to be small.</summary>
+    /// <returns>Null if it exceeds <paramref name="maxBytes"/>.</returns>
     public static async Task<byte[]?> ReadBodyAsync(this HttpRequest request, int maxBytes, NodeOptions options)
     {
         if (request.ContentLength > maxBytes)
@@ -157,7 +158,7 @@ internal static class Uploads
         return body;
     }
 
-    /// <summary>Hashes a file on this machine, in lanes if others are hashed at the same time.</summary>
+    /// <summary>Hashes a local file, sharing lanes with any files hashed concurrently.</summary>
     public static async ValueTask<Digest512> HashAsync(Stream file, MessageLanes lanes, CancellationToken token)
     {
         var reader = PipeReader.Create(file, ReaderOptions);
@@ -171,12 +172,13 @@ internal static class Uploads
         }
     }
 
-    /// <summary>Limits what is hashed at a time: Kestrel receives more meanwhile, but not if its whole buffer is in
-    /// use.</summary>
+    /// <summary>
+    /// Limits how much is hashed at once. Kestrel keeps receiving in the meantime only if part of its buffer is free.
+    /// </summary>
     public static (ReadOnlySequence<byte> Chunk, bool IsLast) TakeChunk(in ReadResult read) =>
         read.Buffer.Length > ChunkBytes ? (read.Buffer.Slice(0, ChunkBytes), false) : (read.Buffer, read.IsCompleted);
 
-    /// <summary>Reads a file to its end. If a request is given, it is aborted if the client stalls.</summary>
+    /// <summary>Hashes a reader to its end. If <paramref name="http"/> is given, aborts it when the client stalls.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<Digest512> HashAsync(
         PipeReader body,
@@ -194,7 +196,7 @@ internal static class Uploads
                 TakeChunk(await (http is null ? reading : reading.WithIdleTimeout(http, idleTimeout)));
             remaining -= chunk.Length;
 
-            // This cannot be cancelled, because the buffer must outlive the kernel call.
+            // Not cancellable, because the buffer must outlive the kernel call.
             hasher = await lanes.AppendAsync(hasher, chunk, mayBlock: true);
             body.AdvanceTo(chunk.End);
             if (remaining < 0 || isLast)
@@ -204,9 +206,10 @@ internal static class Uploads
         }
     }
 
-    /// <summary>Discards what the client still sends after the answer: slowly, to keep the cost low, and for a minute at most.
-    /// Kestrel would reset the connection after five seconds, and programs that send everything first would not see the
-    /// answer.</summary>
+    /// <summary>
+    /// Discards the rest of the request body after responding, throttled and for at most a minute. Kestrel would reset the
+    /// connection after five seconds, so clients that send everything before reading would never see the response.
+    /// </summary>
     public static async Task DrainBodyAsync(this HttpContext http, PipeReader body)
     {
         CancellationToken stopping = http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
@@ -224,12 +227,14 @@ internal static class Uploads
         }
         catch (Exception error) when (error is OperationCanceledException or IOException or InvalidOperationException)
         {
-            // It stopped sending, or never stops: Kestrel sends what is left of the answer, and closes the connection.
+            // The client disconnected or never stops sending. Kestrel flushes the response and closes the connection.
         }
     }
 
-    /// <summary>Waits for the client to send or to read more, and aborts the call if it stalls. Kestrel's own limit is on the
-    /// average rate since the call began.</summary>
+    /// <summary>
+    /// Aborts the request if a read or write stalls. Kestrel's own limit applies only to the average rate since the request
+    /// began.
+    /// </summary>
     public static ValueTask<T> WithIdleTimeout<T>(this ValueTask<T> transfer, HttpContext http, TimeSpan idleTimeout) =>
         transfer.IsCompleted ? transfer : AbortIfIdleAsync(transfer, http, idleTimeout);
 

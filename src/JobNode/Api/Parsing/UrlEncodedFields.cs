@@ -9,24 +9,26 @@ using JobNode.Settings;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Reads what <c>curl -d "data=Hello"</c> sends. <c>curl --data-binary @file</c> sends the same Content-Type with any content,
-/// which is the data itself. What could be either is refused.
+/// Parses URL-encoded forms, as sent by <c>curl -d "data=Hello"</c>. <c>curl --data-binary @file</c> uses the same Content-Type
+/// for raw data, so the body is sniffed, and rejected if ambiguous.
 /// </summary>
 internal static class UrlEncodedFields
 {
     private const int MaxNameBytes = 32;
     private const int MaxBufferedBytes = 1 << 20;
 
-    /// <summary>The usual name of the button that sends a web page's form. Other unknown fields may be a part of the data, after
-    /// an ampersand that was not encoded.</summary>
+    /// <summary>
+    /// The conventional name of an HTML submit button, and the only unknown field that is ignored. Any other may be part of the
+    /// data, following an unescaped ampersand.
+    /// </summary>
     private const string SubmitButton = "submit";
 
     private static readonly SearchValues<byte> NameChars =
         SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"u8);
 
-    /// <summary>Adds the other fields to those of the query.</summary>
-    /// <returns>The SHA-512 of the data, or null if the body has no fields. Then it can still be read.</returns>
-    /// <exception cref="ProblemException">It is not clear whether it has.</exception>
+    /// <summary>Hashes the form's data field and merges its other fields into <paramref name="fields"/>.</summary>
+    /// <returns>The SHA-512 of the data, or null if the body is not a form, in which case it is left unconsumed.</returns>
+    /// <exception cref="ProblemException">The body is ambiguous.</exception>
     public static async Task<Digest512?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
@@ -42,7 +44,7 @@ internal static class UrlEncodedFields
         byte[] text = buffered.Buffer.ToArray();
         bool isComplete = buffered.IsCompleted && text.Length < MaxBufferedBytes;
 
-        // First of all, because Kestrel resets the connection if a refusal leaves the body in the middle of a read.
+        // Advance before anything can throw: Kestrel resets the connection if a rejection leaves a read outstanding.
         body.AdvanceTo(buffered.Buffer.Start);
         if (!isComplete && FindDataOffset(text) is > 0 and var dataOffset)
         {
@@ -54,7 +56,7 @@ internal static class UrlEncodedFields
         return Parse(text, isComplete, fields) is { } data ? BodyHasher.Hash(data) : null;
     }
 
-    /// <returns>Where the data begins, or 0 if something else comes before it than settings.</returns>
+    /// <returns>The offset of the data field's value, or 0 if anything but settings precedes it.</returns>
     private static int FindDataOffset(ReadOnlySpan<byte> body)
     {
         for (int start = 0, end; ; start += end + 1)
@@ -76,8 +78,10 @@ internal static class UrlEncodedFields
         }
     }
 
-    /// <summary>Hashes data as it arrives, and reads the settings after it. Only programs send so much, and they encode spaces
-    /// and line ends; a file would have some.</summary>
+    /// <summary>
+    /// Streams a large data field through the hasher, then reads the settings after it. Forms this large come from libraries,
+    /// which escape whitespace, so raw whitespace suggests a file.
+    /// </summary>
     private static async Task<Digest512> HashStreamingAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
@@ -91,7 +95,7 @@ internal static class UrlEncodedFields
             isEnd = end >= 0 || read.IsCompleted;
             if (end < 0)
             {
-                // The rest of a code may not have arrived.
+                // Hold back an incomplete percent escape.
                 int escape = chunk.AsSpan(Math.Max(0, chunk.Length - 2)).IndexOf((byte)'%');
                 end = isEnd || escape < 0 ? chunk.Length : Math.Max(0, chunk.Length - 2) + escape;
             }
@@ -118,8 +122,8 @@ internal static class UrlEncodedFields
         return hasher.Finish();
     }
 
-    /// <summary>Reads a body, or its beginning, which only shows whether there are fields.</summary>
-    /// <returns>The data, or null if the body has no fields.</returns>
+    /// <summary>Parses a complete body. Given only a prefix, merely checks that it does not look like a form.</summary>
+    /// <returns>The data, or null if the body is not a form.</returns>
     internal static byte[]? Parse(byte[] body, bool isComplete, JobFields fields)
     {
         var pairs = new List<(string Name, Range Value)>();
@@ -136,7 +140,9 @@ internal static class UrlEncodedFields
             first = start == 0 ? name : first;
             bool isData = JobFields.FormFields.TryFind(name) is { } known && JobFields.IsData(known);
             hasData |= isData;
-            isForm &= equals > 0 && !pair[..equals].ContainsAnyExcept(NameChars) && LooksLikeFormValue(pair[(equals + 1)..], isData);
+            isForm &= equals > 0
+                && !pair[..equals].ContainsAnyExcept(NameChars)
+                && LooksLikeFormValue(pair[(equals + 1)..], isData);
             if (isForm)
             {
                 pairs.Add((name, (start + equals + 1)..end));
@@ -145,13 +151,13 @@ internal static class UrlEncodedFields
 
         if (!isForm)
         {
-            // Many files begin with a name and an equals sign, but hardly with this one.
+            // Many files start with "name=", but few contain a data field.
             return hasData ? throw AmbiguousBody(first) : null;
         }
 
         if (!hasData && JobFields.FormFields.TryFind(first) is null)
         {
-            // Base64 may end with equals signs.
+            // A trailing "=" or "==" is base64 padding.
             return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw AmbiguousBody(first);
         }
 
@@ -166,12 +172,12 @@ internal static class UrlEncodedFields
             string name = JobFields.FormFields.Find(field, "field");
             (int offset, int length) = range.GetOffsetAndLength(body.Length);
 
-            // Into bytes, because data need not be text. A percent sign without a code stands for itself.
+            // Decode to bytes, because the data may be binary. A percent sign that starts no valid escape is literal.
             byte[] value = WebUtility.UrlDecodeToBytes(body, offset, length) ?? [];
             if (JobFields.IsData(name))
             {
                 data = data is null ? value : throw new ProblemException(Problems.ParameterInvalid(
-                    "The body has the data twice: send each in a call of its own, and write %26 for an ampersand in the data."));
+                    "The body has two data fields: send one per request, and escape ampersands in the data as %26."));
             }
             else if (value.Length > 0)
             {
@@ -183,8 +189,10 @@ internal static class UrlEncodedFields
             $"The body has no field named \"data\"; put the job's bytes there, {Problems.EnqueueExample}."));
     }
 
-    /// <summary>Whether a value looks like one of a form. Text files end with a line end, and those with settings have a name on
-    /// each line.</summary>
+    /// <summary>
+    /// Heuristic that tells form values from file content: text files end with a newline, and configuration files start each line
+    /// with a name.
+    /// </summary>
     private static bool LooksLikeFormValue(ReadOnlySpan<byte> value, bool isData)
     {
         if (value.ContainsAnyInRange((byte)0, (byte)8) || value.ContainsAnyInRange((byte)14, (byte)31) || value.EndsWith("\n"u8))

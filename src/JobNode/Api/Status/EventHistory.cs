@@ -4,8 +4,9 @@ using JobNode.Storage;
 
 namespace JobNode.Api.Status;
 
-/// <summary>The last events of the cluster, and how busy it was in each minute of the last day. Every node has one, and completes
-/// it with the leader's.</summary>
+/// <summary>
+/// Recent cluster events and per-minute load for the last day. Every node keeps its own copy and merges it with the leader's.
+/// </summary>
 internal sealed partial class EventHistory
 {
     public const int MaxEvents = 500;
@@ -18,7 +19,7 @@ internal sealed partial class EventHistory
     private readonly TimeProvider _time;
     private readonly ILogger<EventHistory> _logger;
 
-    /// <summary>Guards the fields below. Nothing else is locked under it.</summary>
+    /// <summary>Guards the fields below. No other lock is taken while it is held.</summary>
     private readonly Lock _lock = new();
     private readonly SortedDictionary<long, HistoryMinute> _minutes = [];
     private List<HistoryEvent> _events = [];
@@ -41,24 +42,25 @@ internal sealed partial class EventHistory
         }
     }
 
-    /// <summary>Increases with each change.</summary>
+    /// <summary>Incremented on every change.</summary>
     public int Version => _version;
 
-    /// <summary>Adds what is new in these pages.</summary>
+    /// <summary>Merges events and samples into the history. Idempotent.</summary>
     public void Add(EventHistoryData data)
     {
-        // A clock that is wrong, or a damaged file, must not push out everything else.
+        // Drop implausible timestamps, so that a bad clock or a corrupt file cannot evict everything else.
         long now = _time.GetUtcNow().ToUnixTimeMilliseconds() / 60_000;
-        bool IsPast(long minute) => minute > 0 && minute < now + 60;
+        bool IsPlausible(long minute) => minute > 0 && minute < now + 60;
         lock (_lock)
         {
-            List<HistoryEvent> events = Merge(_events.Concat(data.Events.Where(entry => IsPast(entry.TimeMs / 60_000))));
+            List<HistoryEvent> events =
+                Merge(_events.Concat(data.Events.Where(entry => IsPlausible(entry.TimeMs / 60_000))));
             bool hasChanged = !events.SequenceEqual(_events);
             _events = events;
             foreach (HistoryMinute minute in data.Minutes.Where(
-                minute => IsPast(minute.Minute) && double.IsFinite(minute.Rate)))
+                minute => IsPlausible(minute.Minute) && double.IsFinite(minute.Rate)))
             {
-                // A node that ran alone at that time knows less.
+                // Prefer the sample that covers more nodes: the other may come from a node that was running alone.
                 if (!_minutes.TryGetValue(minute.Minute, out HistoryMinute? known) || minute.Nodes > known.Nodes)
                 {
                     _minutes[minute.Minute] = minute;
@@ -75,7 +77,7 @@ internal sealed partial class EventHistory
         }
     }
 
-    /// <summary>Returns what has happened since this time, the oldest first.</summary>
+    /// <summary>Returns the events and samples since the given Unix time, oldest first.</summary>
     public EventHistoryData Read(long sinceMs = 0)
     {
         lock (_lock)
@@ -89,7 +91,9 @@ internal sealed partial class EventHistory
         }
     }
 
-    /// <summary>Writes the file. The node works without it, so a failure is only logged, and once.</summary>
+    /// <summary>
+    /// Persists the history. The file is not essential, so failures are only logged, once until a write succeeds.
+    /// </summary>
     public void Save()
     {
         try
@@ -109,9 +113,9 @@ internal sealed partial class EventHistory
     }
 
     /// <summary>
-    /// Several nodes see the same event, and a node that starts sees again what others have long known. So on each topic, only a
-    /// text that differs from the last one is kept. If clocks differ, the copies mix with later events, so another node's text is
-    /// not news for some seconds either.
+    /// Deduplicates events. Several nodes observe the same event, and a restarted node rediscovers old ones, so an event is kept
+    /// only if its text differs from the previous one on its topic. Clock skew can interleave duplicates with later events, so
+    /// the same text from another node within <see cref="MaxClockSkewMs"/> is dropped too.
     /// </summary>
     private static List<HistoryEvent> Merge(IEnumerable<HistoryEvent> events)
     {
@@ -120,7 +124,8 @@ internal sealed partial class EventHistory
         var merged = new List<HistoryEvent>();
         foreach (HistoryEvent entry in events.Distinct().OrderBy(entry => entry.TimeMs))
         {
-            // Some may not know the name of a silent node, only its address.
+            // Compare losses by kind: an observer may know only the lost node's cluster address, or run a version that words the
+            // event differently.
             string text = entry.Kind == LostKind ? LostKind : entry.Text;
             bool isDuplicate = seen.TryGetValue((entry.Topic, text), out HistoryEvent? before)
                 && before.SeenBy != entry.SeenBy
@@ -136,10 +141,11 @@ internal sealed partial class EventHistory
         return merged[Math.Max(0, merged.Count - MaxEvents)..];
     }
 
-    [LoggerMessage(1, LogLevel.Warning, "The logbook {File} cannot be read, so a new one begins: {Why}", EventName = "LogDamage")]
+    [LoggerMessage(1, LogLevel.Warning, "The event history {File} cannot be read, so a new one is started: {Why}",
+        EventName = "LogDamage")]
     private static partial void LogDamage(ILogger logger, string file, string why);
 
-    [LoggerMessage(2, LogLevel.Warning, "The logbook {File} cannot be written: {Why} Jobs are not affected.",
+    [LoggerMessage(2, LogLevel.Warning, "The event history {File} cannot be written: {Why} Jobs are not affected.",
         EventName = "LogFailure")]
     private static partial void LogFailure(ILogger logger, string file, string why);
 }

@@ -4,13 +4,15 @@ using JobNode.Storage;
 
 namespace JobNode.Api.Status;
 
-/// <summary>Notes in the logbook how busy the cluster is. Saves what is new there, and exchanges it with the leader, so that any
-/// node can be lost or replaced.</summary>
+/// <summary>
+/// Samples cluster load into the <see cref="EventHistory"/>, persists changes, and exchanges them with the leader, so that the
+/// history survives the loss of any node.
+/// </summary>
 internal sealed class EventHistorySync(
     EventHistory history, BackgroundWriter writer, StatusView view, LeaderClient leaderClient, TimeProvider time)
     : BackgroundService
 {
-    /// <summary>What is older than this is on all nodes, except those that have just started.</summary>
+    /// <summary>Overlap of an incremental sync. Older entries have reached every node, except those that just started.</summary>
     private const int RecentMs = 10 * 60_000;
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
@@ -18,14 +20,18 @@ internal sealed class EventHistorySync(
 
     private long _syncedMs;
 
-    /// <summary>Exchanges all pages with the leader, or only news. If it does not answer, or is of an earlier version, the next
-    /// call has them.</summary>
+    /// <summary>
+    /// Exchanges the full history, or only recent entries, with the leader. If the leader is unreachable or too old to support
+    /// this, the next sync catches up.
+    /// </summary>
     public async Task SyncAsync(bool isFull, CancellationToken token)
     {
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long sinceMs = isFull ? 0 : Math.Max(0, Interlocked.Read(ref _syncedMs) - RecentMs);
         if (await leaderClient.TryCallAsync(
-            (rpc, abort) => rpc.ShareLogbookAsync(history.Read(sinceMs), cancellationToken: abort), SyncTimeout, token) is { } data)
+            (rpc, abort) => rpc.ShareLogbookAsync(history.Read(sinceMs), cancellationToken: abort),
+            SyncTimeout,
+            token) is { } data)
         {
             history.Add(data);
             Interlocked.Exchange(ref _syncedMs, nowMs);
@@ -54,7 +60,7 @@ internal sealed class EventHistorySync(
                     (minute, samples) = (new HistoryMinute { Minute = now }, 0);
                 }
 
-                // Without a leader, nobody knows.
+                // Without a leader, the counts are stale.
                 if (!status.Queue.LastKnown && status.Node.State is not "starting")
                 {
                     minute.Pending = (ulong)status.Queue.Pending;

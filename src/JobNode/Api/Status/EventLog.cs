@@ -4,15 +4,16 @@ using JobNode.Transport;
 
 namespace JobNode.Api.Status;
 
-/// <summary>Something that happened to the cluster, or that somebody did to it.</summary>
-/// <param name="Kind">For programs.</param>
-/// <param name="Time">When this node noticed it.</param>
-/// <param name="Node">Id of the node that it is about; empty if it is about all of them.</param>
-/// <param name="Text">The same in words.</param>
-/// <param name="Topic">What other nodes may have noticed, too (<see cref="EventHistory"/>); empty if only this one can.</param>
+/// <summary>A cluster event or an operator action.</summary>
+/// <param name="Kind">Machine-readable type.</param>
+/// <param name="Time">When this node observed it.</param>
+/// <param name="Node">ID of the affected node; empty for cluster-wide events.</param>
+/// <param name="Text">Human-readable description.</param>
+/// <param name="Topic">Deduplication key for events that several nodes observe (<see cref="EventHistory"/>); empty for local
+/// events.</param>
 internal sealed record ClusterEvent(EventKind Kind, DateTimeOffset Time, string Node, string Text, string Topic = "");
 
-/// <summary>The names are in the JSON log, so they never change.</summary>
+/// <summary>These names appear in the JSON log and must not change.</summary>
 internal enum EventKind
 {
     Started,
@@ -29,7 +30,7 @@ internal enum EventKind
     Request,
 }
 
-/// <summary>Logs each event once, at every node, and notes it in the logbook.</summary>
+/// <summary>Detects cluster events on every node, logs each once, and records it in the <see cref="EventHistory"/>.</summary>
 internal sealed partial class EventLog(
     StatusView view,
     VoterSet voters,
@@ -40,7 +41,7 @@ internal sealed partial class EventLog(
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Logs what the caller did, such as "removed 10.0.0.4:5000", and the id of the node that it was about.</summary>
+    /// <summary>Records an action by the caller, such as "removed 10.0.0.4:5000", with the ID of the affected node.</summary>
     public void Add(HttpContext http, string action, string node = "") =>
         Add(new ClusterEvent(EventKind.Request, time.GetUtcNow(), node, $"{Caller.Of(http).Name} {action}"));
 
@@ -52,7 +53,7 @@ internal sealed partial class EventLog(
         StatusChanges changes = new();
         for (bool wasVoter = false; ; await Task.Delay(PollInterval, time, stoppingToken))
         {
-            // Workers only watch the voters. Otherwise, what a node costs would grow with their number.
+            // Workers watch only the voters. Otherwise each node's overhead would grow with the size of the cluster.
             bool isVoter = voters.IsVoter;
             if (isVoter != wasVoter)
             {
@@ -87,7 +88,7 @@ internal sealed partial class EventLog(
         history.Add(new EventHistoryData { Events = { entry } });
     }
 
-#pragma warning disable SYSLIB1015 // Kind and node are only in the JSON log, for programs.
+#pragma warning disable SYSLIB1015 // Kind and node are structured fields that appear only in the JSON log.
     [LoggerMessage(EventId = 1, Message = "{sentence}", EventName = "LogEvent")]
     private static partial void LogEvent(ILogger logger, LogLevel level, string sentence, EventKind kind, string node);
 }

@@ -1,24 +1,24 @@
 namespace JobNode.Api.Status;
 
-/// <summary>Finds the events between successive answers of <c>GET /status</c>, one a second.</summary>
+/// <summary>Derives events by diffing successive status samples, taken once a second.</summary>
 internal sealed class StatusChanges
 {
-    /// <summary>A change counts if it lasts for this many answers. A new leader needs a moment to hear from every node.</summary>
+    /// <summary>Samples for which a change must persist. A new leader needs a moment to hear from every node.</summary>
     private const int DebounceSamples = 3;
 
-    /// <summary>By cluster address.</summary>
+    /// <summary>Keyed by cluster address.</summary>
     private readonly Dictionary<string, TrackedNode> _nodes = [];
 
     private string? _leader;
 
-    /// <summary>Whether the last event said that jobs are refused; null before the first one.</summary>
+    /// <summary>Whether the last reported event was a rejection of new jobs; null until one is reported.</summary>
     private bool? _reportedRejecting;
     private bool _wasRejecting;
     private int _stableSamples;
 
     public IReadOnlyList<ClusterEvent> Detect(ClusterStatus status, DateTimeOffset now)
     {
-        // A node that is starting or stopping does not know how the others are.
+        // A node that is starting or draining has no reliable view of the others.
         if (status.Node.State is "starting" or "draining")
         {
             return [];
@@ -26,10 +26,10 @@ internal sealed class StatusChanges
 
         var events = new List<ClusterEvent>();
 
-        // Nor does anybody during an election.
+        // Neither does any node during an election.
         if (status.Leader is not null || status.Verdict.Health == "down")
         {
-            // After a restart, nobody knows the id of a node that is silent.
+            // Use the address as the topic, because after a restart no node knows the ID of an unreachable peer.
             events.AddRange(CompareNodes(status.Nodes).Select(change => new ClusterEvent(
                 change.Kind,
                 now,
@@ -76,7 +76,7 @@ internal sealed class StatusChanges
                 _nodes[node.Address] = tracked;
             }
 
-            // A node that lost its data may return before the leader has removed the voter that it was.
+            // A node that lost its data may rejoin before the leader removes its old identity. Prefer the live entry.
             if (tracked.Current is not { Alive: true })
             {
                 tracked.Current = node;
@@ -105,11 +105,13 @@ internal sealed class StatusChanges
         }
     }
 
-    /// <summary>Finds a node that used to have another address.</summary>
+    /// <summary>Removes and returns the entry for this node under its previous address, if it has moved.</summary>
     private TrackedNode? TakeMoved(MemberStatus node, IReadOnlyList<MemberStatus> nodes)
     {
         (string? address, TrackedNode? moved) = _nodes.FirstOrDefault(
-            tracked => node.Id.Length > 0 && tracked.Value.Reported?.Id == node.Id && nodes.All(other => other.Address != tracked.Key));
+            tracked => node.Id.Length > 0
+                && tracked.Value.Reported?.Id == node.Id
+                && nodes.All(other => other.Address != tracked.Key));
         if (moved is not null)
         {
             _nodes.Remove(address);
@@ -118,7 +120,7 @@ internal sealed class StatusChanges
         return moved;
     }
 
-    /// <summary>A node, as the last events left it and as it is now. Null: it is not a member.</summary>
+    /// <summary>A node's last reported state and its current state. Null means not a member.</summary>
     private sealed class TrackedNode
     {
         public MemberStatus? Reported { get; set; }
@@ -136,7 +138,7 @@ internal sealed class StatusChanges
                     : [];
             }
 
-            // The leader does not know the id of a voter that it has never heard from.
+            // The ID is empty for a voter that the leader has never heard from.
             string name = Verdict.NameOf(Current);
             return Current.Id != Reported.Id && Current.Id.Length > 0 && Reported.Id.Length > 0
                 ? [(EventKind.Replaced, $"{name} is a new node, {Current.Id}. It replaces {Reported.Id}")]
@@ -155,7 +157,7 @@ internal sealed class StatusChanges
             {
                 yield return current.Alive ? (EventKind.Returned, $"{name} is back")
                     : current.Draining ? (EventKind.Left, $"{name} has stopped")
-                    : (EventKind.Lost, $"{name} does not answer");
+                    : (EventKind.Lost, $"{name} is unreachable");
             }
 
             if (current.Role == "worker" != (previous.Role == "worker"))

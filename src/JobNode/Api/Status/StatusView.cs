@@ -33,14 +33,14 @@ internal sealed class StatusView(
         _ => "There is no leader: a majority of the voters must be running. GET /status lists them.",
     };
 
-    /// <summary>Sums over all nodes, as the leader last reported them, or null if it never has.</summary>
+    /// <summary>Cluster-wide totals from the leader's last report, or null if there has been none.</summary>
     public Totals? Totals => monitor.Report?.Totals;
 
-    /// <summary>Includes all nodes, for which it asks the leader.</summary>
+    /// <summary>Returns the status with all nodes, fetching a full report from the leader.</summary>
     public async Task<ClusterStatus> DescribeAllAsync(CancellationToken token) =>
         Describe(await monitor.FetchFullReportAsync(token));
 
-    /// <summary>Includes the voters, and perhaps other nodes.</summary>
+    /// <summary>Returns the status from the cached report, which has all voters but may omit workers.</summary>
     public ClusterStatus Describe() => Describe(monitor.Report);
 
     private ClusterStatus Describe(Report? report)
@@ -49,7 +49,8 @@ internal sealed class StatusView(
         Report cluster = report ?? new Report { SecondsLeft = -1 };
         Totals totals = cluster.Totals ?? new Totals();
         string? leader = discovery.Current;
-        bool isCurrent = report is not null && leader is not null && !discovery.IsUnreachable(leader) && worker.NotReadyReason is null;
+        bool isCurrent =
+            report is not null && leader is not null && !discovery.IsUnreachable(leader) && worker.NotReadyReason is null;
         (QueueStatus queue, double iterations) = FindWork(report, isCurrent);
         (long index, UInt128 digest) = jobs.Fingerprint();
         List<MemberStatus> nodes = [.. cluster.Members.OrderBy(member => member.Address).Select(View)];
@@ -57,7 +58,7 @@ internal sealed class StatusView(
             || discovery.IsUnreachable(leader)
             || (nodes.Count > 0 && !cluster.Members.Any(member => member.IsLeader && member.Address == leader)))
         {
-            // Without a report of the current leader, a node counts as alive if it answers this one.
+            // Without a report from the current leader, fall back to this node's own view of who is reachable.
             IEnumerable<Member> unreported = joiner.VoterAddresses.Except(nodes.Select(node => node.Address))
                 .Select(address => new Member
                 {
@@ -83,7 +84,7 @@ internal sealed class StatusView(
             .. nodes.Select(node => node.Alive ? node : node with
             {
                 Refusal = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason)
-                    ? "a node without its data runs there now, and gets a copy once there is a leader."
+                    ? "a node without its data now runs there, and will be resynced once there is a leader."
                     : FindRejection(node.Address, authFailures),
             }),
         ];
@@ -118,8 +119,10 @@ internal sealed class StatusView(
                 options.DrainTarget));
     }
 
-    /// <summary>Counts the jobs and the iterations left. Without word from the leader, a voter knows the jobs on its disk, and
-    /// other nodes what they heard last.</summary>
+    /// <summary>
+    /// Counts jobs and remaining iterations. Without a current report, a voter uses its own replica and other nodes use the last
+    /// report.
+    /// </summary>
     private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent) =>
         !isCurrent && voters.IsVoter && log.IsOpen ? jobs.Read(tables => (
             new QueueStatus(
@@ -140,22 +143,26 @@ internal sealed class StatusView(
     private static string? FindRejection(string address, ILookup<string, string> authFailures) =>
         authFailures[address].Concat(authFailures[HostOf(address)]).FirstOrDefault();
 
-    /// <summary>Describes nodes that cannot join. Only their IP addresses are known.</summary>
-    private static IEnumerable<string> DescribeRejectedNodes(ILookup<string, string> authFailures, List<MemberStatus> nodes) => authFailures
+    /// <summary>Describes nodes whose attempts to join are rejected. Only their IP addresses are known.</summary>
+    private static IEnumerable<string> DescribeRejectedNodes(
+        ILookup<string, string> authFailures, List<MemberStatus> nodes) => authFailures
         .Where(failure => IPAddress.TryParse(failure.Key, out IPAddress? address) && $"{address}" == failure.Key
             && !nodes.Exists(node => node.Refusal is not null && HostOf(node.Address) == failure.Key))
         .Select(failure => $"A node at {failure.Key} cannot join: {failure.First()}");
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
 
-    /// <summary>Returns how many nodes like these would finish the work in time. A chain uses one core, so it never takes more
-    /// nodes than have a thread for each unfinished job.</summary>
+    /// <summary>
+    /// Returns how many similar nodes would finish the work within the target. A chain cannot use more than one core, so the
+    /// result is capped at one thread per unfinished job.
+    /// </summary>
     internal static int CountWanted(double iterations, ulong jobs, Totals nodes, TimeSpan target) => nodes.FullRate > 0
         ? (int)Math.Max(1, Math.Ceiling(nodes.Alive * Math.Min(
             iterations / nodes.FullRate / target.TotalSeconds, (double)jobs / nodes.Threads)))
         : 1;
 
-    /// <summary>Whether this node cannot commit. If its leader cannot, it need not wait for commands of its own to find out.
+    /// <summary>
+    /// Whether this node cannot commit. A stalled leader implies that, without waiting for local commands to time out.
     /// </summary>
     private bool IsStalled(string? leader) => stalls.CannotCommit || (discovery.IsSelf
         ? stalls.IsDiskHung

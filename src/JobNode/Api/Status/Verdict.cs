@@ -2,14 +2,13 @@ using JobNode.Settings;
 
 namespace JobNode.Api.Status;
 
-/// <summary>The health of the cluster, in the same words on the page and in the terminal.</summary>
-/// <param name="Health">well, concern (it works but needs attention) or down.</param>
-/// <param name="Headline">Two or three words, then how long the jobs will take.</param>
-/// <param name="Detail">What that means, in a sentence or two.</param>
-/// <param name="Findings">Each says what is wrong and what to do about it.</param>
+/// <summary>The cluster health summary shown by both the dashboard and the CLI.</summary>
+/// <param name="Health">well, concern (available but needs attention) or down.</param>
+/// <param name="Headline">A short status, followed by a period and the work remaining if that is known.</param>
+/// <param name="Detail">An explanation in one or two sentences.</param>
+/// <param name="Findings">Individual problems, each with a remedy.</param>
 internal sealed record Verdict(string Health, string Headline, string Detail, IReadOnlyList<string> Findings)
 {
-    /// <summary>All of it on one line.</summary>
     public override string ToString() => string.Join(' ', Findings.Prepend($"{Headline}. {Detail}"));
 
     public static Verdict Of(ClusterStatus status)
@@ -17,7 +16,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         MemberStatus[] voters = [.. status.Nodes.Where(node => node.Role is "leader" or "voter")];
         int quorum = (voters.Length / 2) + 1;
 
-        // Without a leader, all nodes stall, and what they last reported about that is out of date.
+        // Without a leader every node stalls, so ignore the stale stall flags.
         int spare = voters.Count(node => IsHealthy(status.Leader is null ? node with { Stalled = false } : node)) - quorum;
         if (status.Node.State == "starting" || (status.Leader is not null && status.Nodes.Count == 0))
         {
@@ -31,7 +30,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 
         if (status.Node.State == "disconnected")
         {
-            return new("concern", "Cut off from the leader", "The other nodes may be well.", status.Node.Warnings);
+            return new("concern", "Cut off from the leader", "The other nodes may be healthy.", status.Node.Warnings);
         }
 
         string[] findings = [.. GetFindings(status)];
@@ -40,19 +39,19 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new(
                 "down",
                 "Stalled",
-                "Nothing that this node sends is committed. Accepted jobs are safe, but it can neither accept jobs nor deliver "
-                + "results now.",
+                "This node's commands are not being committed. Accepted jobs are safe, but it cannot accept jobs or deliver "
+                + "results right now.",
                 findings);
         }
 
         if (status.Leader is null)
         {
             return spare >= 0
-                ? new("concern", "Choosing a leader", "That takes a second or two.", findings)
+                ? new("concern", "Electing a leader", "This takes a second or two.", findings)
                 : new(
                     "down",
                     "Stopped",
-                    $"Only {spare + quorum} of {voters.Length} voters can be reached, and {quorum} are needed. Accepted "
+                    $"Only {spare + quorum} of {voters.Length} voters are reachable, and {quorum} are needed. Accepted "
                     + "jobs are safe, but no job can be accepted or finished now.",
                     findings);
         }
@@ -65,7 +64,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 
         if (findings.Length == 0 && status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
         {
-            return new("concern", $"Starting. {work}", "The nodes have not all reported to the leader yet.", []);
+            return new("concern", $"Starting. {work}", "Not all nodes have reported to the leader yet.", []);
         }
 
         if (findings.Length == 0)
@@ -81,11 +80,11 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         }
 
         string tolerance = voters.Length > 1 && spare <= 0 ? "One more loss stops the cluster"
-            : voters.All(IsHealthy) ? "The cluster works" : "The cluster works and can lose another voter";
+            : voters.All(IsHealthy) ? "The cluster is available" : "The cluster is available and can lose another voter";
         return new("concern", $"Needs attention. {work}", $"{tolerance}.", findings);
     }
 
-    /// <summary>Whether it could keep the cluster going if others were lost.</summary>
+    /// <summary>Whether the voter can be counted on for a quorum.</summary>
     private static bool IsHealthy(MemberStatus node) =>
         node is { Alive: true, EntriesBehind: null or 0, Failure: null, Stalled: false };
 
@@ -95,7 +94,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             .Where(node => node is { Alive: false, Draining: false } or { Alive: false, Refusal: not null })
             .GroupBy(node => node.Refusal, NameOf))
         {
-            yield return $"No word from {string.Join(" and ", nodes)}"
+            yield return $"{string.Join(" and ", nodes)} {(nodes.Skip(1).Any() ? "are" : "is")} unreachable"
                 + (nodes.Key is { } rejection ? $": {rejection}" : ". Restart jobnode there.");
         }
 
@@ -109,18 +108,18 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 
             if (node is { Alive: true, Failure: not null })
             {
-                yield return $"{name} had to start over, and will again until this is fixed: {node.Failure}";
+                yield return $"{name} restarted after a failure, and will keep restarting until this is fixed: {node.Failure}";
             }
             else if (node is { Alive: true, EntriesBehind: > 0 })
             {
-                yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and not "
-                    + "catching up. Check its disk and network.";
+                yield return $"{name} is {HumanFormat.Count(node.EntriesBehind.Value, "log entry", "log entries")} behind and "
+                    + "not catching up. Check its disk and network.";
             }
 
             if (node.Quarantine is not null)
             {
-                yield return $"{name} gets no work because it computed wrong results. {node.Quarantine} Test its memory, then "
-                    + $"run 'jobnode members release {node.Id}'.";
+                yield return $"{name} is quarantined because it computed wrong results. {node.Quarantine} Test its memory, "
+                    + $"then run 'jobnode members release {node.Id}'.";
             }
         }
 
@@ -140,11 +139,11 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             && status.Queue.Pending + status.Queue.Running > 0
             && !status.Nodes.Any(node => node is { Alive: true, HashThreads: > 0, Quarantine: null }))
         {
-            yield return "No node is computing, so no jobs get done. Start one without --threads 0.";
+            yield return "No node is computing, so jobs make no progress. Start one without --threads 0.";
         }
     }
 
-    /// <summary>Says which voters have other data than they should, and which to correct first; null if there are none.</summary>
+    /// <summary>Names the voters whose state has diverged and the one to repair first, or returns null if none has.</summary>
     private static string? DescribeDivergence(MemberStatus[] voters)
     {
         MemberStatus[] diverged = [.. voters.Where(voter => voter is { Alive: true, Differs: not null })];
@@ -161,12 +160,12 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return $"{problem} First, start the voters that are down.";
         }
 
-        // Only one at a time, because a majority must remain.
+        // Repair one voter at a time to preserve quorum.
         MemberStatus next = diverged.First(voter => hasMajority || voter.Role != "leader");
         return problem
-            + (hasMajority ? "" : " Clients have got the answers of the leader, so keep its data.")
-            + $" On {NameOf(next)}, stop jobnode, move its data directory away, and start it again: it then copies the data of "
-            + "the others.";
+            + (hasMajority ? "" : " Clients have seen the leader's responses, so keep its data.")
+            + $" On {NameOf(next)}, stop jobnode, move its data directory away, and start it again: it will resync from the "
+            + "other voters.";
     }
 
     private static IReadOnlyList<string> GetWarnings(MemberStatus node, ClusterStatus status) =>
@@ -179,13 +178,13 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         {
             0 => $"No jobs to do{paused}",
 
-            // In steps of ten seconds: an estimate that changes every second is distracting.
+            // Round up to ten seconds, because an estimate that changes every second is distracting.
             _ when status.EtaSeconds is { } seconds =>
-                $"Jobs done in {HumanFormat.Duration(Math.Ceiling(seconds / 10) * 10)}{paused}",
+                $"About {HumanFormat.Duration(Math.Ceiling(seconds / 10) * 10)} left{paused}",
             long jobs => $"{HumanFormat.Count(jobs, "job")} to do{paused}",
         };
     }
 
-    /// <summary>The API address, as <c>--node</c> expects it; the cluster address while that is all we know.</summary>
+    /// <summary>Returns the API address, as <c>--node</c> expects it, or the cluster address if only that is known.</summary>
     public static string NameOf(MemberStatus node) => node.ApiAddress ?? $"{node.Address} (cluster port)";
 }
