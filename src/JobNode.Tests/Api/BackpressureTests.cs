@@ -10,7 +10,7 @@ public sealed class BackpressureTests
     [InlineData("--max-memory", 507, "memory-low", "memory")]
     [InlineData("--max-jobs", 429, "too-many-jobs", "--max-jobs)")]
     [InlineData("--max-jobs-per-client", 429, "too-many-jobs", "--max-jobs-per-client)")]
-    public async Task New_jobs_are_refused_when_one_of_the_limits_is_reached(string flag, int status, string type, string hint)
+    public async Task New_jobs_are_rejected_when_a_limit_is_reached(string flag, int status, string type, string hint)
     {
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => flag switch
         {
@@ -22,12 +22,12 @@ public sealed class BackpressureTests
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
 
-        // The numbers of the whole cluster are known a moment later.
-        HttpResponseMessage answer = null!;
+        // Cluster-wide counts arrive with a short delay.
+        HttpResponseMessage response = null!;
         await ClusterUnderTest.UntilAsync(
-            async () => !(answer = await SendAsync()).IsSuccessStatusCode, () => "a job is refused");
+            async () => !(response = await SendAsync()).IsSuccessStatusCode, () => "a job is rejected");
 
-        await OneNode.AssertProblemAsync(answer, status, type, hint);
+        await OneNode.AssertProblemAsync(response, status, type, hint);
         string headline = (await cluster.StatusAsync(0)).Verdict.Headline;
         Assert.Equal(flag != "--max-jobs-per-client", headline.StartsWith("New jobs are refused", StringComparison.Ordinal));
         Assert.Equal(HttpStatusCode.OK, (await cluster.Http.PostAsync(cluster.Api(0, "/pullCompleted?top=1"), null)).StatusCode);
@@ -46,10 +46,10 @@ public sealed class BackpressureTests
         await cluster.WaitForLeaderAsync();
 
         string lines = string.Concat(Enumerable.Repeat("{\"text\":\"x\",\"iterations\":2}\n", Lines));
-        HttpResponseMessage answer = await cluster.Http.PostAsync(cluster.Api(0, "/jobs"), new StringContent(lines));
-        string[] answers = (await answer.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        Assert.Equal(Limit, answers.Count(line => line.Contains("\"id\"")));
-        Assert.Contains("too-many-jobs", answers[^1]);
-        Assert.InRange(answers.Length, Limit + 1, Lines / 10);
+        HttpResponseMessage response = await cluster.Http.PostAsync(cluster.Api(0, "/jobs"), new StringContent(lines));
+        string[] responses = (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        Assert.Equal(Limit, responses.Count(line => line.Contains("\"id\"")));
+        Assert.Contains("too-many-jobs", responses[^1]);
+        Assert.InRange(responses.Length, Limit + 1, Lines / 10);
     }
 }

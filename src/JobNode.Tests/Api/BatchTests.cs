@@ -7,15 +7,15 @@ using JobNode.Hashing;
 
 namespace JobNode.Tests.Api;
 
-/// <summary><c>POST /jobs</c>: many jobs in one call.</summary>
+/// <summary><c>POST /jobs</c>: many jobs in one request.</summary>
 public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
 {
     [Fact]
-    public async Task Each_line_is_answered_in_order_with_an_id_or_with_what_is_wrong()
+    public async Task Each_line_gets_an_id_or_a_problem_in_order()
     {
         await node.Cluster.PullAsync(0, 4096);
         string data = Convert.ToBase64String(new byte[600_000]);
-        string[] answers = await SendAsync(
+        string[] responses = await SendAsync(
             "{\"text\":\"héllo\",\"iterations\":1}",
             "{\"text\":\"a\"}",
             "",
@@ -32,7 +32,7 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
                 "id", "iterations-missing", "line-invalid", "id", "line-invalid", "line-invalid", "iterations-invalid",
                 "priority-invalid", "id", "idempotency-key-reused",
             ],
-            answers.Select(TypeOf));
+            responses.Select(TypeOf));
         Assert.Equal(
             ((byte[][])["héllo"u8.ToArray(), new byte[600_000], "a"u8.ToArray()])
                 .Select(body => Convert.ToHexStringLower(SHA512.HashData(body))).Order(),
@@ -46,13 +46,13 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     {
         string file = Path.GetTempFileName();
         await File.WriteAllTextAsync(file, "{\"text\":\"a\",\"iterations\":2}");
-        string answer = await OneNode.CurlAsync("-X", "POST", $"{node.Url}/jobs", way, way == "-T" ? file : $"@{file}");
+        string response = await OneNode.CurlAsync("-X", "POST", $"{node.Url}/jobs", way, way == "-T" ? file : $"@{file}");
         File.Delete(file);
-        Assert.Equal("id", TypeOf(answer));
+        Assert.Equal("id", TypeOf(response));
     }
 
     [Fact]
-    public async Task Thousands_of_lines_sent_again_with_the_same_keys_are_the_same_jobs()
+    public async Task Resending_thousands_of_lines_with_the_same_keys_returns_the_same_jobs()
     {
         string[] lines =
             [.. Enumerable.Range(0, 5_000).Select(i => $"{{\"text\":\"{i}\",\"iterations\":2,\"idempotencyKey\":\"many{i}\"}}")];
@@ -62,41 +62,41 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_line_without_an_end_is_refused_after_the_answers_to_those_before_it()
+    public async Task An_overlong_line_is_rejected_after_the_responses_to_earlier_lines()
     {
-        string[] answers = await SendAsync("{\"text\":\"a\",\"iterations\":2}", new string('x', 17 << 20), "{}");
-        Assert.Equal(["id", "line-invalid"], answers.Select(TypeOf));
+        string[] responses = await SendAsync("{\"text\":\"a\",\"iterations\":2}", new string('x', 17 << 20), "{}");
+        Assert.Equal(["id", "line-invalid"], responses.Select(TypeOf));
     }
 
     [Fact]
     public async Task A_body_that_is_not_a_list_of_jobs_is_not_read_to_its_end()
     {
-        string[] answers = await SendAsync([.. Enumerable.Repeat("nonsense", 50_000)]);
-        Assert.InRange(answers.Length, 11, 200);
-        Assert.All(answers, answer => Assert.Equal("line-invalid", TypeOf(answer)));
+        string[] responses = await SendAsync([.. Enumerable.Repeat("nonsense", 50_000)]);
+        Assert.InRange(responses.Length, 11, 200);
+        Assert.All(responses, response => Assert.Equal("line-invalid", TypeOf(response)));
     }
 
     [Fact]
-    public async Task A_program_may_send_all_lines_before_it_reads_the_first_answer()
+    public async Task A_client_may_send_all_lines_before_reading_any_response()
     {
         const int Lines = 10_000;
         const int Tcp = 6;
-        const int LongestSegment = 2;
+        const int TcpMaxSeg = 2;
         byte[] body = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("{\"text\":\"a\",\"iterations\":3}\n", Lines)));
 
-        // With such a small buffer and segments, few answers are on their way.
+        // A tiny receive buffer and MSS keep the kernel from absorbing many responses.
         using var client = new TcpClient { ReceiveBufferSize = 2048 };
-        client.Client.SetRawSocketOption(Tcp, LongestSegment, BitConverter.GetBytes(536));
+        client.Client.SetRawSocketOption(Tcp, TcpMaxSeg, BitConverter.GetBytes(536));
         await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
-        NetworkStream line = client.GetStream();
-        await line.WriteAsync(Encoding.ASCII.GetBytes(
+        NetworkStream stream = client.GetStream();
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(
             $"POST /jobs HTTP/1.0\r\nHost: localhost\r\nContent-Length: {body.Length}\r\n\r\n"));
-        await line.WriteAsync(body);
-        Assert.Equal(Lines, (await new StreamReader(line).ReadToEndAsync()).Split("{\"id\":").Length - 1);
+        await stream.WriteAsync(body);
+        Assert.Equal(Lines, (await new StreamReader(stream).ReadToEndAsync()).Split("{\"id\":").Length - 1);
     }
 
     [Fact]
-    public async Task A_form_with_many_files_is_answered_in_their_order()
+    public async Task A_form_with_many_files_gets_ids_in_file_order()
     {
         await node.Cluster.PullAsync(0, 4096);
         using var form = new MultipartFormDataContent();
@@ -121,9 +121,9 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_form_may_have_settings_after_its_files_and_sent_again_with_its_key_creates_nothing()
+    public async Task Form_settings_may_follow_the_files_and_a_retry_with_the_same_key_creates_no_jobs()
     {
-        var answers = new HashSet<string>();
+        var responses = new HashSet<string>();
         for (int i = 0; i < 2; i++)
         {
             using var form = new MultipartFormDataContent
@@ -136,10 +136,10 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
             };
             using var request = new HttpRequestMessage(HttpMethod.Post, "/jobs") { Content = form };
             request.Headers.Add("Idempotency-Key", "\"form\"");
-            answers.Add(await (await node.Http.SendAsync(request)).Content.ReadAsStringAsync());
+            responses.Add(await (await node.Http.SendAsync(request)).Content.ReadAsStringAsync());
         }
 
-        string[] ids = [.. Assert.Single(answers).Split('\n', StringSplitOptions.RemoveEmptyEntries)
+        string[] ids = [.. Assert.Single(responses).Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("id").GetString()!)];
         JobView[] jobs = [await node.ReadAsync(ids[0]), await node.ReadAsync(ids[1])];
         Assert.Equal(["a.txt", "b.txt"], jobs.Select(job => job.Name));
@@ -147,9 +147,9 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Theory]
-    [InlineData("bacth", "photos", "parameter-invalid", "write \"batch\"")]
+    [InlineData("bacth", "photos", "parameter-invalid", "did you mean \"batch\"")]
     [InlineData("batch", "photos", "body-field-missing", "no files")]
-    public async Task A_form_without_files_or_with_an_unknown_field_is_refused(
+    public async Task A_form_without_files_or_with_an_unknown_field_is_rejected(
         string field, string value, string type, string hint)
     {
         using var form = new MultipartFormDataContent { { new StringContent(value), field } };
@@ -159,12 +159,12 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     [Theory]
     [InlineData("{\"text\":\"a\",\"iterations\":3}\nnot a job", 2)]
     [InlineData("[]", 0)]
-    public async Task Programs_that_accept_only_json_get_an_array(string lines, int answers)
+    public async Task Clients_that_accept_only_json_get_an_array(string lines, int responses)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "/jobs") { Content = new StringContent(lines) };
         request.Headers.Add("Accept", "application/json");
         using HttpResponseMessage response = await node.Http.SendAsync(request);
-        Assert.Equal(answers, JsonDocument.Parse(await response.Content.ReadAsStringAsync()).RootElement.GetArrayLength());
+        Assert.Equal(responses, JsonDocument.Parse(await response.Content.ReadAsStringAsync()).RootElement.GetArrayLength());
     }
 
     [Theory]
@@ -189,7 +189,7 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Long_lines_are_answered_although_the_client_stalls_before_its_announced_length()
+    public async Task Long_lines_get_responses_even_if_the_client_stalls_before_reaching_its_content_length()
     {
         const int Lines = 5;
         const int NextBytes = 10;
@@ -199,9 +199,9 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
         using var client = new TcpClient();
         await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
         NetworkStream stream = client.GetStream();
-        using var answers = new StreamReader(stream);
+        using var responses = new StreamReader(stream);
 
-        // The second call shows that interrupted reads leave the connection usable.
+        // The second request verifies that interrupted reads leave the connection usable.
         for (int call = 0; call < 2; call++)
         {
             await stream.WriteAsync(Encoding.ASCII.GetBytes(
@@ -211,22 +211,22 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
                 int end = Math.Min(body.Length, (lines * line.Length) + NextBytes);
                 await stream.WriteAsync(body.AsMemory(sent..end));
                 sent = end;
-                string? answer;
+                string? response;
                 do
                 {
-                    answer = await answers.ReadLineAsync();
-                    Assert.NotNull(answer);
+                    response = await responses.ReadLineAsync();
+                    Assert.NotNull(response);
                 }
-                while (!answer.StartsWith('{'));
+                while (!response.StartsWith('{'));
 
-                Assert.Equal("id", TypeOf(answer));
+                Assert.Equal("id", TypeOf(response));
             }
         }
     }
 
-    private static string TypeOf(string answer)
+    private static string TypeOf(string response)
     {
-        JsonElement line = JsonDocument.Parse(answer).RootElement;
+        JsonElement line = JsonDocument.Parse(response).RootElement;
         return line.TryGetProperty("type", out JsonElement type) ? type.GetString()!["/problems/".Length..] : "id";
     }
 

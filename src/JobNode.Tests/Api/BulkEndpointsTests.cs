@@ -11,7 +11,7 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
     private const string Ben = "cccccccccccccccccccccccccccccccc";
 
     [Fact]
-    public async Task The_filters_of_the_list_select_jobs_to_pause_resume_reprioritize_and_cancel()
+    public async Task List_filters_select_jobs_to_pause_resume_reprioritize_and_cancel()
     {
         string raw = await node.EnqueueAsync("a", "iterations=9&batch=many&name=raw");
         string draft = await node.EnqueueAsync("b", "iterations=9&batch=many&name=draft");
@@ -34,7 +34,7 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Jobs_that_go_into_a_paused_batch_wait_until_it_is_resumed_and_the_status_says_so()
+    public async Task Jobs_added_to_a_paused_batch_stay_paused_until_it_is_resumed_and_the_status_reports_it()
     {
         await PostAsync("pause?batch=later");
         string id = await node.EnqueueAsync("a", "iterations=9&batch=later");
@@ -54,11 +54,11 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("cancel?state=completed", "page-invalid", "must be pending, running or paused")]
     [InlineData("priority?batch=a&priority=10", "priority-invalid", "from 0 to 9")]
     [InlineData("pause?batch=a&dryRun=maybe", "parameter-invalid", "must be true or false")]
-    public async Task A_call_that_selects_nothing_or_too_much_is_refused(string call, string problem, string hint) =>
+    public async Task A_missing_selection_or_an_invalid_parameter_is_rejected(string call, string problem, string hint) =>
         await OneNode.AssertProblemAsync(await node.Http.PostAsync($"/jobs/{call}", null), 400, problem, hint);
 
     [Fact]
-    public async Task A_token_changes_the_jobs_of_its_own_client_and_only_that_of_an_admin_those_of_others()
+    public async Task Only_an_admin_token_can_change_the_jobs_of_other_clients()
     {
         string file = Path.GetTempFileName();
         await File.WriteAllLinesAsync(file, [$"{Admin} admin operator", $"{Ana} enqueue ana", $"{Ben} enqueue ben"]);
@@ -72,7 +72,7 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
         }
 
         await OneNode.AssertProblemAsync(
-            await SendAsync(HttpMethod.Post, "/jobs/cancel?client=ben", Ana), 403, "forbidden", "scope admin");
+            await SendAsync(HttpMethod.Post, "/jobs/cancel?client=ben", Ana), 403, "forbidden", "admin scope");
         ChangedJobs own = (await SendAsync(HttpMethod.Post, "/jobs/cancel?state=pending", Ana)).Read(ApiJson.Default.ChangedJobs);
         Assert.Equal(new ChangedJobs(2, "2 jobs of client ana cancelled."), own);
         ChangedJobs all = (await SendAsync(HttpMethod.Post, "/jobs/cancel?client=ben", Admin)).Read(ApiJson.Default.ChangedJobs);

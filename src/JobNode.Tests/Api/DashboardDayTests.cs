@@ -13,7 +13,7 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Past = new(
             [
-                new(Iso(loss), "lost", "b", "10.0.0.2:5000 does not answer", "10.0.0.1:5000"),
+                new(Iso(loss), "lost", "b", "10.0.0.2:5000 is unreachable", "10.0.0.1:5000"),
                 new(Iso(loss.AddMinutes(7)), "returned", "b", "10.0.0.2:5000 is back", "10.0.0.1:5000"),
             ],
             [.. Enumerable.Range(1, 600).Select(i => new MinuteView(
@@ -22,10 +22,10 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
 
         await open.Button("Events").ClickAsync();
         ILocator events = open.Page.GetByRole(AriaRole.List, new() { Name = "Events" }).GetByRole(AriaRole.Listitem);
-        await Expect(events).ToContainTextAsync(["10.0.0.2:5000 is back", "10.0.0.2:5000 does not answer"]);
+        await Expect(events).ToContainTextAsync(["10.0.0.2:5000 is back", "10.0.0.2:5000 is unreachable"]);
         await events.Last.GetByRole(AriaRole.Button).ClickAsync();
 
-        await Expect(open.Page.Locator("#chart text.bad")).ToContainTextAsync("10.0.0.2:5000 does not answer");
+        await Expect(open.Page.Locator("#chart text.bad")).ToContainTextAsync("10.0.0.2:5000 is unreachable");
         await Expect(open.Page.Locator("figure")).ToContainTextAsync("4 M/s, 123 jobs remaining, 2 nodes");
         Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
         Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));

@@ -17,7 +17,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         using var folder = new UploadDirectory("dropped.bin");
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await Expect(open.Heading).ToHaveTextAsync("All is well. Jobs done in 3 min.");
+        await Expect(open.Heading).ToHaveTextAsync("All is well. About 3 min left.");
 
         await open.DropAsync(folder.PathOf("dropped.bin"));
         await Expect(open.Field("Iterations")).ToBeFocusedAsync();
@@ -212,7 +212,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 lost");
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
-        await Expect(open.Page.GetByText("No word from 10.0.0.2:5000 and 10.0.0.3:5000.")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("10.0.0.2:5000 and 10.0.0.3:5000 are unreachable.")).ToBeVisibleAsync();
         node.Status = healthy;
         await Expect(open.Heading).ToContainTextAsync("All is well");
 

@@ -7,7 +7,7 @@ namespace JobNode.Tests.Api;
 public sealed class EstimateTests
 {
     [Fact]
-    public async Task Waiting_jobs_batches_and_clients_have_a_time_until_nothing_is_left_to_do()
+    public async Task Pending_jobs_batches_and_clients_have_an_eta_until_no_work_is_left()
     {
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
@@ -20,7 +20,7 @@ public sealed class EstimateTests
             ids.Add((await sent.Content.ReadFromJsonAsync(ApiJson.Default.EnqueuedJob))!.Id);
         }
 
-        // The three answers may come from different forecasts, between which a busy machine has changed its speed.
+        // The three responses may come from different forecasts, and a busy machine's hash rate varies between them.
         (JobView last, BatchView batch, ClientView client) = (null!, null!, null!);
         await ClusterUnderTest.UntilAsync(
             async () =>

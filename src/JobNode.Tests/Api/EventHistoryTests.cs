@@ -13,80 +13,80 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
 
     private readonly FakeTimeProvider _time = new(new DateTimeOffset(2026, 12, 21, 8, 0, 0, TimeSpan.Zero));
     private readonly RecordedLog _log = new();
-    private readonly DataDirectory _folder = new(Directory.CreateTempSubdirectory("jobnode").FullName);
+    private readonly DataDirectory _directory = new(Directory.CreateTempSubdirectory("jobnode").FullName);
 
     private long NowMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
 
     public void Dispose()
     {
-        _folder.Dispose();
-        Directory.Delete(_folder.Root, recursive: true);
+        _directory.Dispose();
+        Directory.Delete(_directory.Root, recursive: true);
     }
 
     [Fact]
-    public void What_several_nodes_saw_is_told_once()
+    public void An_event_observed_by_several_nodes_is_recorded_once()
     {
-        EventHistory addresses = Open();
-        Add(addresses, Event(0, "c", "c does not answer", by: "a"), Event(9, "c", "c is back", by: "a"));
-        Add(addresses, Event(1, "c", "c does not answer", by: "b"), Event(10, "c", "c is back", by: "b"));
-        Add(addresses, Event(20, "c", "c does not answer", by: "b"));
+        EventHistory history = Open();
+        Add(history, Event(0, "c", "c is unreachable", by: "a"), Event(9, "c", "c is back", by: "a"));
+        Add(history, Event(1, "c", "c is unreachable", by: "b"), Event(10, "c", "c is back", by: "b"));
+        Add(history, Event(20, "c", "c is unreachable", by: "b"));
 
-        Assert.Equal(["c does not answer", "c is back", "c does not answer"], TextsOf(addresses));
-        Assert.Equal(["a", "a", "b"], addresses.Read().Events.Select(happened => happened.SeenBy));
+        Assert.Equal(["c is unreachable", "c is back", "c is unreachable"], TextsOf(history));
+        Assert.Equal(["a", "a", "b"], history.Read().Events.Select(entry => entry.SeenBy));
     }
 
     [Fact]
-    public void What_several_nodes_saw_is_told_once_even_if_their_clocks_differ()
+    public void An_event_observed_by_several_nodes_is_recorded_once_despite_clock_skew()
     {
-        EventHistory addresses = Open();
-        foreach ((string node, int behind) in new[] { ("a", 0), ("b", 6), ("c", 12) })
+        EventHistory history = Open();
+        foreach ((string node, int skew) in new[] { ("a", 0), ("b", 6), ("c", 12) })
         {
-            Add(addresses, Event(behind, "d", "d does not answer", by: node), Event(behind + 4, "d", "d is back", by: node));
+            Add(history, Event(skew, "d", "d is unreachable", by: node), Event(skew + 4, "d", "d is back", by: node));
         }
 
-        Assert.Equal(["d does not answer", "d is back"], TextsOf(addresses));
+        Assert.Equal(["d is unreachable", "d is back"], TextsOf(history));
     }
 
     [Fact]
-    public void What_somebody_does_twice_is_told_twice_however_often_it_is_copied()
+    public void A_repeated_action_is_recorded_twice_however_often_it_is_synced()
     {
-        EventHistory addresses = Open();
-        Add(addresses, Event(0, "", "alice started a backup"), Event(5, "", "alice started a backup"));
-        int changes = addresses.Version;
+        EventHistory history = Open();
+        Add(history, Event(0, "", "alice started a backup"), Event(5, "", "alice started a backup"));
+        int version = history.Version;
 
-        addresses.Add(addresses.Read());
+        history.Add(history.Read());
 
-        Assert.Equal(2, addresses.Read().Events.Count);
-        Assert.Equal(changes, addresses.Version);
+        Assert.Equal(2, history.Read().Events.Count);
+        Assert.Equal(version, history.Version);
     }
 
     [Fact]
     public void It_keeps_the_last_500_events_and_a_day_of_minutes()
     {
-        EventHistory addresses = Open();
+        EventHistory history = Open();
         for (int i = 0; i < 2000; i++)
         {
             _time.Advance(TimeSpan.FromMinutes(1));
-            addresses.Add(new EventHistoryData
+            history.Add(new EventHistoryData
             {
                 Events = { Event(0, "", $"event {i}") },
                 Minutes = { new HistoryMinute { Minute = NowMs / MinuteMs, Nodes = 100 } },
             });
         }
 
-        Assert.Equal(Enumerable.Range(1500, 500).Select(i => $"event {i}"), TextsOf(addresses));
-        Assert.Equal(1440, addresses.Read().Minutes.Count);
-        Assert.Equal(NowMs / MinuteMs, addresses.Read().Minutes[^1].Minute);
+        Assert.Equal(Enumerable.Range(1500, 500).Select(i => $"event {i}"), TextsOf(history));
+        Assert.Equal(1440, history.Read().Minutes.Count);
+        Assert.Equal(NowMs / MinuteMs, history.Read().Minutes[^1].Minute);
     }
 
     [Fact]
-    public void A_full_one_takes_less_than_200_KB_on_disk_and_1_MB_of_memory()
+    public void A_full_history_takes_less_than_200_KB_on_disk_and_1_MB_of_memory()
     {
-        var pages = new EventHistoryData();
+        var data = new EventHistoryData();
         for (int i = 0; i < 1440; i++)
         {
             // With 100 busy nodes and 20 million jobs.
-            pages.Minutes.Add(new HistoryMinute
+            data.Minutes.Add(new HistoryMinute
             {
                 Minute = (NowMs / MinuteMs) - i,
                 Pending = 20_000_000,
@@ -95,7 +95,7 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
                 Rate = 1.6e9 + i,
                 Nodes = 100,
             });
-            pages.Events.Add(new HistoryEvent
+            data.Events.Add(new HistoryEvent
             {
                 TimeMs = NowMs - (i * MinuteMs),
                 Kind = "returned",
@@ -106,16 +106,16 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
             });
         }
 
-        EventHistory addresses = Open();
-        addresses.Add(pages);
-        addresses.Save();
-        byte[] bytes = File.ReadAllBytes(_folder.EventHistory);
+        EventHistory history = Open();
+        history.Add(data);
+        history.Save();
+        byte[] bytes = File.ReadAllBytes(_directory.EventHistory);
         long before = GC.GetAllocatedBytesForCurrentThread();
-        pages = EventHistoryData.Parser.ParseFrom(bytes);
+        data = EventHistoryData.Parser.ParseFrom(bytes);
         long memory = GC.GetAllocatedBytesForCurrentThread() - before;
 
         output.WriteLine($"{bytes.Length} bytes on disk, {memory} bytes of memory");
-        Assert.Equal((500, 1440), (pages.Events.Count, pages.Minutes.Count));
+        Assert.Equal((500, 1440), (data.Events.Count, data.Minutes.Count));
         Assert.InRange(bytes.Length, 1, 200_000);
         Assert.InRange(memory, 1, 1_000_000);
     }
@@ -123,61 +123,65 @@ public sealed class EventHistoryTests(ITestOutputHelper output) : IDisposable
     [Fact]
     public void It_survives_a_restart()
     {
-        EventHistory addresses = Open();
-        Add(addresses, Event(0, "", "a has started"));
-        addresses.Add(new EventHistoryData { Minutes = { new HistoryMinute { Minute = NowMs / MinuteMs, Pending = 7, Nodes = 3 } } });
-        addresses.Save();
+        EventHistory history = Open();
+        Add(history, Event(0, "", "a has started"));
+        history.Add(new EventHistoryData
+        {
+            Minutes = { new HistoryMinute { Minute = NowMs / MinuteMs, Pending = 7, Nodes = 3 } },
+        });
+        history.Save();
 
-        Assert.Equal(addresses.Read(), Open().Read());
+        Assert.Equal(history.Read(), Open().Read());
         Assert.Empty(_log.Lines);
     }
 
     [Theory]
     [InlineData("")]
     [InlineData("\0\0\0\0\0\0\0\0")]
-    [InlineData("\n\u007fnot a logbook")]
-    public void A_damaged_file_is_reported_and_a_new_one_begins(string damage)
+    [InlineData("\n\u007fnot a history")]
+    public void A_corrupt_file_is_reported_and_replaced(string content)
     {
-        File.WriteAllText(_folder.EventHistory, damage);
-        EventHistory addresses = Open();
-        Add(addresses, Event(0, "", "a has started"));
-        addresses.Save();
+        File.WriteAllText(_directory.EventHistory, content);
+        EventHistory history = Open();
+        Add(history, Event(0, "", "a has started"));
+        history.Save();
 
-        Assert.Equal(damage.Length == 0 ? 0 : 1, _log.Lines.Count);
+        Assert.Equal(content.Length == 0 ? 0 : 1, _log.Lines.Count);
         Assert.Equal(["a has started"], TextsOf(Open()));
     }
 
     [Fact]
-    public void A_file_that_cannot_be_written_is_reported_once_and_stops_nothing()
+    public void A_write_failure_is_logged_once_and_is_not_fatal()
     {
-        Directory.CreateDirectory(Path.Combine(_folder.EventHistory, "in the way"));
-        EventHistory addresses = Open();
-        addresses.Save();
-        addresses.Save();
+        Directory.CreateDirectory(Path.Combine(_directory.EventHistory, "in the way"));
+        EventHistory history = Open();
+        history.Save();
+        history.Save();
 
         Assert.Single(_log.Lines, line => line.Contains("cannot be written", StringComparison.Ordinal));
     }
 
     [Fact]
-    public void A_wrong_clock_pushes_nothing_out()
+    public void Implausible_timestamps_evict_nothing()
     {
-        EventHistory addresses = Open();
-        Add(addresses, Event(0, "", "a has started"), Event(1_000_000, "", "from the future"));
-        addresses.Add(new EventHistoryData
+        EventHistory history = Open();
+        Add(history, Event(0, "", "a has started"), Event(1_000_000, "", "from the future"));
+        history.Add(new EventHistoryData
         {
             Events = { new HistoryEvent { TimeMs = long.MaxValue }, new HistoryEvent { TimeMs = -1 } },
             Minutes = { new HistoryMinute { Minute = long.MaxValue }, new HistoryMinute { Minute = 1, Rate = double.NaN } },
         });
 
-        Assert.Equal(["a has started"], TextsOf(addresses));
-        Assert.Empty(addresses.Read().Minutes);
+        Assert.Equal(["a has started"], TextsOf(history));
+        Assert.Empty(history.Read().Minutes);
     }
 
-    private static void Add(EventHistory addresses, params HistoryEvent[] events) => addresses.Add(new EventHistoryData { Events = { events } });
+    private static void Add(EventHistory history, params HistoryEvent[] events) =>
+        history.Add(new EventHistoryData { Events = { events } });
 
-    private static IEnumerable<string> TextsOf(EventHistory addresses) => addresses.Read().Events.Select(happened => happened.Text);
+    private static IEnumerable<string> TextsOf(EventHistory history) => history.Read().Events.Select(entry => entry.Text);
 
-    private EventHistory Open() => new(_folder, _time, _log.For<EventHistory>());
+    private EventHistory Open() => new(_directory, _time, _log.For<EventHistory>());
 
     private HistoryEvent Event(int seconds, string topic, string text, string by = "a") =>
         new() { TimeMs = NowMs + (seconds * 1000), Topic = topic, Text = text, SeenBy = by };

@@ -19,10 +19,10 @@ public sealed class EventLogTests
         await cluster.StopAsync(lost);
 
         await ClusterUnderTest.UntilAsync(
-            () => logs.All(log => log.Lines.Contains($"{name} does not answer")), "the loss is logged");
+            () => logs.All(log => log.Lines.Contains($"{name} is unreachable")), "the loss is logged");
         string next = cluster.OptionsOf(await cluster.WaitForLeaderAsync()).Listen.ToString();
         Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{next} is the leader now"));
-        Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{name} does not answer"));
+        Assert.All(logs, log => Assert.Single(log.Lines, line => line == $"{name} is unreachable"));
     }
 
     [Fact]
@@ -39,8 +39,8 @@ public sealed class EventLogTests
         await ClusterUnderTest.UntilAsync(() => logs.All(log => log.Lines.Contains($"{name} has joined")), "it joined");
         await cluster.StopAsync(3);
 
-        // If another leader was elected at that moment, it has never heard of the worker.
-        string[] losses = [$"{name} does not answer", $"{name} is no longer a member"];
+        // A leader elected at that moment has never heard of the worker.
+        string[] losses = [$"{name} is unreachable", $"{name} is no longer a member"];
         await ClusterUnderTest.UntilAsync(() => logs.All(log => log.Lines.Intersect(losses).Any()), "it is lost");
     }
 

@@ -10,40 +10,38 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>
-/// Serves the page, and answers its calls from what a test makes up: nodes, and jobs that stand still.
-/// </summary>
+/// <summary>Serves the dashboard against a fake API whose nodes and jobs change only when a test changes them.</summary>
 internal sealed class FakeCluster : IAsyncDisposable
 {
     private WebApplication _app = null!;
 
     public string Url => _app.Urls.Single();
 
-    /// <summary>Of every call; null: no token is needed.</summary>
+    /// <summary>The Authorization header that <c>/status</c> requires; null if no token is needed.</summary>
     public string? Authorization { get; set; }
 
-    /// <summary>Who calls, and what they may do; null: the node has an earlier version, which does not tell.</summary>
+    /// <summary>The caller's name and permissions; null simulates an older node without <c>/caller</c>.</summary>
     public (string Name, string[] May)? Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
 
-    /// <summary>What only nodes of this version say of each job.</summary>
+    /// <summary>Job fields that older nodes omit.</summary>
     public JsonObject OfJobs { get; } = new() { ["paused"] = false };
 
-    /// <summary>What has happened to each job.</summary>
+    /// <summary>The history returned for every job.</summary>
     public List<PastStep> History { get; } = [];
 
-    /// <summary>What only nodes of this version say of each batch.</summary>
+    /// <summary>Batch fields that older nodes omit.</summary>
     public JsonObject OfBatches { get; } = new() { ["client"] = "anna", ["paused"] = 0, ["etaSeconds"] = 45 };
 
-    /// <summary>Called before the node answers how it is.</summary>
+    /// <summary>Awaited before responding to <c>/status</c>.</summary>
     public Func<Task> Answering { get; set; } = () => Task.CompletedTask;
 
-    /// <summary>Called before the node reads what is sent.</summary>
+    /// <summary>Awaited before reading an enqueue's body.</summary>
     public Func<Task> Reading { get; set; } = () => Task.CompletedTask;
 
-    /// <summary>Calls that changed many jobs at once.</summary>
+    /// <summary>The bulk changes received, excluding dry runs.</summary>
     public List<string> Deeds { get; } = [];
 
-    /// <summary>Called before the node refuses a token.</summary>
+    /// <summary>Awaited before rejecting a token.</summary>
     public Func<Task> Refusing { get; set; } = () => Task.CompletedTask;
 
     public List<JobView> Jobs { get; } = [];
@@ -55,7 +53,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>Bodies of the enqueued jobs.</summary>
     public List<string> Bodies { get; } = [];
 
-    /// <summary>How many calls brought them.</summary>
+    /// <summary>Number of enqueue requests received.</summary>
     public int Enqueues { get; private set; }
 
     public ClusterStatus Status { get; set; } = new(
@@ -89,7 +87,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>The leader does not hear of the second node, or of it and the third.</summary>
+    /// <summary>Makes the second node unreachable or, to lose quorum, the second and third.</summary>
     public void Lose(bool quorum)
     {
         Status = Status with
@@ -118,10 +116,10 @@ internal sealed class FakeCluster : IAsyncDisposable
         host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.2.0", "avx2", 4, 16, busy, busy + 2,
         13.7e6, rate, 0, null, null, []);
 
-    private JsonObject Join(object view, JsonObject more)
+    private JsonObject Merge(object view, JsonObject extra)
     {
         JsonObject all = JsonSerializer.SerializeToNode(view, JsonSerializerOptions.Web)!.AsObject();
-        foreach ((string name, JsonNode? value) in more)
+        foreach ((string name, JsonNode? value) in extra)
         {
             all[name] = value?.DeepClone();
             if (Caller is null)
@@ -152,15 +150,15 @@ internal sealed class FakeCluster : IAsyncDisposable
         });
         app.MapGet("/jobs", List);
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
-            ? Results.Json(Join(job, OfJobs))
+            ? Results.Json(Merge(job, OfJobs))
             : Problems.JobUnknown(id));
         app.MapGet("/jobs/{id}/history", () => new JsonResponse(History));
         app.MapGet("/jobs/{id}/proof", (string id) => Problems.ProofUnknown(id));
-        app.MapPost("/jobs/{deed}", (HttpContext http, string deed, bool dryRun = false) =>
+        app.MapPost("/jobs/{action}", (HttpContext http, string action, bool dryRun = false) =>
         {
             if (!dryRun)
             {
-                Deeds.Add($"{deed}{http.Request.QueryString}");
+                Deeds.Add($"{action}{http.Request.QueryString}");
             }
 
             return Results.Json(new ChangedJobs(10_000, $"10,000 jobs {(dryRun ? "would be " : "")}changed."));
@@ -170,7 +168,7 @@ internal sealed class FakeCluster : IAsyncDisposable
             Change(id, "cancelled", result: null);
             return Results.Json(new Done("cancelled"));
         });
-        app.MapGet("/batches", () => Results.Json(new JsonArray(Join(Batch, OfBatches))));
+        app.MapGet("/batches", () => Results.Json(new JsonArray(Merge(Batch, OfBatches))));
         app.MapDelete("/batches/{name}", (string name) =>
         {
             Batch = Batch with { Pending = 0, Cancelled = Batch.Pending };
@@ -216,7 +214,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         return limit > 1000 ? Problems.PageInvalid("The page asks for too many jobs.") : Results.Json(
             new JsonObject
             {
-                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => Join(job, OfJobs))]),
+                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => Merge(job, OfJobs))]),
                 ["nextCursor"] = cursor + limit < found.Length ? $"{cursor + limit}" : null,
             });
     }

@@ -7,7 +7,7 @@ using NSwag.CodeGeneration.CSharp;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Tests <c>/openapi.json</c> with a client that NSwag makes of it.</summary>
+/// <summary>Tests <c>/openapi.json</c> with an NSwag-generated client.</summary>
 public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
 {
     private const string Program = """
@@ -52,15 +52,15 @@ public sealed class GeneratedClientTests(OneNode node) : IClassFixture<OneNode>
             ClassName = "Client",
             UseBaseUrl = false,
 
-            // Programs for earlier versions, like the one above, must compile although calls have new parameters.
+            // Code written against older versions, like the program above, must still compile when operations gain parameters.
             GenerateOptionalParameters = true,
         };
         settings.CSharpGeneratorSettings.Namespace = "Generated";
         settings.CSharpGeneratorSettings.JsonLibrary = NJsonSchema.CodeGeneration.CSharp.CSharpJsonLibrary.SystemTextJson;
         string client = new CSharpClientGenerator(description, settings).GenerateFile();
 
-        var answer = (Task<string>)Compile(client, Program).GetType("Program")!.GetMethod("RunAsync")!.Invoke(null, [node.Http])!;
-        Assert.Equal("first completed True 1 /problems/already-finished", await answer);
+        var output = (Task<string>)Compile(client, Program).GetType("Program")!.GetMethod("RunAsync")!.Invoke(null, [node.Http])!;
+        Assert.Equal("first completed True 1 /problems/already-finished", await output);
     }
 
     [Fact]

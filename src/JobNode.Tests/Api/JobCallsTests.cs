@@ -9,11 +9,11 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>The calls of docs/http.md about jobs, as clients send them.</summary>
+/// <summary>The job endpoints of docs/http.md, exercised as real clients call them.</summary>
 public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
 {
     [Fact]
-    public async Task The_calls_of_the_documentation_work_as_curl_sends_them()
+    public async Task The_documented_curl_commands_work()
     {
         await TakeAllAsync();
         string file = Path.GetTempFileName();
@@ -35,7 +35,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [Theory]
     [InlineData("-T")]
     [InlineData("-F")]
-    public async Task Curl_shows_what_is_wrong_with_a_large_upload_and_no_broken_pipe(string form)
+    public async Task Curl_sees_the_problem_instead_of_a_broken_pipe_when_a_large_upload_is_rejected(string form)
     {
         string file = Path.GetTempFileName();
         await using (FileStream large = File.OpenWrite(file))
@@ -63,7 +63,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Contains(pending, page.Jobs);
 
         Task<JobView> waiting = node.ReadAsync(id, "?wait=2m");
-        await UntilCallWaitsAsync(node.Cluster);
+        await UntilLongPollAsync(node.Cluster);
         Assert.False(waiting.IsCompleted);
         await node.CompleteAsync(id);
         JobView done = await waiting;
@@ -72,7 +72,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Calls_that_do_not_wait_any_more_leave_nothing_behind()
+    public async Task Expired_long_polls_leave_no_waiters_behind()
     {
         string id = await node.EnqueueAsync("b");
         await Task.WhenAll(Enumerable.Range(0, 20).Select(i => node.ReadAsync(id, $"?wait={i}ms")));
@@ -117,7 +117,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task The_newest_results_come_first_if_asked_for_and_each_page_continues_the_last()
+    public async Task Newest_first_order_is_preserved_across_pages()
     {
         string[] ids = new string[5];
         for (int i = 0; i < ids.Length; i++)
@@ -142,7 +142,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task All_states_can_be_one_list_that_begins_with_the_job_sent_last()
+    public async Task Jobs_of_all_states_can_be_listed_together_in_enqueue_order()
     {
         string[] ids = new string[5];
         for (int i = 0; i < ids.Length; i++)
@@ -173,7 +173,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_job_names_its_client_and_can_be_found_by_it_and_by_the_end_of_its_id()
+    public async Task A_job_names_its_client_and_can_be_found_by_client_or_id_suffix()
     {
         string id = await node.EnqueueAsync("g", "iterations=3&name=whose");
         Assert.Equal("127.0.0.1", (await node.ReadAsync(id)).Client);
@@ -187,7 +187,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task All_batches_are_listed_however_many_they_are()
+    public async Task All_batches_are_listed_even_if_they_span_several_reads()
     {
         string[] names = [.. Enumerable.Range(0, JobQueries.BatchesPerRead + 10).Select(number => $"many {number:d4}")];
         foreach (string[] some in names.Chunk(100))
@@ -200,7 +200,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_repeated_key_returns_the_same_job_and_a_different_job_is_refused()
+    public async Task A_repeated_key_returns_the_same_job_and_rejects_a_different_one()
     {
         string id = await node.EnqueueAsync("c", key: "k1");
         using HttpResponseMessage again = await node.PutAsync(new StringContent("c"), key: "k1");
@@ -219,21 +219,22 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         await TakeAllAsync();
         await node.EnqueueAsync("first", "iterations=1");
         await node.EnqueueAsync("second", "iterations=1");
-        var answers = new HashSet<string>();
+        var responses = new HashSet<string>();
         for (int i = 0; i < 3; i++)
         {
             using var pull = new HttpRequestMessage(HttpMethod.Post, "/pullCompleted?top=1&order=newest");
             pull.Headers.Add("Idempotency-Key", "p1");
-            using HttpResponseMessage answer = await node.Http.SendAsync(pull);
-            answers.Add(await answer.Content.ReadAsStringAsync());
+            using HttpResponseMessage response = await node.Http.SendAsync(pull);
+            responses.Add(await response.Content.ReadAsStringAsync());
         }
 
-        Assert.Contains(Convert.ToHexStringLower(SHA512.HashData("second"u8)), Assert.Single(answers), StringComparison.Ordinal);
+        Assert.Contains(
+            Convert.ToHexStringLower(SHA512.HashData("second"u8)), Assert.Single(responses), StringComparison.Ordinal);
         Assert.Single(await node.Cluster.PullAsync(0, 10));
     }
 
     [Fact]
-    public async Task Polling_with_one_key_finds_what_is_completed_later_and_then_the_same_again()
+    public async Task Polling_with_one_key_finds_a_later_result_and_then_replays_it()
     {
         await TakeAllAsync();
         Assert.Equal("[]\n", await PollAsync("batch=poll"));
@@ -242,7 +243,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         string found = "[]\n";
         for (int left = 2400; found == "[]\n" && left > 0; left--)
         {
-            // The leader learns a moment after its start what all nodes understand.
+            // A new leader needs a moment to negotiate the protocol version.
             found = await PollAsync("batch=poll");
             await Task.Delay(50);
         }
@@ -279,13 +280,13 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     public async Task Monitors_may_send_head(string path)
     {
         using var request = new HttpRequestMessage(HttpMethod.Head, path);
-        using HttpResponseMessage answer = await node.Http.SendAsync(request);
-        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
-        Assert.Empty(await answer.Content.ReadAsByteArrayAsync());
+        using HttpResponseMessage response = await node.Http.SendAsync(request);
+        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+        Assert.Empty(await response.Content.ReadAsByteArrayAsync());
     }
 
     [Fact]
-    public async Task Calls_of_earlier_versions_still_work()
+    public async Task Legacy_endpoints_still_work()
     {
         string id = await node.EnqueueAsync("old");
         using HttpResponseMessage cancelled = await node.Http.DeleteAsync($"/jobs/{id}");
@@ -325,12 +326,12 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("/")]
     [InlineData("/livez")]
     [InlineData("/readyz")]
-    public async Task Monitors_may_send_options_and_no_cache_keeps_an_answer(string path)
+    public async Task Monitors_may_send_options_and_responses_are_not_cached(string path)
     {
         using var request = new HttpRequestMessage(HttpMethod.Options, path);
-        using HttpResponseMessage answer = await node.Http.SendAsync(request);
-        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
-        Assert.True(answer.Headers.CacheControl is { NoStore: true } or { NoCache: true });
+        using HttpResponseMessage response = await node.Http.SendAsync(request);
+        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+        Assert.True(response.Headers.CacheControl is { NoStore: true } or { NoCache: true });
     }
 
     [Theory]
@@ -340,10 +341,10 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("PUT", "/enqueue?iterations=-1", 400, "iterations-invalid", "whole number")]
     [InlineData("PUT", "/enqueue?iterations=10000000000000000001", 400, "iterations-invalid", "from 1 to")]
     [InlineData("PUT", "/enqueue?iterations=1&iterations=2", 400, "parameter-invalid", "send it once")]
-    [InlineData("POST", "/pullCompleted?top=1&bacth=x", 400, "parameter-invalid", "write \"batch\"")]
-    [InlineData("POST", "/pullCompleted?top=1&batch=%20", 400, "name-invalid", "leave it out")]
-    [InlineData("GET", "/jobs?stat_e=pending", 400, "parameter-invalid", "write \"state\"")]
-    [InlineData("GET", "/status?colour=red", 400, "parameter-invalid", "leave it out")]
+    [InlineData("POST", "/pullCompleted?top=1&bacth=x", 400, "parameter-invalid", "did you mean \"batch\"")]
+    [InlineData("POST", "/pullCompleted?top=1&batch=%20", 400, "name-invalid", "omit it")]
+    [InlineData("GET", "/jobs?stat_e=pending", 400, "parameter-invalid", "did you mean \"state\"")]
+    [InlineData("GET", "/status?colour=red", 400, "parameter-invalid", "omit it")]
     [InlineData("POST", "/drain?leave=perhaps", 400, "leave-invalid", "true or false")]
     [InlineData("GET", "/problems/nothing", 404, "path-unknown", "")]
     [InlineData("PUT", "/enqueue?iterations=1&priority=10", 400, "priority-invalid", "from 0 to 9")]
@@ -351,9 +352,9 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("POST", "/pullCompleted?top=0", 400, "top-invalid", "from 1 to 4096")]
     [InlineData("POST", "/pullCompleted?top=1&order=best", 400, "order-invalid", "oldest")]
     [InlineData("GET", "/jobs/not-an-id", 400, "job-id-invalid", "UUID")]
-    [InlineData("GET", "/jobs/0198c0de-0000-7000-8000-000000000000", 404, "job-unknown", "forgotten")]
+    [InlineData("GET", "/jobs/0198c0de-0000-7000-8000-000000000000", 404, "job-unknown", "expired")]
     [InlineData("GET", "/jobs/key:never-seen", 404, "job-unknown", "")]
-    [InlineData("DELETE", "/jobs/0198c0de-0000-7000-8000-000000000000", 404, "job-unknown", "forgotten")]
+    [InlineData("DELETE", "/jobs/0198c0de-0000-7000-8000-000000000000", 404, "job-unknown", "expired")]
     [InlineData("DELETE", "/jobs/zzz", 400, "job-id-invalid", "UUID")]
     [InlineData("GET", "/jobs/0198c0de-0000-7000-8000-000000000000?wait=soon", 400, "wait-invalid", "30s")]
     [InlineData("GET", "/jobs/0198c0de-0000-7000-8000-000000000000?wait=NaN", 400, "wait-invalid", "30s")]
@@ -361,7 +362,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("GET", "/jobs?state=done", 400, "page-invalid", "pending")]
     [InlineData("GET", "/jobs?order=best", 400, "order-invalid", "last-sent")]
     [InlineData("GET", "/jobs?limit=0", 400, "page-invalid", "from 1 to 1000")]
-    [InlineData("GET", "/jobs?cursor=nonsense", 400, "page-invalid", "leave it out")]
+    [InlineData("GET", "/jobs?cursor=nonsense", 400, "page-invalid", "omit it")]
     [InlineData("GET", "/enqueue?iterations=1", 405, "method-not-allowed", "POST")]
     [InlineData("PUT", "/jobs/abc", 405, "method-not-allowed", "DELETE")]
     [InlineData("PATCH", "/enqueue", 405, "method-not-allowed", "PUT")]
@@ -375,7 +376,7 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task The_status_counts_what_the_caller_has_just_done()
+    public async Task The_status_reflects_the_callers_own_writes()
     {
         for (int i = 0; i < 3; i++)
         {
@@ -431,12 +432,12 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
             await OneNode.AssertProblemAsync(await http2.GetAsync(nodes + path), 400, "request-malformed", "API port");
         }
 
-        // Calls that other nodes forward.
+        // Forwarded requests use this prefix.
         Assert.Equal(HttpStatusCode.OK, (await http2.GetAsync($"{nodes}/api/jobs")).StatusCode);
     }
 
     [Fact]
-    public async Task Any_node_answers_what_only_the_leader_knows_even_if_that_one_dies()
+    public async Task Any_node_serves_leader_only_requests_across_a_failover()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -455,9 +456,9 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
         Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(other, $"/jobs/{id}?wait=2m"));
-        await UntilCallWaitsAsync(cluster);
+        await UntilLongPollAsync(cluster);
         await cluster.CrashAsync(leader);
-        await UntilCallWaitsAsync(cluster);
+        await UntilLongPollAsync(cluster);
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.Http.DeleteAsync(cluster.Api(other, $"/jobs/{id}"))).IsSuccessStatusCode,
             () => "the job is cancelled");
@@ -465,14 +466,14 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_stopping_node_does_not_wait_for_waiting_calls()
+    public async Task Shutdown_does_not_wait_for_long_polls()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         string id = await cluster.EnqueueAsync(0, iterations: 3);
         Task<HttpResponseMessage> waiting = cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{id}?wait=5m"));
-        await UntilCallWaitsAsync(cluster);
+        await UntilLongPollAsync(cluster);
         Task stopping = cluster.StopAsync(0);
         Assert.Equal("pending", (await waiting).Read(ApiJson.Default.JobView).State);
         await stopping;
@@ -490,18 +491,18 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         NetworkStream stream = socket.GetStream();
         await stream.WriteAsync(Encoding.ASCII.GetBytes($"PUT /enqueue?iterations=3 HTTP/1.1\r\nHost: 127.0.0.1\r\n{rest}"));
         socket.Client.Shutdown(SocketShutdown.Send);
-        string answer = "";
+        string response = "";
         try
         {
             using var reader = new StreamReader(stream);
-            answer = await reader.ReadToEndAsync();
+            response = await reader.ReadToEndAsync();
         }
         catch (IOException)
         {
-            // Kestrel may take a client that has finished sending for one that has gone, and reset the connection.
+            // Kestrel may treat a half-closed connection as a disconnect and reset it.
         }
 
-        Assert.True(answer.Length == 0 || answer.StartsWith("HTTP/1.1 400", StringComparison.Ordinal), answer);
+        Assert.True(response.Length == 0 || response.StartsWith("HTTP/1.1 400", StringComparison.Ordinal), response);
         Assert.Equal(before, node.Cluster.JobsOf(0).Read(tables => tables.Jobs.Count));
     }
 
@@ -512,6 +513,6 @@ public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
         }
     }
 
-    private static Task UntilCallWaitsAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
-        () => cluster.Running.Any(running => cluster.Get<JobWaiters>(running).Count > 0), "a call waits for its job");
+    private static Task UntilLongPollAsync(ClusterUnderTest cluster) => ClusterUnderTest.UntilAsync(
+        () => cluster.Running.Any(running => cluster.Get<JobWaiters>(running).Count > 0), "a request waits for its job");
 }

@@ -6,14 +6,14 @@ namespace JobNode.Tests.Api;
 public sealed class JobHistoryTests
 {
     [Fact]
-    public async Task A_job_tells_who_sent_it_where_it_ran_when_it_was_done_and_what_became_of_its_result()
+    public async Task The_history_shows_who_sent_a_job_where_it_ran_when_it_finished_and_who_pulled_it()
     {
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         foreach (int _ in Enumerable.Range(0, 5))
         {
-            // Those before and after it are in other pulls.
+            // Surround the job under test with jobs that belong to other pulls.
             await SendAsync(HttpMethod.Put, "/enqueue?iterations=1");
             await SendAsync(HttpMethod.Post, "/pullCompleted?top=1");
         }
@@ -21,13 +21,13 @@ public sealed class JobHistoryTests
         string id = (await SendAsync(HttpMethod.Put, "/enqueue?iterations=1500000")).Read(ApiJson.Default.EnqueuedJob).Id;
         await SendAsync(HttpMethod.Get, $"/jobs/{id}?wait=5m");
         string node = cluster.Api(0, "").Authority;
-        Assert.Equal(["Sent by 127.0.0.1", $"Given to {node}", "Finished"], await TellAsync());
+        Assert.Equal(["Sent by 127.0.0.1", $"Assigned to {node}", "Finished"], await ReadHistoryAsync());
         await SendAsync(HttpMethod.Post, "/pullCompleted?top=1&lease=60s");
-        Assert.Equal("Returns to the queue, unless 127.0.0.1 acknowledges it", (await TellAsync())[^1]);
+        Assert.Equal("Returns to the queue unless 127.0.0.1 acknowledges it", (await ReadHistoryAsync())[^1]);
         await SendAsync(HttpMethod.Post, "/ack", $"[\"{id}\"]");
         await SendAsync(HttpMethod.Put, "/enqueue?iterations=1");
         await SendAsync(HttpMethod.Post, "/pullCompleted?top=1");
-        Assert.Equal("Pulled by 127.0.0.1", (await TellAsync())[^1]);
+        Assert.Equal("Pulled by 127.0.0.1", (await ReadHistoryAsync())[^1]);
 
         async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, string body = "x")
         {
@@ -36,7 +36,7 @@ public sealed class JobHistoryTests
             return (await cluster.Http.SendAsync(request)).EnsureSuccessStatusCode();
         }
 
-        async Task<string[]> TellAsync() => [.. (await SendAsync(HttpMethod.Get, $"/jobs/{id}/history"))
+        async Task<string[]> ReadHistoryAsync() => [.. (await SendAsync(HttpMethod.Get, $"/jobs/{id}/history"))
             .Read(ApiJson.Default.ListPastStep).Select(step => step.Text)];
     }
 
@@ -57,8 +57,8 @@ public sealed class JobHistoryTests
             await ClusterUnderTest.UntilAsync(
                 async () =>
                 {
-                    using HttpResponseMessage answer = await cluster.Http.GetAsync(cluster.Api(node, $"/jobs/{id}/history"));
-                    history = await answer.Content.ReadAsStringAsync();
+                    using HttpResponseMessage response = await cluster.Http.GetAsync(cluster.Api(node, $"/jobs/{id}/history"));
+                    history = await response.Content.ReadAsStringAsync();
                     return history.Contains("Pulled by 127.0.0.1", StringComparison.Ordinal);
                 },
                 () => $"node {node} knows who pulled the result, not {history}");

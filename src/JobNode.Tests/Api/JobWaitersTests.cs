@@ -19,7 +19,7 @@ public sealed class JobWaitersTests : IDisposable
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode-").FullName;
 
     [Fact]
-    public async Task A_call_ends_when_a_snapshot_replaces_the_job_that_it_waits_for()
+    public async Task A_waiter_wakes_when_a_snapshot_replaces_its_job()
     {
         await using LogUnderTest leader = await LogUnderTest.OpenAsync(Path.Combine(_root, "leader"), entriesPerSnapshot: 2);
         await leader.AppendAsync(1, 1, 1);

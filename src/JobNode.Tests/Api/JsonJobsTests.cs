@@ -22,9 +22,9 @@ public sealed class JsonJobsTests
     public void Jobs_are_found_however_the_json_is_laid_out(string text, string lines)
     {
         byte[] body = Encoding.UTF8.GetBytes(text.Replace("{0}", Job, StringComparison.Ordinal));
-        for (int pieces = 1; pieces <= body.Length; pieces += 5)
+        for (int chunkBytes = 1; chunkBytes <= body.Length; chunkBytes += 5)
         {
-            List<(byte[] Json, int Line)> found = Split(body, pieces);
+            List<(byte[] Json, int Line)> found = Split(body, chunkBytes);
             Assert.Equal(lines, string.Join(' ', found.Select(job => job.Line)));
             Assert.All(found, job => Assert.Equal(3UL, Read(job.Json).Job.Iterations));
         }
@@ -35,7 +35,7 @@ public sealed class JsonJobsTests
     [InlineData("{\"text\":\"a,\"iterations\":3}\n{0}")]
     [InlineData("{\"text\":\"a\n{0}")]
     [InlineData("text,iterations\n{0}")]
-    public void After_a_mistake_reading_continues_with_the_next_line(string text)
+    public void Parsing_resumes_at_the_next_line_after_a_syntax_error(string text)
     {
         byte[] body = Encoding.UTF8.GetBytes(text.Replace("{0}", Job, StringComparison.Ordinal));
         List<(byte[] Json, int Line)> found = Split(body, 1);
@@ -47,7 +47,7 @@ public sealed class JsonJobsTests
     [Theory]
     [InlineData("{\"Text\":\"a\",\"ITERATIONS\":\"5M\",\"Idempotency-Key\":\"k\",\"priority\":2.0}")]
     [InlineData("{\"data\":\"YQ\",\"iterations\":5e6,\"idempotency_key\":\"k\",\"priority\":\"2\",\"name\":null,}")]
-    public void Fields_and_numbers_are_understood_in_all_usual_forms(string json)
+    public void Fields_and_numbers_are_accepted_in_all_common_spellings(string json)
     {
         (Job job, ReadOnlyMemory<byte> data) = Read(Encoding.UTF8.GetBytes(json));
         Assert.Equal((5_000_000UL, 2U), (job.Iterations, job.Priority));
@@ -60,12 +60,12 @@ public sealed class JsonJobsTests
     [InlineData("-_-_YQ")]
     [InlineData("+\\/+\\/YQ=")]
     [InlineData("\\u002B/+/\\r\\n\\r\\nYQ==")]
-    public void Base64_is_understood_in_all_usual_forms(string data) => Assert.Equal(
+    public void Base64_is_accepted_in_all_common_variants(string data) => Assert.Equal(
         [0xfb, 0xff, 0xbf, (byte)'a'], Read(Encoding.UTF8.GetBytes($"{{\"data\":\"{data}\",\"iterations\":1}}")).Data.ToArray());
 
     [Theory]
-    [InlineData("{\"text\":\"a\",\"iterations\":3,\"bacth\":\"x\"}", "write \"batch\"")]
-    [InlineData("{\"text\":\"a\",\"iterations\":3,\"colour\":\"x\"}", "no field \"colour\"")]
+    [InlineData("{\"text\":\"a\",\"iterations\":3,\"bacth\":\"x\"}", "did you mean \"batch\"")]
+    [InlineData("{\"text\":\"a\",\"iterations\":3,\"colour\":\"x\"}", "Unknown field \"colour\"")]
     [InlineData("{\"text\":\"a\",\"text\":\"b\",\"iterations\":3}", "only once")]
     [InlineData("{\"text\":\"a\",\"iterations\":3,\"iterations\":4}", "twice")]
     [InlineData("{\"text\":5,\"iterations\":3}", "quotation marks")]
@@ -75,7 +75,7 @@ public sealed class JsonJobsTests
     [InlineData("{\"iterations\":3}", "no data")]
     [InlineData("{\"data\":\"plain text\",\"iterations\":3}", "not base64")]
     [InlineData("{\"text\":\"\\ud800\",\"iterations\":3}", "not valid JSON")]
-    [InlineData("{\"text\":\"caf\u00e9\",\"iterations\":3}", "not in UTF-8")]
+    [InlineData("{\"text\":\"caf\u00e9\",\"iterations\":3}", "not valid UTF-8")]
     [InlineData("{\n\"text\":\"a\",\n\"iterations\":NaN}", "Line 3: This is not valid JSON")]
     [InlineData("3", "not a job")]
     public void Errors_name_the_line_the_field_and_the_remedy(string json, string hint)
@@ -89,15 +89,15 @@ public sealed class JsonJobsTests
     private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json) =>
         JsonJobs.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
 
-    /// <summary>Lets the body arrive in pieces of this size.</summary>
-    private static List<(byte[] Json, int Line)> Split(byte[] body, int bytesPerPiece)
+    /// <summary>Feeds the body to the parser in chunks of the given size.</summary>
+    private static List<(byte[] Json, int Line)> Split(byte[] body, int chunkBytes)
     {
         var found = new List<(byte[], int)>();
         var json = new JsonJobs();
         int taken = 0;
         for (int end = 0; end < body.Length;)
         {
-            end = Math.Min(body.Length, end + bytesPerPiece);
+            end = Math.Min(body.Length, end + chunkBytes);
             var rest = new ReadOnlySequence<byte>(body, taken, end - taken);
             while (json.TryTake(ref rest, end == body.Length, out byte[] job, out int line))
             {

@@ -6,11 +6,11 @@ using JobNode.Transport;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>A copy of a change arrives after its client has retried it and gone on.</summary>
+/// <summary>A delayed duplicate of a change arrives after its client has retried it and moved on.</summary>
 public sealed class LateChangeTests
 {
     [Fact]
-    public async Task With_a_key_it_changes_nothing_at_any_node_or_under_the_next_leader()
+    public async Task A_duplicate_with_a_key_is_a_no_op_on_every_node_even_after_failover()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
@@ -37,7 +37,7 @@ public sealed class LateChangeTests
     }
 
     [Fact]
-    public async Task Between_nodes_it_is_fenced_without_a_key()
+    public async Task A_forwarded_duplicate_is_fenced_even_without_a_key()
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
@@ -51,10 +51,10 @@ public sealed class LateChangeTests
         Assert.False(cluster.JobsOf(0).Read(tables => tables.UsesPauses));
         Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
 
-        static string FenceOf(HttpResponseMessage answer)
+        static string FenceOf(HttpResponseMessage response)
         {
-            Assert.Equal(HttpStatusCode.PreconditionFailed, answer.StatusCode);
-            return answer.Headers.GetValues(ChangeSequencer.FenceHeader).Single();
+            Assert.Equal(HttpStatusCode.PreconditionFailed, response.StatusCode);
+            return response.Headers.GetValues(ChangeSequencer.FenceHeader).Single();
         }
 
         async Task<HttpResponseMessage> ForwardPauseAsync(string fence)
@@ -73,16 +73,16 @@ public sealed class LateChangeTests
 
     private static async Task<HttpResponseMessage> CallAsync(ClusterUnderTest cluster, int node, string call, string? key = null)
     {
-        HttpResponseMessage answer = null!;
+        HttpResponseMessage response = null!;
         await ClusterUnderTest.UntilAsync(
             async () =>
             {
                 using var request = new HttpRequestMessage(new(call.Split(' ')[0]), cluster.Api(node, call.Split(' ')[1]));
                 request.Headers.Add(JobEndpoints.KeyHeader, key is null ? [] : [key]);
-                answer = await cluster.Http.SendAsync(request);
-                return answer.StatusCode != HttpStatusCode.ServiceUnavailable;
+                response = await cluster.Http.SendAsync(request);
+                return response.StatusCode != HttpStatusCode.ServiceUnavailable;
             },
-            () => $"{call} is answered");
-        return answer.EnsureSuccessStatusCode();
+            () => $"{call} gets a response");
+        return response.EnsureSuccessStatusCode();
     }
 }

@@ -8,8 +8,8 @@ using Microsoft.AspNetCore.Http;
 namespace JobNode.Tests.Api;
 
 /// <summary>
-/// What clients and files contain may be long, random and repetitive. No parser takes more memory than a multiple of its length,
-/// no pattern runs into its time-out, and whatever took the square of this length in steps would never end.
+/// Feeds long, random and repetitive input to every parser. Allocations must stay linear in the input, no regex may time out, and
+/// a quadratic algorithm would hang the test.
 /// </summary>
 public sealed class LongInputTests
 {
@@ -69,12 +69,12 @@ public sealed class LongInputTests
 
     [Theory]
     [MemberData(nameof(Parsers))]
-    public void The_work_of_a_parser_grows_with_its_input(string parser)
+    public void Parser_cost_is_linear_in_the_input(string parser)
     {
         var random = new Random(1);
         foreach (string repeated in _repeated.Append("").Append(""))
         {
-            // Instead of repeating one piece, the last two mix all.
+            // The last two inputs mix all fragments instead of repeating one.
             var text = new StringBuilder();
             while (text.Length < Characters)
             {
@@ -89,9 +89,9 @@ public sealed class LongInputTests
                 {
                     _parsers[parser](input);
                 }
-                catch (ProblemException refusal)
+                catch (ProblemException rejection)
                 {
-                    Assert.InRange(refusal.Message.Length, 1, 1000);
+                    Assert.InRange(rejection.Message.Length, 1, 1000);
                 }
 
                 long used = GC.GetAllocatedBytesForCurrentThread() - start;

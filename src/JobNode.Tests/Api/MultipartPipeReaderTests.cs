@@ -9,18 +9,18 @@ using Microsoft.AspNetCore.WebUtilities;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>The framework's MultipartReader is the reference.</summary>
+/// <summary>Differential tests against ASP.NET Core's MultipartReader.</summary>
 public sealed class MultipartPipeReaderTests
 {
-    private const string Refused = "refused";
+    private const string Rejected = "rejected";
 
-    /// <summary>Content is made of these, so that it often looks almost like a delimiter.</summary>
+    /// <summary>Building blocks for content that often nearly matches a delimiter.</summary>
     private static readonly string[] Fragments = ["\r", "\n", "\r\n", "-", "--", "\r\n--", "\r\n--xy", "--xyz", "a", "\u00ff"];
 
     [Fact]
-    public async Task Any_form_in_any_segments_gives_the_same_parts_as_the_framework_or_is_refused_by_both()
+    public async Task Random_forms_in_random_segments_parse_or_fail_as_they_do_in_the_framework()
     {
-        int refused = 0;
+        int rejected = 0;
         for (int seed = 0; seed < 2_000; seed++)
         {
             var random = new Random(seed);
@@ -28,10 +28,10 @@ public sealed class MultipartPipeReaderTests
             body = random.Next(3) == 0 ? body[..random.Next(body.Length)] : body;
             string expected = await ReadWithFrameworkAsync(body);
             Assert.Equal((seed, expected), (seed, await ReadAsync(body, random)));
-            refused += expected == Refused ? 1 : 0;
+            rejected += expected == Rejected ? 1 : 0;
         }
 
-        Assert.InRange(refused, 200, 1_200);
+        Assert.InRange(rejected, 200, 1_200);
     }
 
     [Theory]
@@ -41,8 +41,8 @@ public sealed class MultipartPipeReaderTests
     [InlineData("--xyz\r\n\r\na\r\n--xyz--\r\n{0}")]
     public async Task Only_content_may_be_long(string form)
     {
-        Assert.NotEqual(Refused, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, " ")), new Random(1)));
-        Assert.Equal(Refused, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, new string(' ', 20_000))), new(1)));
+        Assert.NotEqual(Rejected, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, " ")), new Random(1)));
+        Assert.Equal(Rejected, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, new string(' ', 20_000))), new(1)));
     }
 
     private static string RandomForm(Random random)
@@ -73,7 +73,7 @@ public sealed class MultipartPipeReaderTests
         }
         catch (Exception error) when (error is IOException or InvalidDataException)
         {
-            return Refused;
+            return Rejected;
         }
 
         return parts.ToString();
@@ -102,13 +102,13 @@ public sealed class MultipartPipeReaderTests
         }
         catch (Exception error) when (error is IOException or InvalidDataException)
         {
-            return Refused;
+            return Rejected;
         }
 
         return parts.ToString();
     }
 
-    /// <summary>A body of which a few more bytes arrive whenever all have been examined.</summary>
+    /// <summary>Delivers a few more bytes whenever all buffered bytes have been examined.</summary>
     private sealed class ArrivingBody(ReadOnlySequence<byte> body, Random random) : PipeReader, IRequestBodyPipeFeature
     {
         private ReadOnlySequence<byte> _rest = body;

@@ -10,11 +10,12 @@ using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>A node shared by all tests of a class. It computes nothing; the tests finish its jobs.</summary>
+/// <summary>A single-node fixture with no hash threads; tests complete its jobs themselves.</summary>
 public sealed class OneNode : IAsyncLifetime
 {
-    /// <summary>The collection of tests that read metrics. All nodes of a process share them, so these run one after the
-    /// other.</summary>
+    /// <summary>
+    /// The xunit collection for tests that read metrics. Metrics are process-wide, so these tests run serially.
+    /// </summary>
     public const string Metrics = "metrics";
 
     internal const long BodyBytesMax = 200 << 20;
@@ -96,7 +97,7 @@ public sealed class OneNode : IAsyncLifetime
 
 internal static class Answers
 {
-    /// <summary>Reads an answer, which must be successful.</summary>
+    /// <summary>Asserts success and deserializes the response.</summary>
     public static T Read<T>(this HttpResponseMessage response, System.Text.Json.Serialization.Metadata.JsonTypeInfo<T> type)
     {
         using (response)

@@ -30,11 +30,11 @@ public sealed class ProblemTests
     }
 
     [Fact]
-    public void A_failed_disk_tells_the_client_to_retry_and_does_not_blame_its_body() => Assert.Equal(
+    public void A_disk_failure_is_a_retryable_error_rather_than_a_bad_request() => Assert.Equal(
         503, ProblemException.ToProblem(new LogFailedException(new IOException("full")), new DefaultHttpContext())?.Status);
 
     [Fact]
-    public void Every_problem_has_a_type_of_its_own()
+    public void Problem_types_are_unique()
     {
         Problem[] all = [.. typeof(Problems).GetMethods(BindingFlags.Public | BindingFlags.Static)
             .Where(method => method.ReturnType == typeof(Problem))
@@ -43,17 +43,17 @@ public sealed class ProblemTests
     }
 
     [Fact]
-    public async Task Only_failures_of_the_node_are_logged_and_without_control_characters_from_the_path()
+    public async Task Only_server_errors_are_logged_and_control_characters_in_the_path_are_escaped()
     {
         var log = new RecordedLog();
-        await AnswerAsync(new BadHttpRequestException("Unexpected end of request content."));
-        await AnswerAsync(new OperationCanceledException());
+        await HandleAsync(new BadHttpRequestException("Unexpected end of request content."));
+        await HandleAsync(new OperationCanceledException());
         Assert.Empty(log.Lines);
 
-        await AnswerAsync(new InvalidOperationException("a bug"));
+        await HandleAsync(new InvalidOperationException("a bug"));
         Assert.Contains(" /%1B%5B2J%0A ", Assert.Single(log.Lines), StringComparison.Ordinal);
 
-        Task AnswerAsync(Exception error) => ProblemException.HandleAsync(
+        Task HandleAsync(Exception error) => ProblemException.HandleAsync(
             new DefaultHttpContext
             {
                 Request = { Path = "/\u001b[2J\n" },

@@ -18,14 +18,14 @@ public sealed class QueryTests
     [InlineData(" night\u00a0 ", "night")]
     [InlineData("Отчёт 😀 100%25", "Отчёт 😀 100%25")]
     [InlineData(null, "")]
-    public void Names_have_composed_letters_and_no_spaces_at_the_ends(string? written, string name) =>
+    public void Names_are_trimmed_and_normalized_to_NFC(string? written, string name) =>
         Assert.Equal(name, Query.NormalizeName(written));
 
     [Theory]
     [InlineData("Cafe\u0301.txt")]
     [InlineData("notes ")]
     [InlineData(" a  b")]
-    public void The_name_of_a_job_stays_that_of_its_file_so_that_sha512sum_finds_it(string name)
+    public void A_job_keeps_its_exact_file_name_so_that_sha512sum_finds_the_file(string name)
     {
         Assert.Equal(name, Query.SanitizeFileName(name));
         Assert.Equal(name, Query.ParseJobName(name));
@@ -34,7 +34,7 @@ public sealed class QueryTests
     }
 
     [Fact]
-    public void The_name_of_a_file_is_cut_after_a_whole_character_instead_of_refused()
+    public void A_long_file_name_is_truncated_at_a_grapheme_boundary_instead_of_rejected()
     {
         string name = Query.SanitizeFileName(new string('x', 253) + "e\u0301\u0327.txt");
         Assert.Equal(253, name.Length);
@@ -44,16 +44,16 @@ public sealed class QueryTests
     }
 
     [Fact]
-    public void A_blank_name_of_a_batch_is_refused_because_all_results_would_match()
+    public void A_blank_batch_name_is_rejected_because_it_would_match_all_results()
     {
         Assert.Equal([UInt128.Zero], LegacySpellings.BatchKeys(""));
-        Assert.Contains("leave it out", Assert.Throws<ProblemException>(() => LegacySpellings.BatchKeys(" ")).Message);
+        Assert.Contains("omit it", Assert.Throws<ProblemException>(() => LegacySpellings.BatchKeys(" ")).Message);
     }
 
     [Theory]
     [InlineData("Café", "Cafe\u0301")]
     [InlineData("한글 ệ", "\u1112\u1161\u11ab\u1100\u1173\u11af e\u0323\u0302")]
-    public void Names_can_be_written_as_macOS_does(string name, string apart) => Assert.Equal(apart, UnicodeNfc.Decompose(name));
+    public void Names_decompose_to_NFD(string name, string nfd) => Assert.Equal(nfd, UnicodeNfc.Decompose(name));
 
     [Theory]
     [InlineData("text/plain", true)]
@@ -97,7 +97,7 @@ public sealed class QueryTests
     [InlineData("data=AT&T", "unclear")]
     [InlineData("message=Hello", "unclear")]
     [InlineData("message=100%", "unclear")]
-    public void A_body_of_fields_is_told_from_a_file_and_what_could_be_both_is_refused(string body, string? data)
+    public void A_form_is_distinguished_from_a_raw_file_and_an_ambiguous_body_is_rejected(string body, string? data)
     {
         var fields = new JobFields();
         if (data == "unclear")
@@ -121,18 +121,18 @@ public sealed class QueryTests
     [InlineData("1E 06", 1_000_000)]
     [InlineData("1e+06", 1_000_000)]
     [InlineData("2.5e 3", 2500)]
-    public void The_plus_sign_of_a_number_may_have_become_a_space(string text, ulong number) =>
+    public void A_plus_sign_decoded_as_a_space_is_restored(string text, ulong number) =>
         Assert.Equal(number, Query.ParseIterations(text, 1_000_000));
 
     [Fact]
-    public void A_client_that_asks_for_too_many_gets_as_many_as_one_call_gives()
+    public void Top_and_limit_are_clamped_to_their_maximums()
     {
         Assert.Equal((10, 4096, 4096), (Query.ParseTop("10"), Query.ParseTop("4097"), Query.ParseTop("1e9")));
         Assert.Equal((10, 100, 1000), (Query.ParseLimit("10"), Query.ParseLimit(null), Query.ParseLimit("5000")));
     }
 
     [Fact]
-    public void Settings_that_a_web_page_leaves_empty_are_not_set() =>
+    public void Empty_form_fields_count_as_unset() =>
         Assert.Equal((0, false, TimeSpan.Zero), (Query.ParsePriority(""), Query.ParseProof(""), Query.ParseWait("")));
 
     [Fact]
@@ -140,6 +140,7 @@ public sealed class QueryTests
     {
         Assert.Equal(Query.ParseKey("k", "enqueue"), Query.ParseKey("\"k\"", "enqueue"));
         Assert.NotEqual(Query.ParseKey("k", "enqueue", 1), Query.ParseKey("k", "enqueue", 2));
-        Assert.Equal(LegacySpellings.KeyVariants("k", "enqueue", 2), LegacySpellings.KeyVariants("\"k\"", "enqueue", 2).Reverse());
+        Assert.Equal(
+            LegacySpellings.KeyVariants("k", "enqueue", 2), LegacySpellings.KeyVariants("\"k\"", "enqueue", 2).Reverse());
     }
 }

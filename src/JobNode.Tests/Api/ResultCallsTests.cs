@@ -6,11 +6,11 @@ using JobNode.Jobs;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Pulls with a lease or a wait, acknowledgements and proofs.</summary>
+/// <summary>Leases, long polling, acknowledgements and proofs.</summary>
 public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
 {
     [Fact]
-    public async Task A_result_under_a_lease_is_gone_once_it_is_acknowledged()
+    public async Task A_leased_result_becomes_pulled_once_acknowledged()
     {
         string id = await node.EnqueueAsync("a", "iterations=1&batch=ack");
         PulledJob held = Assert.Single(await PullAsync("batch=ack&lease=1m"));
@@ -23,7 +23,7 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_result_comes_back_when_its_lease_ends_and_a_waiting_pull_gets_it_then()
+    public async Task An_expired_lease_redelivers_the_result_to_a_waiting_pull()
     {
         string id = await node.EnqueueAsync("b", "iterations=1&batch=back");
         await PullAsync("batch=back&lease=1s");
@@ -39,12 +39,12 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
         PulledJob held = Assert.Single(await PullAsync("batch=renewed&lease=1s", key: "c"));
         Assert.Equal(1U, held.Deliveries);
 
-        // The new duration counts. A short lease first might end before it is renewed.
+        // The renewal's duration applies. The long lease comes first because a short one could expire before the renewal.
         Assert.Equal(2U, Assert.Single(await PullAsync("batch=renewed&lease=1h&wait=90s")).Deliveries);
     }
 
     [Fact]
-    public async Task A_call_whose_client_had_gone_before_it_was_read_takes_no_result()
+    public async Task A_pull_whose_client_has_already_disconnected_takes_no_result()
     {
         const int Cork = 3;
         string id = await node.EnqueueAsync("g", "iterations=1&batch=gone");
@@ -53,7 +53,7 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
             using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
             await socket.ConnectAsync(node.Http.BaseAddress!.Host, node.Http.BaseAddress.Port);
 
-            // So that the call and the end of the connection arrive in one packet.
+            // TCP_CORK puts the request and the FIN in one packet.
             socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, Cork, BitConverter.GetBytes(1));
             socket.Send(Encoding.ASCII.GetBytes(
                 "POST /pullCompleted?top=1&batch=gone HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n"));
@@ -65,17 +65,17 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Without_a_lease_the_answer_is_as_it_always_was()
+    public async Task Without_a_lease_the_response_has_no_delivery_count()
     {
         await node.EnqueueAsync("d", "iterations=1&batch=plain");
-        using HttpResponseMessage answer = await node.Http.PostAsync("/pullCompleted?top=1&batch=plain", null);
-        string json = await answer.Content.ReadAsStringAsync();
+        using HttpResponseMessage response = await node.Http.PostAsync("/pullCompleted?top=1&batch=plain", null);
+        string json = await response.Content.ReadAsStringAsync();
         Assert.StartsWith("[{\"id\"", json, StringComparison.Ordinal);
         Assert.DoesNotContain("deliveries", json, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_pull_can_wait_for_a_result_and_gets_it_at_once()
+    public async Task A_long_poll_returns_as_soon_as_a_result_arrives()
     {
         Task<List<PulledJob>> waiting = PullAsync("batch=soon&wait=60s");
         Task<List<PulledJob>> other = PullAsync("batch=soon&wait=1s");
@@ -86,19 +86,19 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Consumers_that_wait_in_vain_write_nothing_to_the_log()
+    public async Task Empty_long_polls_write_nothing_to_the_log()
     {
         long before = node.Cluster.JobsOf(0).AppliedIndex;
         List<PulledJob>[] found = await Task.WhenAll(Enumerable.Range(0, 40).Select(consumer => PullAsync(
             $"batch=none&wait=2s{(consumer % 2 == 0 ? "&lease=5s" : "")}", consumer % 2 == 0 ? $"vain {consumer}" : null)));
         Assert.All(found, Assert.Empty);
 
-        // Other tests write, too, but not as many entries.
+        // Leave slack for the few entries that other tests write.
         Assert.InRange(node.Cluster.JobsOf(0).AppliedIndex - before, 0, 30);
     }
 
     [Fact]
-    public async Task A_client_that_repeats_a_pull_gets_the_results_that_came_while_it_waited()
+    public async Task A_retried_pull_replays_the_results_that_arrived_during_its_wait()
     {
         Assert.Empty(await PullAsync("batch=repeated&wait=100ms", key: "f"));
         Task<List<PulledJob>> waiting = PullAsync("batch=repeated&wait=60s", key: "f");
@@ -113,26 +113,26 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("lease=13h", "lease-invalid", "from 1 second to 12 hours")]
     [InlineData("lease=soon", "lease-invalid", "from 1 second to 12 hours")]
     [InlineData("wait=1h", "wait-invalid", "up to 300 seconds")]
-    public async Task Wrong_times_are_refused(string query, string type, string hint) => await OneNode.AssertProblemAsync(
+    public async Task Invalid_durations_are_rejected(string query, string type, string hint) => await OneNode.AssertProblemAsync(
         await node.Http.PostAsync($"/pullCompleted?top=1&{query}", null), 400, type, hint);
 
     [Theory]
-    [InlineData("", "a list of ids in JSON")]
-    [InlineData("{\"id\":1}", "a list of ids in JSON")]
-    [InlineData("[1]", "a list of ids in JSON")]
-    [InlineData("[null]", "not the id of a job")]
-    [InlineData("[\"x\"]", "'x' is not the id of a job")]
-    public async Task A_body_without_ids_is_refused(string body, string hint) => await OneNode.AssertProblemAsync(
+    [InlineData("", "a JSON array of job IDs")]
+    [InlineData("{\"id\":1}", "a JSON array of job IDs")]
+    [InlineData("[1]", "a JSON array of job IDs")]
+    [InlineData("[null]", "not a job ID")]
+    [InlineData("[\"x\"]", "'x' is not a job ID")]
+    public async Task A_body_without_ids_is_rejected(string body, string hint) => await OneNode.AssertProblemAsync(
         await node.Http.PostAsync("/ack", new StringContent(body)), 400, "ack-invalid", hint);
 
     [Fact]
-    public async Task An_acknowledgement_that_is_too_long_is_refused_before_it_arrives()
+    public async Task An_oversized_acknowledgement_is_rejected_before_its_body_is_sent()
     {
         var ids = new StreamContent(new MemoryStream(new byte[1]));
         ids.Headers.ContentLength = 400 << 20;
         using var request = new HttpRequestMessage(HttpMethod.Post, "/ack") { Content = ids };
         request.Headers.ExpectContinue = true;
-        await OneNode.AssertProblemAsync(await node.Http.SendAsync(request), 400, "ack-invalid", "at most 4096 ids");
+        await OneNode.AssertProblemAsync(await node.Http.SendAsync(request), 400, "ack-invalid", "at most 4096 IDs");
     }
 
     [Fact]
@@ -166,8 +166,8 @@ public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
     {
         string lines = "{\"text\":\"h\",\"iterations\":1,\"proof\":true}\n{\"text\":\"i\",\"iterations\":1,\"proof\":\"yes\"}\n"
             + "{\"text\":\"j\",\"iterations\":1,\"proof\":false}";
-        using HttpResponseMessage answer = await node.Http.PostAsync("/jobs?proof=true", new StringContent(lines));
-        string[] ids = [.. (await answer.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries)
+        using HttpResponseMessage response = await node.Http.PostAsync("/jobs?proof=true", new StringContent(lines));
+        string[] ids = [.. (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split('"')[3])];
         Assert.Equal([true, true, false], ids.Select(id => node.Cluster.JobsOf(0).Read(
             tables => tables.Find(JobId.TryParse(id, out JobId job) ? job : default)!.Value.HasProof)));

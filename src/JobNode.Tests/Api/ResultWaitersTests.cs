@@ -10,7 +10,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>The node only says that it is the leader. The tests have their own jobs and clock.</summary>
+/// <summary>The fixture node only supplies leadership. Each test has its own job state and clock.</summary>
 public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
 {
     private const int Night = 7;
@@ -29,7 +29,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
-    public async Task Each_result_wakes_the_pull_that_has_waited_longest_for_one_like_it()
+    public async Task Each_result_wakes_the_longest_waiting_pull_that_matches()
     {
         Task first = WaitAsync(Night);
         Task second = WaitAsync();
@@ -67,7 +67,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
-    public async Task A_result_whose_lease_ends_wakes_a_pull()
+    public async Task An_expired_lease_wakes_a_pull()
     {
         Finish(1);
         Apply(new Command
@@ -82,7 +82,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
-    public async Task A_pull_waits_no_longer_than_its_client_wants()
+    public async Task A_pull_stops_waiting_at_its_timeout()
     {
         Task pull = WaitAsync();
         _time.Advance(TimeSpan.FromSeconds(59));
@@ -92,7 +92,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     }
 
     [Fact]
-    public async Task No_pull_waits_at_a_node_that_is_no_longer_the_leader()
+    public async Task Losing_leadership_wakes_all_pulls()
     {
         Task pull = WaitAsync();
         _discovery.Suspect(_discovery.Current!);
@@ -105,7 +105,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
 
     private static Task EndAsync(Task pull) => pull.WaitAsync(TimeSpan.FromMinutes(1));
 
-    /// <param name="batches">None for all jobs.</param>
+    /// <param name="batches">Empty means any batch.</param>
     private Task WaitAsync(params UInt128[] batches) =>
         _waiters.WaitLocallyAsync(batches is [] ? [0] : batches, TimeSpan.FromMinutes(1), CancellationToken.None);
 

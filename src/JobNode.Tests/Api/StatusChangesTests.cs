@@ -8,35 +8,35 @@ public sealed class StatusChangesTests
 {
     private readonly StatusChanges _changes = new();
 
-    public StatusChangesTests() => See(
+    public StatusChangesTests() => AssertEvents(
         ["a is the leader now", "New jobs are accepted"], Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
 
     [Fact]
     public void A_lost_node_and_its_return_are_reported_once()
     {
-        See(["c does not answer"], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
-        See([], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
-        See(["c is back"], Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
+        AssertEvents(["c is unreachable"], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
+        AssertEvents([], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
+        AssertEvents(["c is back"], Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
     }
 
     [Fact]
-    public void A_node_that_was_shut_down_is_not_reported_as_lost() => See(
+    public void A_node_that_was_shut_down_is_not_reported_as_lost() => AssertEvents(
         ["c has stopped"], Node("a", "leader"), Node("b"), Silent("c") with { Draining = true }, Node("d", "worker"));
 
     [Fact]
     public void A_new_leader_is_reported_but_not_the_nodes_that_it_has_yet_to_hear_from()
     {
-        See([], StatusOf(Silent("a"), Node("b"), Node("c")) with { Leader = null }, answers: 2);
-        See(["b is the leader now"], StatusOf(Silent("a"), Node("b", "leader"), Node("c")), answers: 2);
-        See(["a does not answer"], Silent("a"), Node("b", "leader"), Node("c"), Node("d", "worker"));
+        AssertEvents([], StatusOf(Silent("a"), Node("b"), Node("c")) with { Leader = null }, samples: 2);
+        AssertEvents(["b is the leader now"], StatusOf(Silent("a"), Node("b", "leader"), Node("c")), samples: 2);
+        AssertEvents(["a is unreachable"], Silent("a"), Node("b", "leader"), Node("c"), Node("d", "worker"));
     }
 
     [Fact]
-    public void A_worker_that_replaces_a_voter_is_reported_like_the_voter() => See(
+    public void A_worker_that_replaces_a_voter_is_reported_like_the_voter() => AssertEvents(
         ["c is no longer a member", "d is now a voter"], Node("a", "leader"), Node("b"), Node("d"));
 
     [Fact]
-    public void New_nodes_new_addresses_and_nodes_that_lost_their_data_are_told_apart() => See(
+    public void Joined_moved_and_replaced_nodes_are_distinguished() => AssertEvents(
         ["b has moved from b1 to b2", "e has joined", "c is a new node, id2. It replaces c"],
         Node("a", "leader"),
         Node("b") with { Address = "b2" },
@@ -46,13 +46,14 @@ public sealed class StatusChangesTests
         Silent("c"));
 
     [Fact]
-    public void The_log_says_why_new_jobs_are_refused_and_when_they_are_accepted_again()
+    public void The_log_says_why_new_jobs_are_rejected_and_when_they_are_accepted_again()
     {
         ClusterStatus well = StatusOf(Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
-        See(["New jobs are refused. The disk is full."], well with { Node = well.Node with { Refusal = "The disk is full." } });
-        See(["New jobs are accepted"], well);
-        See(
-            ["b does not answer", "c does not answer", "New jobs are refused. There is no leader."],
+        AssertEvents(
+            ["New jobs are refused. The disk is full."], well with { Node = well.Node with { Refusal = "The disk is full." } });
+        AssertEvents(["New jobs are accepted"], well);
+        AssertEvents(
+            ["b is unreachable", "c is unreachable", "New jobs are refused. There is no leader."],
             StatusOf(Node("a"), Silent("b"), Silent("c"), Node("d", "worker")) with { Leader = null });
     }
 
@@ -62,12 +63,12 @@ public sealed class StatusChangesTests
         var changes = new StatusChanges();
         ClusterStatus status = StatusOf(Node("a", "leader"), Silent("b"), Node("c"));
         Assert.Equal(
-            ["a is the leader now", "b does not answer", "New jobs are accepted"],
+            ["a is the leader now", "b is unreachable", "New jobs are accepted"],
             Enumerable.Range(0, 5).SelectMany(_ => changes.Detect(status, default)).Select(found => found.Text));
     }
 
     [Fact]
-    public void A_node_that_loses_its_leader_right_after_its_start_says_that_jobs_are_refused()
+    public void A_node_that_loses_its_leader_right_after_startup_reports_that_jobs_are_rejected()
     {
         var changes = new StatusChanges();
         ClusterStatus well = StatusOf(Node("a", "leader"), Node("b"));
@@ -77,9 +78,9 @@ public sealed class StatusChangesTests
             seen.SelectMany(status => changes.Detect(status, default)).Select(found => found.Text));
     }
 
-    private void See(string[] events, params MemberStatus[] nodes) => See(events, StatusOf(nodes));
+    private void AssertEvents(string[] events, params MemberStatus[] nodes) => AssertEvents(events, StatusOf(nodes));
 
-    private void See(string[] events, ClusterStatus status, int answers = 5) => Assert.Equal(
+    private void AssertEvents(string[] events, ClusterStatus status, int samples = 5) => Assert.Equal(
         events.Order(),
-        Enumerable.Range(0, answers).SelectMany(_ => _changes.Detect(status, default)).Select(found => found.Text).Order());
+        Enumerable.Range(0, samples).SelectMany(_ => _changes.Detect(status, default)).Select(found => found.Text).Order());
 }

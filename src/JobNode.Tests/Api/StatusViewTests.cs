@@ -14,9 +14,9 @@ public sealed class StatusViewTests
     [InlineData(5e12, 1_000_000, 8_334)]
     [InlineData(1.2e9, 1_000_000, 2)]
     [InlineData(0, 0, 1)]
-    public void Nodes_are_wanted_only_while_they_would_finish_the_jobs_sooner(double iterations, ulong jobs, int wanted)
+    public void More_nodes_are_wanted_only_if_they_would_finish_the_jobs_sooner(double iterations, ulong jobs, int wanted)
     {
-        // Each has two threads and computes a million iterations a second.
+        // Each node has two threads and computes a million iterations per second.
         var nodes = new Totals { Alive = 3, Threads = 6, FullRate = 3e6 };
         Assert.Equal(wanted, StatusView.CountWanted(iterations, jobs, nodes, TimeSpan.FromMinutes(10)));
     }
@@ -32,7 +32,7 @@ public sealed class StatusViewTests
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.StatusAsync(1)).Queue == new QueueStatus(2, 0, 0, 0, 0), () => "the leader reports both");
 
-        // A node saves how far the log is committed once a second.
+        // The commit index is persisted once a second.
         await Task.Delay(TimeSpan.FromSeconds(3));
         await cluster.CrashAsync(0, 1, 2);
         cluster.Network.Heal();
@@ -43,12 +43,12 @@ public sealed class StatusViewTests
             async () => (status = await cluster.StatusAsync(1)).Queue != QueueStatus.Unknown, () => "it has read its disk");
         Assert.Equal(new QueueStatus(2, 0, 0, 0, 0, LastKnown: true), status.Queue);
 
-        // The first iteration is done where a job arrives.
+        // The receiving node computes the first iteration when it hashes the body.
         Assert.Equal(2 * 999, status.IterationsRemaining);
     }
 
     [Fact]
-    public async Task A_node_that_has_never_had_a_leader_does_not_call_the_queue_empty()
+    public async Task A_node_that_has_never_had_a_leader_does_not_report_an_empty_queue()
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync(0);

@@ -2,7 +2,7 @@ using JobNode.Api;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Answers of <c>GET /status</c> that tests change.</summary>
+/// <summary>Builds <c>GET /status</c> responses for tests to modify.</summary>
 internal static class TestStatus
 {
     public static MemberStatus Node(string address, string role = "voter") => new(

@@ -62,15 +62,15 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task The_files_of_one_call_get_their_own_digests_and_keep_their_order(bool isForm)
+    public async Task The_files_of_one_request_get_their_own_digests_and_keep_their_order(bool isForm)
     {
         byte[][] files = [.. RandomFiles(60), new byte[5 << 20], []];
         using var form = new MultipartFormDataContent();
         Array.ForEach(files, file => form.Add(new ByteArrayContent(file), "data", "file"));
         using var lines = new StringContent(
             string.Concat(files.Select(file => $"{{\"data\":\"{Convert.ToBase64String(file)}\"}}\n")));
-        using HttpResponseMessage answer = await node.Http.PostAsync("/jobs?iterations=1&name=own", isForm ? form : lines);
-        string[] ids = [.. (await answer.Content.ReadAsStringAsync()).Trim().Split('\n').Select(line => line.Split('"')[3])];
+        using HttpResponseMessage response = await node.Http.PostAsync("/jobs?iterations=1&name=own", isForm ? form : lines);
+        string[] ids = [.. (await response.Content.ReadAsStringAsync()).Trim().Split('\n').Select(line => line.Split('"')[3])];
 
         Assert.Equal(
             ids.Zip(files, (id, file) => (id, Hash(file))),
@@ -98,7 +98,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     public async Task Fields_of_a_form_are_settings_of_the_job()
     {
         string file = Path.GetTempFileName();
-        string answer = await OneNode.CurlAsync(
+        string response = await OneNode.CurlAsync(
             $"{node.Url}/enqueue",
             "-F",
             $"data=@{file};filename=\"a\\\"b%41.txt\"",
@@ -109,14 +109,15 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
             "-F",
             "priority=5");
         File.Delete(file);
-        JobView job = await node.ReadAsync(answer.Split('"')[3]);
+        JobView job = await node.ReadAsync(response.Split('"')[3]);
         Assert.Equal((4UL, "photos", 5, "a\"b%41.txt"), (job.Iterations, job.Batch, job.Priority, job.Name));
     }
 
     [Theory]
     [InlineData("a", "b", "multipart-malformed", "POST /jobs")]
-    [InlineData("a", null, "parameter-invalid", "write \"batch\"")]
-    public async Task A_form_with_several_files_or_a_misspelt_field_is_refused(string one, string? two, string type, string hint)
+    [InlineData("a", null, "parameter-invalid", "did you mean \"batch\"")]
+    public async Task A_form_with_several_files_or_a_misspelled_field_is_rejected(
+        string one, string? two, string type, string hint)
     {
         using var form = new MultipartFormDataContent { { new StringContent(one), "data", "1" } };
         form.Add(new StringContent(two ?? "x"), two is null ? "bacth" : "data");
@@ -124,11 +125,11 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_file_may_have_its_name_only_in_the_extended_form_and_none_may_be_chosen()
+    public async Task An_extended_file_name_is_decoded_and_an_empty_file_input_is_ignored()
     {
         const string Part = "--xx\r\nContent-Disposition: form-data; name=\"data\"; ";
-        string answer = await SendAsync($"{Part}filename*=utf-8''na%C3%AFve.txt\r\n\r\nx\r\n--xx--\r\n");
-        Assert.Equal("naïve.txt", (await node.ReadAsync(answer.Split('"')[3])).Name);
+        string json = await SendAsync($"{Part}filename*=utf-8''na%C3%AFve.txt\r\n\r\nx\r\n--xx--\r\n");
+        Assert.Equal("naïve.txt", (await node.ReadAsync(json.Split('"')[3])).Name);
         Assert.Contains("body-field-missing", await SendAsync($"{Part}filename=\"\"\r\n\r\n\r\n--xx--\r\n"));
 
         async Task<string> SendAsync(string body)
@@ -173,8 +174,8 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
         foreach (string[] fields in (string[][])[
             ["-d", setting, "--data-urlencode", $"data@{file}"], ["--data-urlencode", $"data@{file}", "-d", setting]])
         {
-            string answer = await OneNode.CurlAsync([.. fields, $"{node.Url}/enqueue?iterations=1"]);
-            Assert.Equal(Hash(data), (await node.ReadAsync(answer.Split('"')[3])).Result);
+            string response = await OneNode.CurlAsync([.. fields, $"{node.Url}/enqueue?iterations=1"]);
+            Assert.Equal(Hash(data), (await node.ReadAsync(response.Split('"')[3])).Result);
         }
 
         await File.WriteAllBytesAsync(file, [.. "data="u8, .. data]);
@@ -183,7 +184,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task The_form_of_a_web_page_may_have_a_button_and_empty_fields()
+    public async Task An_html_form_may_have_a_button_and_empty_fields()
     {
         using var form = new MultipartFormDataContent
         {
@@ -193,8 +194,8 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
             { new StringContent(""), "proof" },
             { new StringContent("Send"), "submit" },
         };
-        using HttpResponseMessage answer = await node.PutAsync(form);
-        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+        using HttpResponseMessage response = await node.PutAsync(form);
+        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
     }
 
     [Theory]
@@ -202,31 +203,31 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("bytes 0-499/1000", 400)]
     [InlineData("nonsense", 400)]
     [InlineData("bytes 0-0/1", 200)]
-    public async Task A_part_of_a_file_is_not_taken_for_the_file(string range, int status)
+    public async Task A_partial_upload_is_rejected(string range, int status)
     {
         var content = new ByteArrayContent([1]);
         content.Headers.TryAddWithoutValidation("Content-Range", range);
-        using HttpResponseMessage answer = await node.PutAsync(content);
-        Assert.Equal(status, (int)answer.StatusCode);
+        using HttpResponseMessage response = await node.PutAsync(content);
+        Assert.Equal(status, (int)response.StatusCode);
     }
 
     [Fact]
-    public async Task A_client_that_sends_everything_before_it_reads_still_learns_why_it_was_refused()
+    public async Task A_client_that_sends_everything_before_reading_still_sees_the_rejection()
     {
         // Kestrel itself would reset the connection after five seconds.
         const int Segments = 14;
         using var client = new TcpClient();
         await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
-        NetworkStream line = client.GetStream();
-        await line.WriteAsync(Encoding.ASCII.GetBytes(
+        NetworkStream stream = client.GetStream();
+        await stream.WriteAsync(Encoding.ASCII.GetBytes(
             $"PUT /enqueue?iterations=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Segments}\r\nConnection: close\r\n\r\n"));
         for (int i = 0; i < Segments; i++)
         {
             await Task.Delay(500);
-            await line.WriteAsync(new byte[1]);
+            await stream.WriteAsync(new byte[1]);
         }
 
-        Assert.Contains("iterations-invalid", await new StreamReader(line).ReadToEndAsync());
+        Assert.Contains("iterations-invalid", await new StreamReader(stream).ReadToEndAsync());
     }
 
     [Theory]
@@ -236,7 +237,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("br")]
     [InlineData("identity")]
     [InlineData("deflate, gzip")]
-    public async Task A_compressed_body_gives_the_digest_of_its_content_or_is_refused_if_damaged(string encoding)
+    public async Task A_compressed_body_is_hashed_after_decoding_and_rejected_if_corrupt(string encoding)
     {
         byte[] data = new byte[500_000];
         new Random(1).NextBytes(data.AsSpan(0, 100_000));
@@ -259,7 +260,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task The_limit_applies_to_what_a_compressed_body_contains_and_unknown_encodings_are_named()
+    public async Task The_size_limit_applies_after_decompression_and_unknown_encodings_are_rejected()
     {
         var bomb = new ByteArrayContent(Compress(new byte[OneNode.BodyBytesMax + 1], "gzip"));
         bomb.Headers.TryAddWithoutValidation("Content-Encoding", "gzip");
@@ -270,7 +271,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_body_over_the_limit_is_refused()
+    public async Task A_body_over_the_limit_is_rejected()
     {
         var large = new StreamContent(new MemoryStream(new byte[1]));
         large.Headers.ContentLength = OneNode.BodyBytesMax + 1;

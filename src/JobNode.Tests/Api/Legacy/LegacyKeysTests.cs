@@ -10,7 +10,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Tests.Api.Legacy;
 
-/// <summary>Calls find what was stored before an upgrade, in whatever form it was written then and is now.</summary>
+/// <summary>Requests find data stored before an upgrade, however the key or name was spelled then and now.</summary>
 public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
 {
     public static TheoryData<string, string> Keys => new()
@@ -63,7 +63,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
 
     [Theory]
     [MemberData(nameof(Batches))]
-    public async Task A_batch_stays_one_although_its_name_is_written_in_another_way(string before, string now)
+    public async Task Different_spellings_of_a_batch_name_refer_to_one_batch(string before, string now)
     {
         string id = Guid.NewGuid().ToString("N");
         (before, now) = ($"{before[..1]}{id}{before[1..]}", $"{now[..1]}{id}{now[1..]}");
@@ -90,7 +90,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task A_search_finds_names_with_accents_that_were_stored_apart()
+    public async Task A_search_finds_names_stored_in_NFD()
     {
         string known = await StoreAsync(3, name: "re\u0301sume\u0301.txt");
         Assert.Equal([known], await ListAsync("search=résumé"));
@@ -106,7 +106,7 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
         return [.. (await node.Http.SendAsync(request)).Read(ApiJson.Default.ListPulledJob).Select(job => job.Id)];
     }
 
-    /// <summary>Stores a job as versions up to 0.4 did, which kept names as they were written.</summary>
+    /// <summary>Stores a job as versions up to 0.4 did, without normalizing names.</summary>
     private async Task<string> StoreAsync(ulong iterations, string batch = "", string name = "", ByteString? key = null)
     {
         var id = JobId.Create(DateTimeOffset.UtcNow);
