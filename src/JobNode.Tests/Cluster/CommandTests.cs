@@ -1,6 +1,9 @@
 using System.Net;
 using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Endpoints;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Cluster;
 
@@ -41,19 +44,16 @@ public sealed class CommandTests
         await cluster.EnqueueAsync(follower);
 
         // The leader does not append entries in a term that it was not elected for.
-        var log = cluster.Get<IPersistentState>(leader);
-        long term = log.Term;
-        await log.UpdateTermAsync(term + 1, resetLastVote: false);
-        Task<HttpResponseMessage> request = PutAsync();
-        await Task.Delay(500);
-        if (log.Term == term + 1)
+        RaftLog log = cluster.Get<RaftLog>(leader);
+        log.ChangeTerm(log.Term + 1, keepsVote: true);
+        for (int attempt = 0; attempt < 2; attempt++)
         {
-            // Restore the term, unless an election has raised it in the meantime.
-            await log.UpdateTermAsync(term, resetLastVote: false);
+            await Assert.ThrowsAsync<LeaderLostException>(() => cluster.Get<Proposer>(leader).ProposeAsync([], default));
         }
 
+        Task<HttpResponseMessage> request = PutAsync();
+        await cluster.Get<RaftNode>(leader).ResignAsync(default);
         Assert.Equal(HttpStatusCode.OK, (await request).StatusCode);
-        Assert.Equal(HttpStatusCode.OK, (await PutAsync()).StatusCode);
 
         Task<HttpResponseMessage> PutAsync() =>
             cluster.Http.PutAsync(cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));

@@ -39,7 +39,7 @@ public sealed class ExampleTests
     }
 
     [Theory]
-    [InlineData("damaged", "damaged")]
+    [InlineData("damaged", "corrupt")]
     [InlineData("forged-next", "Chain 4 has a wrong end")]
     [InlineData("forged-secret", "The secret in this lock was changed")]
     public async Task An_invalid_lock_is_rejected(string file, string error)

@@ -100,7 +100,7 @@ internal static class StatusText
             string state = node switch
             {
                 { Alive: false, Draining: true } => "drained",
-                { Alive: false } => "silent",
+                { Alive: false } => "unreachable",
                 { Quarantine: not null } => "quarantined",
                 { Failure: not null } => "failing",
                 { Draining: true } => "draining",
@@ -110,7 +110,7 @@ internal static class StatusText
                 state switch
                 {
                     "alive" => Style.Plain,
-                    "silent" or "quarantined" => Red,
+                    "unreachable" or "quarantined" => Red,
                     _ => Yellow,
                 },
                 Verdict.NameOf(node),

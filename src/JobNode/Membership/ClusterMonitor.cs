@@ -162,7 +162,7 @@ internal sealed partial class ClusterMonitor(
         }
         finally
         {
-            (_tracker, _fullReport) = (null, null);
+            (_tracker, _fullReport, _diverged) = (null, null, "");
         }
     }
 

@@ -91,8 +91,6 @@ internal sealed class CommitTracker(LogTail entries)
     /// <returns>The number of newly committed entries.</returns>
     public long Advance(long syncedOffset)
     {
-        Invariant.That(_quorumIndex <= entries.LastIndex, "quorumIndex <= lastIndex");
-        Invariant.That(_quorumIndex >= CommitIndex, "commitIndex <= quorumIndex");
         long before = CommitIndex;
         long index = _quorumIndex;
         while (index > before && entries.Find(index)!.Offset > syncedOffset)

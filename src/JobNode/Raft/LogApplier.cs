@@ -1,4 +1,4 @@
-using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.IO;
 using JobNode.Jobs;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
@@ -88,10 +88,10 @@ internal sealed class LogApplier(
     }
 
     /// <summary>Replaces the state and the log with a snapshot from the leader.</summary>
-    public async Task InstallAsync(IRaftLogEntry snapshot, long index, CancellationToken token)
+    public async Task InstallAsync(IDataTransferObject snapshot, long index, long term, CancellationToken token)
     {
         using AsyncLock.Scope applying = await _applying.AcquireAsync(token);
-        await log.InstallAsync(index, snapshot.Term, () => jobs.InstallAsync(snapshot, index, log, token));
+        await log.InstallAsync(index, term, () => jobs.InstallAsync(snapshot, index, term, log, token));
         OnApplied(index);
     }
 

@@ -183,7 +183,6 @@ internal sealed class Proposer(
 
             Outcome[] outcomes = await proposed.Task;
             LogMetrics.Commit.Record(time.GetElapsedTime(startedAt).TotalSeconds);
-            Invariant.That(outcomes.Length == entry.Commands.Count, "each command has one outcome");
             int next = entry.Commands is [{ HasJumpMs: true }, ..] ? 1 : 0;
             foreach (Proposal proposal in _inFlight)
             {

@@ -71,7 +71,7 @@ internal sealed class RaftLog : IDisposable
         set
         {
             using Lock.Scope scope = _lock.EnterScope();
-            Invariant.That(value <= _commit.CommitIndex, "appliedIndex <= commitIndex");
+            Assert(value <= _commit.CommitIndex, "appliedIndex <= commitIndex");
             _commit.AppliedIndex = value;
         }
     }
@@ -372,7 +372,7 @@ internal sealed class RaftLog : IDisposable
     /// <summary>Compacts the log. A snapshot must cover all entries before this index.</summary>
     public void DeleteBefore(long index)
     {
-        Invariant.That(index <= AppliedIndex + 1, "only applied entries are compacted");
+        Assert(index <= AppliedIndex + 1, "only applied entries are compacted");
         long first = OpenJournal.DeleteBefore(index);
         lock (_lock)
         {
@@ -389,19 +389,29 @@ internal sealed class RaftLog : IDisposable
 
     public void Dispose() => _journal?.Dispose();
 
+    /// <summary>Fails the log on a violation, which restarts the node. Callers such as DotNext would swallow the exception.
+    /// </summary>
+    private void Assert(bool holds, string invariant)
+    {
+        if (!holds)
+        {
+            throw Fail(new InvariantException($"a log invariant is violated: {invariant}"));
+        }
+    }
+
     private long AddVote(long term, byte[] vote)
     {
         using Lock.Scope scope = _lock.EnterScope();
-        Invariant.That(term >= _term, "the term never decreases");
-        Invariant.That(term > _term || _vote.Length == 0 || vote.SequenceEqual(_vote), "a node votes at most once per term");
+        Assert(term >= _term, "the term never decreases");
+        Assert(term > _term || _vote.Length == 0 || vote.SequenceEqual(_vote), "a node votes at most once per term");
         (_vote, _term) = (vote, term);
         return OpenJournal.AddVote(term, vote);
     }
 
     private void Add(JournalEntry entry)
     {
-        Invariant.That(entry.Index <= _entries.LastIndex + 1, "the log has no gaps");
-        Invariant.That(entry.Term >= (_entries.Find(entry.Index - 1)?.Term ?? 0), "terms never decrease along the log");
+        Assert(entry.Index <= _entries.LastIndex + 1, "the log has no gaps");
+        Assert(entry.Term >= (_entries.Find(entry.Index - 1)?.Term ?? 0), "terms never decrease along the log");
         _commit.Add(entry);
         _journal!.Add(entry);
         _entries.Add(entry);
@@ -423,6 +433,7 @@ internal sealed class RaftLog : IDisposable
     private bool TryCommit()
     {
         long count = _commit.Advance(_journal!.SyncedOffset);
+        Assert(_commit.CommitIndex <= _entries.LastIndex, "commitIndex <= lastIndex");
         if (count == 0)
         {
             return false;

@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using DotNext.Net.Cluster.Consensus.Raft;
+using DotNext.IO;
 using Google.Protobuf;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -178,15 +178,15 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// Installs a snapshot from the leader. Two states may not fit in memory, so the old one is dropped as soon as the new one is
     /// on disk. The old snapshot and the log are kept until the new one is verified, to rebuild the old state if it is corrupt.
     /// </summary>
-    public async Task InstallAsync(IRaftLogEntry entry, long index, RaftLog log, CancellationToken token)
+    public async Task InstallAsync(IDataTransferObject snapshot, long index, long term, RaftLog log, CancellationToken token)
     {
         // Release requests still waiting from this node's time as leader, which could otherwise read the empty state.
         Changed?.Invoke([new JobEvent(JobEventKind.Reset, default)]);
         await _writing;
         try
         {
-            await SnapshotFile.ReceiveAsync(entry, IncomingPath, token);
-            await DedicatedThread.RunAsync(() => Install(index, entry.Term, log));
+            await SnapshotFile.ReceiveAsync(snapshot, IncomingPath, token);
+            await DedicatedThread.RunAsync(() => Install(index, term, log));
         }
         finally
         {

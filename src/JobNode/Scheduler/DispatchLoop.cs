@@ -105,6 +105,12 @@ internal sealed partial class DispatchLoop(
     public Task JoinAsync(NodeSession session, WorkerState worker, FromWorker hello) => QueryAsync(
         dispatcher =>
         {
+            // A newer session of the same node may have overtaken this one.
+            if (!session.IsConnected)
+            {
+                return false;
+            }
+
             if (_workers.Keys.FirstOrDefault(other => other.Name == session.Name) is { } previous)
             {
                 Remove(previous);
@@ -114,7 +120,7 @@ internal sealed partial class DispatchLoop(
             worker.IsQuarantined = jobs.Read(tables => tables.Quarantined.Exists(node => node.Node == hello.Node.Id));
             dispatcher.Join(worker, hello.Held, FindPending);
             dispatcher.Finish(worker, hello.Finished);
-            return worker;
+            return true;
         },
         CancellationToken.None,
         canWait: false);

@@ -1,4 +1,4 @@
-// Compatibility with jobs and pulls stored by versions 0.1 to 0.5.
+// Needed for jobs and pulls stored by versions 0.1 to 0.5.
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;

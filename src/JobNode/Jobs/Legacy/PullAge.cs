@@ -1,4 +1,4 @@
-// Compatibility with pulls served by versions up to 0.9 during a rolling upgrade.
+// Needed for pulls served by versions up to 0.9 during a rolling upgrade.
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;

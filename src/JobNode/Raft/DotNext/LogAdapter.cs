@@ -128,7 +128,7 @@ internal sealed class LogAdapter(
 
     /// <summary>Installs a snapshot from the leader.</summary>
     ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<TEntry>(TEntry entry, long startIndex, CancellationToken token) =>
-        new(applier.InstallAsync(entry, startIndex, token));
+        new(applier.InstallAsync(entry, startIndex, entry.Term, token));
 
     /// <summary>Does not wait for the local sync, because DotNext sends no heartbeats until this returns.</summary>
     ValueTask<long> IAuditTrail.CommitAsync(long endIndex, CancellationToken token)
