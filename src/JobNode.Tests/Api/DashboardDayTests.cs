@@ -11,7 +11,7 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
     {
         DateTime loss = DateTime.UtcNow.AddHours(-5);
         await using FakeCluster node = await FakeCluster.StartAsync();
-        node.Past = new(
+        node.EventsResponse = new(
             [
                 new(Iso(loss), "lost", "b", "10.0.0.2:5000 is unreachable", "10.0.0.1:5000"),
                 new(Iso(loss.AddMinutes(7)), "returned", "b", "10.0.0.2:5000 is back", "10.0.0.1:5000"),

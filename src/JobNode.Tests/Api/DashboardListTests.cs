@@ -63,7 +63,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         Assert.Equal(
-            ["pause?state=pending&batch=night%2F1", "priority?state=pending&batch=night%2F1&priority=7"], node.Deeds);
+            ["pause?state=pending&batch=night%2F1", "priority?state=pending&batch=night%2F1&priority=7"], node.BulkChanges);
         open.AssertNoErrors();
     }
 
@@ -110,7 +110,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRespond = new TaskCompletionSource();
-        node.Answering = () => mayRespond.Task;
+        node.BeforeStatus = () => mayRespond.Task;
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await Expect(open.Page.GetByText("Still waiting.")).ToBeVisibleAsync();
         mayRespond.SetResult();

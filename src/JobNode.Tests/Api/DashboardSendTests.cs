@@ -53,7 +53,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         File.WriteAllBytes(folder.PathOf("film.mp4"), new byte[20_000_000]);
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRead = new TaskCompletionSource();
-        node.Reading = () => mayRead.Task;
+        node.BeforeEnqueue = () => mayRead.Task;
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await open.DropAsync(folder.PathOf("film.mp4"));
         await open.Button("Send").ClickAsync();

@@ -272,7 +272,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         // A delayed 401 for the previous token must not reopen the dialog.
         var requestArrived = new TaskCompletionSource();
         var lateResponse = new TaskCompletionSource();
-        node.Refusing = () =>
+        node.BeforeTokenRejection = () =>
         {
             requestArrived.TrySetResult();
             return lateResponse.Task;

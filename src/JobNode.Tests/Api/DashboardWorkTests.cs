@@ -41,7 +41,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         Assert.Equal(3, results.Length);
         Assert.Contains(Digest, results[1]);
 
-        node.OfBatches["client"] = "bob";
+        node.ExtraBatchFields["client"] = "bob";
         await Expect(open.Work("night/1")).ToHaveCountAsync(0);
         await Expect(open.Heading).ToHaveTextAsync("All done.");
         open.AssertNoErrors();

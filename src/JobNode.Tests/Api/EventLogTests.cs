@@ -12,7 +12,7 @@ public sealed class EventLogTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         int lost = await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         RecordedLog[] logs = [.. cluster.Running.Where(node => node != lost).Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(lost).Listen.ToString();
 
@@ -31,7 +31,7 @@ public sealed class EventLogTests
         await using var cluster = new ClusterUnderTest(4, adapt: (options, i) => options with { ComputeOnly = i == 3 });
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.UntilVotersAsync(0, 1, 2);
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         RecordedLog[] logs = [.. cluster.Running.Select(node => Record(cluster, node))];
         string name = cluster.OptionsOf(3).Listen.ToString();
 

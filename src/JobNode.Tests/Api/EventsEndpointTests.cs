@@ -16,7 +16,7 @@ public sealed class EventsEndpointTests
         await using var cluster = new ClusterUnderTest(4, adapt: (options, i) => options with { ComputeOnly = i == 3 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         cluster.Get<EventHistory>(0).Add(
             new EventHistoryData { Minutes = { new HistoryMinute { Minute = MinutesAgo(90), Pending = 5 } } });
         cluster.Get<EventHistory>(3).Add(
@@ -54,7 +54,7 @@ public sealed class EventsEndpointTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         await UntilListedAsync(cluster, "New jobs are accepted");
         string name = cluster.OptionsOf(2).Listen.ToString();
         await cluster.StopAsync(2);
@@ -83,7 +83,7 @@ public sealed class EventsEndpointTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
 
         await UntilListedAsync(cluster, "New jobs are accepted");
 

@@ -24,31 +24,31 @@ internal sealed class FakeCluster : IAsyncDisposable
     public (string Name, string[] May)? Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
 
     /// <summary>Job fields that older nodes omit.</summary>
-    public JsonObject OfJobs { get; } = new() { ["paused"] = false };
+    public JsonObject ExtraJobFields { get; } = new() { ["paused"] = false };
 
     /// <summary>The history returned for every job.</summary>
     public List<PastStep> History { get; } = [];
 
     /// <summary>Batch fields that older nodes omit.</summary>
-    public JsonObject OfBatches { get; } = new() { ["client"] = "anna", ["paused"] = 0, ["etaSeconds"] = 45 };
+    public JsonObject ExtraBatchFields { get; } = new() { ["client"] = "anna", ["paused"] = 0, ["etaSeconds"] = 45 };
 
     /// <summary>Awaited before responding to <c>/status</c>.</summary>
-    public Func<Task> Answering { get; set; } = () => Task.CompletedTask;
+    public Func<Task> BeforeStatus { get; set; } = () => Task.CompletedTask;
 
     /// <summary>Awaited before reading an enqueue's body.</summary>
-    public Func<Task> Reading { get; set; } = () => Task.CompletedTask;
+    public Func<Task> BeforeEnqueue { get; set; } = () => Task.CompletedTask;
 
     /// <summary>The bulk changes received, excluding dry runs.</summary>
-    public List<string> Deeds { get; } = [];
+    public List<string> BulkChanges { get; } = [];
 
     /// <summary>Awaited before rejecting a token.</summary>
-    public Func<Task> Refusing { get; set; } = () => Task.CompletedTask;
+    public Func<Task> BeforeTokenRejection { get; set; } = () => Task.CompletedTask;
 
     public List<JobView> Jobs { get; } = [];
 
     public BatchView Batch { get; set; } = new("night/1", 360, 130, 10, 0, 0.28);
 
-    public PastDay Past { get; set; } = new([], []);
+    public PastDay EventsResponse { get; set; } = new([], []);
 
     /// <summary>Bodies of the enqueued jobs.</summary>
     public List<string> Bodies { get; } = [];
@@ -139,18 +139,18 @@ internal sealed class FakeCluster : IAsyncDisposable
             : Problems.PathUnknown());
         app.MapGet("/status", async (HttpContext http) =>
         {
-            await Answering();
+            await BeforeStatus();
             if (http.Request.Headers.Authorization == Authorization)
             {
                 return Results.Json(Status);
             }
 
-            await Refusing();
+            await BeforeTokenRejection();
             return Problems.TokenNeeded("This token is not in the node's --api-token-file.");
         });
         app.MapGet("/jobs", List);
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
-            ? Results.Json(Merge(job, OfJobs))
+            ? Results.Json(Merge(job, ExtraJobFields))
             : Problems.JobUnknown(id));
         app.MapGet("/jobs/{id}/history", () => new JsonResponse(History));
         app.MapGet("/jobs/{id}/proof", (string id) => Problems.ProofUnknown(id));
@@ -158,7 +158,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         {
             if (!dryRun)
             {
-                Deeds.Add($"{action}{http.Request.QueryString}");
+                BulkChanges.Add($"{action}{http.Request.QueryString}");
             }
 
             return Results.Json(new ChangedJobs(10_000, $"10,000 jobs {(dryRun ? "would be " : "")}changed."));
@@ -168,13 +168,13 @@ internal sealed class FakeCluster : IAsyncDisposable
             Change(id, "cancelled", result: null);
             return Results.Json(new Done("cancelled"));
         });
-        app.MapGet("/batches", () => Results.Json(new JsonArray(Merge(Batch, OfBatches))));
+        app.MapGet("/batches", () => Results.Json(new JsonArray(Merge(Batch, ExtraBatchFields))));
         app.MapDelete("/batches/{name}", (string name) =>
         {
             Batch = Batch with { Pending = 0, Cancelled = Batch.Pending };
             return Results.Json(new Done($"{name} cancelled"));
         });
-        app.MapGet("/events", () => Results.Json(Past));
+        app.MapGet("/events", () => Results.Json(EventsResponse));
         app.MapMethods("/enqueue", ["PUT"], EnqueueAsync);
         app.MapPost("/jobs", EnqueueManyAsync);
         app.MapPost("/pullCompleted", (int top) =>
@@ -214,7 +214,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         return limit > 1000 ? Problems.PageInvalid("The page asks for too many jobs.") : Results.Json(
             new JsonObject
             {
-                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => Merge(job, OfJobs))]),
+                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => Merge(job, ExtraJobFields))]),
                 ["nextCursor"] = cursor + limit < found.Length ? $"{cursor + limit}" : null,
             });
     }
@@ -222,7 +222,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     private async Task<IResult> EnqueueAsync(HttpContext http, string iterations, string? name, string? batch)
     {
         Enqueues++;
-        await Reading();
+        await BeforeEnqueue();
         return Results.Json(await AddAsync(http.Request.Body, iterations, name, batch));
     }
 

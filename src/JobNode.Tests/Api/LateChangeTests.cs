@@ -14,7 +14,7 @@ public sealed class LateChangeTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
         await CallAsync(cluster, other, "PUT /enqueue?iterations=9&batch=b");

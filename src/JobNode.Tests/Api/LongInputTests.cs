@@ -33,14 +33,14 @@ public sealed class LongInputTests
 
     private static readonly Dictionary<string, Action<string>> _parsers = new()
     {
-        ["a form"] = text => UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(text), isComplete: true, new JobFields()),
+        ["a form"] = text => UrlEncodedForm.Parse(Encoding.UTF8.GetBytes(text), isComplete: true, new JobFields()),
         ["a line of JSON"] = text =>
         {
             var body = new ReadOnlySequence<byte>(Encoding.UTF8.GetBytes(text));
-            var jobs = new JsonJobs();
+            var jobs = new JsonJobParser();
             for (int left = 10; left > 0 && jobs.TryTake(ref body, isEnd: true, out byte[] job, out int line); left--)
             {
-                JsonJobs.Parse(job, line, new JobFields(), 1, 1);
+                JsonJobParser.Parse(job, line, new JobFields(), 1, 1);
             }
         },
         ["a parameter"] = text => JobFields.FormFields.Find(text, "parameter"),

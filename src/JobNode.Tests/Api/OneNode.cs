@@ -18,9 +18,9 @@ public sealed class OneNode : IAsyncLifetime
     /// </summary>
     public const string Metrics = "metrics";
 
-    internal const long BodyBytesMax = 200 << 20;
+    internal const long MaxBodyBytes = 200 << 20;
 
-    internal ClusterUnderTest Cluster { get; } = new(1, adapt: (options, _) => options with { MaxBodyBytes = BodyBytesMax });
+    internal ClusterUnderTest Cluster { get; } = new(1, adapt: (options, _) => options with { MaxBodyBytes = MaxBodyBytes });
 
     internal HttpClient Http { get; private set; } = null!;
 
@@ -95,7 +95,7 @@ public sealed class OneNode : IAsyncLifetime
     }
 }
 
-internal static class Answers
+internal static class ResponseAssertions
 {
     /// <summary>Asserts success and deserializes the response.</summary>
     public static T Read<T>(this HttpResponseMessage response, System.Text.Json.Serialization.Metadata.JsonTypeInfo<T> type)

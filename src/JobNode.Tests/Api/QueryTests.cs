@@ -103,19 +103,19 @@ public sealed class QueryTests
         if (data == "unclear")
         {
             string message = Assert.Throws<ProblemException>(
-                () => UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields)).Message;
+                () => UrlEncodedForm.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields)).Message;
             Assert.Contains("octet-stream", message);
             return;
         }
 
-        byte[]? read = UrlEncodedFields.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields);
+        byte[]? read = UrlEncodedForm.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields);
         Assert.Equal(data, read is null ? null : Encoding.UTF8.GetString(read));
         Assert.Equal(body.Contains("batch") ? ("3", "night") : default, (fields.Iterations, fields.Batch));
     }
 
     [Fact]
     public void Encoded_fields_may_have_any_bytes() =>
-        Assert.Equal([0xff, 0, (byte)'a'], UrlEncodedFields.Parse("data=%FF%00a"u8.ToArray(), isComplete: true, new JobFields()));
+        Assert.Equal([0xff, 0, (byte)'a'], UrlEncodedForm.Parse("data=%FF%00a"u8.ToArray(), isComplete: true, new JobFields()));
 
     [Theory]
     [InlineData("1E 06", 1_000_000)]

@@ -26,7 +26,7 @@ public sealed class StatusViewTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0, iterations: 1000);
         await cluster.EnqueueAsync(0, iterations: 1000);
         await ClusterUnderTest.UntilAsync(

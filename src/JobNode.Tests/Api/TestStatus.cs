@@ -27,7 +27,7 @@ internal static class TestStatus
         Failure: null,
         Warnings: []);
 
-    public static MemberStatus Silent(string address) => Node(address) with { Alive = false };
+    public static MemberStatus Unreachable(string address) => Node(address) with { Alive = false };
 
     public static ClusterStatus StatusOf(params MemberStatus[] nodes) => new(
         new(nodes[0].Id, nodes[0].Address, nodes[0].ApiAddress!, nodes[0].Role, "ready", "1.0", "avx2", []),

@@ -262,7 +262,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task The_size_limit_applies_after_decompression_and_unknown_encodings_are_rejected()
     {
-        var bomb = new ByteArrayContent(Compress(new byte[OneNode.BodyBytesMax + 1], "gzip"));
+        var bomb = new ByteArrayContent(Compress(new byte[OneNode.MaxBodyBytes + 1], "gzip"));
         bomb.Headers.TryAddWithoutValidation("Content-Encoding", "gzip");
         await OneNode.AssertProblemAsync(await node.PutAsync(bomb), 413, "body-too-large");
         var unknown = new ByteArrayContent([1]);
@@ -274,7 +274,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     public async Task A_body_over_the_limit_is_rejected()
     {
         var large = new StreamContent(new MemoryStream(new byte[1]));
-        large.Headers.ContentLength = OneNode.BodyBytesMax + 1;
+        large.Headers.ContentLength = OneNode.MaxBodyBytes + 1;
         using var request = new HttpRequestMessage(HttpMethod.Put, "/enqueue?iterations=3") { Content = large };
         request.Headers.ExpectContinue = true;
         await OneNode.AssertProblemAsync(await node.Http.SendAsync(request), 413, "body-too-large", "--max-body");

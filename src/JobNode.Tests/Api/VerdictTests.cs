@@ -35,7 +35,7 @@ public sealed class VerdictTests
     [Fact]
     public void Rejecting_new_jobs_takes_precedence_in_the_headline()
     {
-        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), Silent("c"));
+        ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), Unreachable("c"));
         status = status with { Node = status.Node with { Refusal = "A voter is short of memory." } };
         AssertVerdict(status, "concern", "New jobs are refused. No jobs to do. A voter is short of memory." + CIsUnreachable);
 
@@ -57,7 +57,7 @@ public sealed class VerdictTests
 
     [Fact]
     public void Without_one_voter_of_three_one_more_loss_stops_the_cluster() => AssertVerdict(
-        StatusOf(Node("a", "leader"), Node("b"), Silent("c")),
+        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster." + CIsUnreachable);
 
@@ -70,7 +70,7 @@ public sealed class VerdictTests
 
     [Fact]
     public void Without_one_voter_of_five_there_is_a_margin() => AssertVerdict(
-        StatusOf(Node("a", "leader"), Node("b"), Silent("c"), Node("d"), Node("e")),
+        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c"), Node("d"), Node("e")),
         "concern",
         "Needs attention. No jobs to do. The cluster is available and can lose another voter." + CIsUnreachable);
 
@@ -79,15 +79,15 @@ public sealed class VerdictTests
     {
         MemberStatus[] voters = [Node("a", "leader"), Node("b"), Node("d")];
         AssertVerdict(
-            StatusOf([.. voters, Silent("c") with { Role = "worker" }]),
+            StatusOf([.. voters, Unreachable("c") with { Role = "worker" }]),
             "concern",
             "Needs attention. No jobs to do. The cluster is available." + CIsUnreachable);
-        Assert.Equal("well", StatusOf([.. voters, Silent("c") with { Role = "worker", Draining = true }]).Verdict.Health);
+        Assert.Equal("well", StatusOf([.. voters, Unreachable("c") with { Role = "worker", Draining = true }]).Verdict.Health);
     }
 
     [Fact]
     public void A_voter_that_was_shut_down_is_not_reported_as_lost() => AssertVerdict(
-        StatusOf(Node("a", "leader"), Node("b"), Silent("c") with { Draining = true }),
+        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true }),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster. c was shut down. Restart it when the maintenance is "
         + "finished.");
@@ -115,7 +115,7 @@ public sealed class VerdictTests
 
     [Fact]
     public void A_rejected_node_is_reported_with_the_reason_instead_of_the_advice_to_restart_it() => AssertVerdict(
-        StatusOf(Node("a", "leader"), Node("b"), Silent("c") with { Draining = true, Refusal = "its certificate has expired." }),
+        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true, Refusal = "its certificate has expired." }),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster. c is unreachable: its certificate has expired.");
 
@@ -146,7 +146,7 @@ public sealed class VerdictTests
 
     [Fact]
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(
-        StatusOf(Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Silent("c")),
+        StatusOf(Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Unreachable("c")),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster." + CIsUnreachable
         + " The data of a and b differs, and it is not clear which is right. First, start the voters that are down.");
@@ -160,14 +160,14 @@ public sealed class VerdictTests
 
     [Fact]
     public void Without_a_majority_the_unreachable_voters_are_named() => AssertVerdict(
-        StatusOf(Node("a"), Silent("b"), Silent("c")) with { Leader = null },
+        StatusOf(Node("a"), Unreachable("b"), Unreachable("c")) with { Leader = null },
         "down",
         "Stopped. Only 1 of 3 voters are reachable, and 2 are needed. Accepted jobs are safe, but no job can be accepted or "
         + "finished now. b and c are unreachable. Restart jobnode there.");
 
     [Fact]
     public void An_election_is_not_an_outage() => AssertVerdict(
-        StatusOf(Node("a"), Node("b"), Silent("c")) with { Leader = null },
+        StatusOf(Node("a"), Node("b"), Unreachable("c")) with { Leader = null },
         "concern",
         "Electing a leader. This takes a second or two." + CIsUnreachable);
 

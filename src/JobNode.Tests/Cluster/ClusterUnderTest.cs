@@ -101,7 +101,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         var directory = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(directory.Root);
         WebApplication app = NodeApp.Create(
-            _options[node], directory, Kernel, Network.Of(_options[node].ClusterListen.Port));
+            _options[node], directory, Kernel, Network.HooksFor(_options[node].ClusterListen.Port));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
             if (_nodes[node]?.App == app && disk.HasPower)
@@ -151,11 +151,11 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// <exception cref="HttpRequestException">The request was rejected, or the response was lost.</exception>
     public async Task<string> EnqueueAsync(
         int node, ulong iterations = 1, string body = "x", CancellationToken token = default) =>
-        (await CallAsync(
+        (await RequestAsync(
             HttpMethod.Put, node, $"/enqueue?iterations={iterations}", ApiJson.Default.EnqueuedJob, body, token: token)).Id;
 
     public Task<List<PulledJob>> PullAsync(int node, int top) =>
-        CallAsync(HttpMethod.Post, node, $"/pullCompleted?top={top}", ApiJson.Default.ListPulledJob);
+        RequestAsync(HttpMethod.Post, node, $"/pullCompleted?top={top}", ApiJson.Default.ListPulledJob);
 
     public async Task<ClusterStatus> StatusAsync(int node) =>
         (await Http.GetFromJsonAsync(Api(node, "/status"), ApiJson.Default.ClusterStatus))!;
@@ -172,7 +172,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     /// <summary>Waits until all running nodes report a healthy cluster and know each other.</summary>
-    public async Task UntilWellAsync()
+    public async Task UntilHealthyAsync()
     {
         foreach (int node in Running)
         {
@@ -184,7 +184,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     /// <summary>Waits until all running nodes have the same applied index and state digest, and fails if they never do.</summary>
-    public async Task AssertEqualAsync()
+    public async Task AssertConvergedAsync()
     {
         string seen = "";
         await UntilAsync(
@@ -246,7 +246,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         UntilAsync(() => Task.FromResult(condition()), expectation);
 
     /// <summary>Sends a request like a well-behaved client: on 503, it retries with the same idempotency key.</summary>
-    public async Task<T> CallAsync<T>(
+    public async Task<T> RequestAsync<T>(
         HttpMethod method,
         int node,
         string path,
@@ -320,7 +320,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// log is at the top level. If the journal rolls over meanwhile, it is copied again: the previous segment may already refer
     /// to the new one.
     /// </summary>
-    public static void CopyFolder(string from, string to)
+    public static void CopyDirectory(string from, string to)
     {
         Directory.CreateDirectory(to);
         string[] files;
@@ -337,7 +337,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         // Copy the journal before the snapshots, because a new snapshot lets the node delete journal segments.
         foreach (string directory in Directory.GetDirectories(from).Order(StringComparer.Ordinal))
         {
-            CopyFolder(directory, Path.Combine(to, Path.GetFileName(directory)));
+            CopyDirectory(directory, Path.Combine(to, Path.GetFileName(directory)));
         }
     }
 

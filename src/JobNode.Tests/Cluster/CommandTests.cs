@@ -3,7 +3,6 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using JobNode.Api.Endpoints;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
-using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Cluster;
 
@@ -16,7 +15,7 @@ public sealed class CommandTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         int leader = await cluster.WaitForLeaderAsync();
         long LastEntry(int node) => cluster.Get<IRaftCluster>(node).AuditTrail.LastEntryIndex;
         long before = cluster.Running.Max(LastEntry);

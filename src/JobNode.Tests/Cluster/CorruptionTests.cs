@@ -57,7 +57,7 @@ public sealed class CorruptionTests : IDisposable
         _disk.Release();
         await acknowledged;
         string copy = Path.Combine(_root, "copy");
-        ClusterUnderTest.CopyFolder(DataPath, copy);
+        ClusterUnderTest.CopyDirectory(DataPath, copy);
         string file = Directory.GetFiles(copy).Single();
         byte[] corrupt = await File.ReadAllBytesAsync(file);
         corrupt[JournalTests.FindLastWrite(corrupt) - 5] ^= 1;

@@ -24,13 +24,13 @@ internal sealed class FaultyNetwork(int seed)
     public string? BrokenPath { get; set; }
 
     /// <summary>Whether new framed (non-HTTP) connections are rejected.</summary>
-    public bool RefusesPlainConnections { get; set; }
+    public bool RejectsFramedConnections { get; set; }
 
     /// <summary>The cluster port of a node that accepts requests but never responds; null for none.</summary>
-    public int? Silent { get; set; }
+    public int? UnresponsivePort { get; set; }
 
     /// <summary>The cluster port of a node that stops responding when it is next sent a snapshot; null for none.</summary>
-    public int? SilentFromSnapshot { get; set; }
+    public int? HangOnSnapshotPort { get; set; }
 
     /// <summary>Whether the next node to send a snapshot disappears midway, without closing its connection.</summary>
     public bool VanishesWithSnapshot { get; set; }
@@ -39,7 +39,7 @@ internal sealed class FaultyNetwork(int seed)
     public bool HasSentSnapshot { get; private set; }
 
     /// <summary>Returns the hooks for the outgoing connections of the node with this cluster port.</summary>
-    public NetworkHooks Of(int from) => new(
+    public NetworkHooks HooksFor(int from) => new(
         inner =>
         {
             ((SocketsHttpHandler)inner).PlaintextStreamFilter = (connection, _) => ValueTask.FromResult<Stream>(
@@ -139,13 +139,13 @@ internal sealed class FaultyNetwork(int seed)
                     throw new HttpRequestException("lost");
                 }
 
-                if (isSnapshot && request.RequestUri.Port == network.SilentFromSnapshot)
+                if (isSnapshot && request.RequestUri.Port == network.HangOnSnapshotPort)
                 {
-                    network.Silent = network.SilentFromSnapshot;
+                    network.UnresponsivePort = network.HangOnSnapshotPort;
                 }
 
-                if (link.IsCancellationRequested || from == network.Silent
-                    || request.RequestUri.Port == network.Silent)
+                if (link.IsCancellationRequested || from == network.UnresponsivePort
+                    || request.RequestUri.Port == network.UnresponsivePort)
                 {
                     network.HasSentSnapshot |= isSnapshot;
                     await Task.Delay(Timeout.Infinite, linked.Token);
@@ -275,7 +275,7 @@ internal sealed class FaultyNetwork(int seed)
         public FaultyStream(FaultyNetwork network, int from, int to, Stream inner)
         {
             CancellationToken link = network._links.GetOrAdd((from, to), _ => new CancellationTokenSource()).Token;
-            if (network.RefusesPlainConnections || link.IsCancellationRequested)
+            if (network.RejectsFramedConnections || link.IsCancellationRequested)
             {
                 throw new IOException("cut off");
             }
@@ -300,7 +300,7 @@ internal sealed class FaultyNetwork(int seed)
         }
 
         private int DelayMs =>
-            _from == _network.Silent || _to == _network.Silent
+            _from == _network.UnresponsivePort || _to == _network.UnresponsivePort
                 ? Timeout.Infinite
                 : (int)(_network.Next() * _network.DelayMs);
 

@@ -135,7 +135,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.StartAsync(1);
 
         // If the restart took several seconds, the leader mistook the new node for the wiped voter and promoted it instead.
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         await journey.EndAsync(0, cluster.Get<ClusterJoiner>(0).VoterAddresses.Contains($"{old}") ? 3 : 1, 2);
     }
 
@@ -145,7 +145,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await using var cluster = new ClusterUnderTest(4);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
         await cluster.StopAsync(1);
-        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
         await cluster.StartAsync(1);
 
         await cluster.StartAsync(3);
@@ -163,7 +163,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await using var cluster = new ClusterUnderTest(4);
         Journey journey = await Journey.StartAsync(cluster, output, 0, 1, 2);
         await cluster.StopAsync(1);
-        ClusterUnderTest.CopyFolder(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
+        ClusterUnderTest.CopyDirectory(cluster.OptionsOf(1).DataDirectory, cluster.OptionsOf(3).DataDirectory);
         await cluster.StartAsync(3);
         await cluster.UntilVotersAsync(0, 2, 3);
         await journey.EnqueueAsync(0);

@@ -59,7 +59,7 @@ public sealed class RecoveryTests : IDisposable
     {
         await using ClusterUnderTest cluster = WithSmallLogs();
         int lagging = await StopVoterAsync(cluster);
-        cluster.Network.SilentFromSnapshot = cluster.OptionsOf(lagging).ClusterListen.Port;
+        cluster.Network.HangOnSnapshotPort = cluster.OptionsOf(lagging).ClusterListen.Port;
         await cluster.StartAsync(lagging);
         await ClusterUnderTest.UntilAsync(() => cluster.Network.HasSentSnapshot, "the leader sends a snapshot");
 

@@ -24,7 +24,7 @@ public sealed class RestoreTests : IDisposable
         await cluster.StartAsync();
 
         await cluster.UntilVotersAsync(0, 1, 2);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         Assert.Equal(3, (await cluster.PullAsync(2, 10)).Count);
     }
 
@@ -65,7 +65,7 @@ public sealed class RestoreTests : IDisposable
             await cluster.EnqueueAsync(node);
         }
 
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         JobSnapshot state = cluster.JobsOf(0).Freeze().State;
         await using FileStream stream = File.Create(_backup);
         state.Write(stream);

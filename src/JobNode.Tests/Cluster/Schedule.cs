@@ -74,7 +74,7 @@ internal sealed class Schedule : IAsyncDisposable
         await DeliverDelayedAsync();
         await _cluster.EnqueueAsync(AnyNode, body: "last");
         await UntilAllVoteAsync();
-        await _cluster.AssertEqualAsync();
+        await _cluster.AssertConvergedAsync();
         while (await _cluster.PullAsync(AnyNode, 4096) is { Count: > 0 } some)
         {
             _pulled.AddRange(some);
@@ -176,9 +176,9 @@ internal sealed class Schedule : IAsyncDisposable
     private async Task DelayRequestsAsync()
     {
         string name = $"late-{Injected.Count}";
-        Task<List<PulledJob>> PullAsync(string key) => _cluster.CallAsync(
+        Task<List<PulledJob>> PullAsync(string key) => _cluster.RequestAsync(
             HttpMethod.Post, AnyNode, $"/pullCompleted?top=1&batch={name}", ApiJson.Default.ListPulledJob, key: key);
-        Task<EnqueuedJob> PutAsync(string body) => _cluster.CallAsync(
+        Task<EnqueuedJob> PutAsync(string body) => _cluster.RequestAsync(
             HttpMethod.Put, AnyNode, $"/enqueue?iterations=1&batch={name}", ApiJson.Default.EnqueuedJob, body, key: body);
 
         // The first pull finds nothing, the second finds a result, and one more result is left for the duplicates to find.

@@ -12,7 +12,7 @@ public sealed class WaitingPullTests
     {
         await using var cluster = new ClusterUnderTest(4);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         for (int node = 0; node < 4; node++)
         {
             Task<List<PulledJob>> waiting = PullAsync(cluster, node, "wait=1m");
@@ -28,7 +28,7 @@ public sealed class WaitingPullTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
         string held = await cluster.EnqueueAsync(other, body: "held");

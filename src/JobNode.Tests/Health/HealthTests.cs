@@ -118,7 +118,7 @@ public sealed class HealthTests
         Array.ForEach(files, file => File.WriteAllText(file, "the-first-of-the-tokens"));
         await using ClusterUnderTest cluster = await StartAsync(
             (options, node) => options with { JoinTokenFile = files[node] });
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
 
         if (isRestarted)
         {

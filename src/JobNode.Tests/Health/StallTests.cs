@@ -1,13 +1,10 @@
 using System.Net;
 using JobNode.Api;
-using JobNode.Api.Status;
-using JobNode.Forwarding;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
-using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Health;
 
@@ -32,7 +29,7 @@ public sealed class StallTests
             () => "the others name the disk");
 
         cluster.DiskOf(hung).Release();
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
     }
 
     [Fact]
@@ -40,7 +37,7 @@ public sealed class StallTests
     {
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
 
         cluster.DiskOf(0).Hang();
         await UntilReadyzAsync(cluster, 0, HttpStatusCode.ServiceUnavailable);

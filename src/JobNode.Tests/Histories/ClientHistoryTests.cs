@@ -40,7 +40,7 @@ public sealed class ClientHistoryTests
             : options with { Threads = 1, EntriesPerSnapshot = 40, JournalSegmentBytes = 2_000 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
 
         string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         using var report = new Report(directory, $"seed {seed}");
@@ -69,7 +69,7 @@ public sealed class ClientHistoryTests
         {
             await Task.Delay(random.Next(500, 2_500));
             await InjectFaultAsync(cluster, power, random);
-            await cluster.UntilWellAsync();
+            await cluster.UntilHealthyAsync();
         }
 
         Volatile.Write(ref isStopped, true);

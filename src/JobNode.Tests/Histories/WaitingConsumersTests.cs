@@ -29,7 +29,7 @@ public sealed class WaitingConsumersTests
         await using var cluster = new ClusterUnderTest(nodes);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
 
         double end = Now + (2 * WaitSeconds);
         Task[] consumers = [.. Enumerable.Range(0, Consumers).Select(consumer => ConsumeAsync(cluster, consumer, end))];

@@ -13,7 +13,7 @@ public sealed class DigestCheckTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.EnqueueAsync(0);
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         int odd = (await cluster.WaitForLeaderAsync() + 1) % 3;
         Corrupt(cluster, odd);
         await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
@@ -21,15 +21,15 @@ public sealed class DigestCheckTests
         // Divergence is also detected under load, and after a restart.
         await cluster.StopAsync(odd);
         await cluster.StartAsync(odd);
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         Corrupt(cluster, odd);
         Task busy = EnqueueAsync(cluster, seconds: 3);
         await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
         await busy;
 
         await ReplaceDataAsync(cluster, odd);
-        await cluster.UntilWellAsync();
-        await cluster.AssertEqualAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.AssertConvergedAsync();
     }
 
     [Fact]
@@ -37,7 +37,7 @@ public sealed class DigestCheckTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
         (int first, int second) = ((leader + 1) % 3, (leader + 2) % 3);
         Corrupt(cluster, first);
@@ -48,8 +48,8 @@ public sealed class DigestCheckTests
         await WaitForVerdictAsync(
             cluster, $"The data of {cluster.OptionsOf(second).Listen} differs from that of most voters. On");
         await ReplaceDataAsync(cluster, second);
-        await cluster.UntilWellAsync();
-        await cluster.AssertEqualAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.AssertConvergedAsync();
     }
 
     [Fact]
@@ -57,7 +57,7 @@ public sealed class DigestCheckTests
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         using var end = new CancellationTokenSource();
         Task<int> watching = CountAlarmsAsync(cluster, end.Token);
         for (int round = 0; round < 3; round++)
@@ -69,7 +69,7 @@ public sealed class DigestCheckTests
             await EnqueueAsync(cluster, seconds: 2);
             await cluster.StartAsync(node);
             await EnqueueAsync(cluster, seconds: 1);
-            await cluster.UntilWellAsync();
+            await cluster.UntilHealthyAsync();
         }
 
         await end.CancelAsync();

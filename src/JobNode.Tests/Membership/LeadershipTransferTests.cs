@@ -17,7 +17,7 @@ public sealed class LeadershipTransferTests
         await cluster.StartAsync();
         for (int round = 0; round < 6; round++)
         {
-            await cluster.UntilWellAsync();
+            await cluster.UntilHealthyAsync();
             int before = await cluster.WaitForLeaderAsync();
             string? target = round < 3 ? null : cluster.OptionsOf((before + 1) % 3).Listen.ToString();
 
@@ -54,10 +54,10 @@ public sealed class LeadershipTransferTests
     public void A_transfer_that_cannot_succeed_says_why()
     {
         Assert.Equal("This is the only voter, so no other node can lead.", ClusterEndpoints.FindTransferBlocker([]));
-        Assert.Null(ClusterEndpoints.FindTransferBlocker([Silent("b"), Node("c")]));
+        Assert.Null(ClusterEndpoints.FindTransferBlocker([Unreachable("b"), Node("c")]));
         Assert.Equal(
             "No other node can lead: b is unreachable, c is shutting down.",
-            ClusterEndpoints.FindTransferBlocker([Silent("b"), Node("c") with { Draining = true }]));
+            ClusterEndpoints.FindTransferBlocker([Unreachable("b"), Node("c") with { Draining = true }]));
         Assert.Equal("No other node can lead: d is not a voter.", ClusterEndpoints.FindTransferBlocker([Node("d", "worker")]));
     }
 }

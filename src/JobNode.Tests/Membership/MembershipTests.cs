@@ -25,7 +25,7 @@ public sealed class MembershipTests
         int unreachable = await cluster.WaitForLeaderAsync();
         int port = cluster.OptionsOf(unreachable).ClusterListen.Port;
 
-        cluster.Network.Silent = port;
+        cluster.Network.UnresponsivePort = port;
         cluster.Network.Cut(port);
         cluster.Network.Loss = 1;
         await Task.Delay(TimeSpan.FromSeconds(3));
@@ -49,7 +49,7 @@ public sealed class MembershipTests
         await cluster.StartAsync(2);
 
         await cluster.UntilVotersAsync(0, 1, 2);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         Assert.Equal([id], (await cluster.PullAsync(2, 10)).Select(job => job.Id));
     }
 
@@ -115,7 +115,7 @@ public sealed class MembershipTests
         await cluster.StartAsync(2);
 
         await cluster.UntilVotersAsync(0, 1, 2);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         string newId = cluster.Get<DataDirectory>(2).NodeId;
         Assert.NotEqual(oldId, newId);
         Assert.Equal(1, cluster.JobsOf(2).Read(tables => tables.Jobs.Count));
@@ -177,7 +177,7 @@ public sealed class MembershipTests
             }
 
             await cluster.StartAsync(lagging);
-            await cluster.AssertEqualAsync();
+            await cluster.AssertConvergedAsync();
         }
     }
 

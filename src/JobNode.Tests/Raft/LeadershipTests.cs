@@ -31,7 +31,7 @@ public sealed class LeadershipTests : IDisposable
         Assert.True(leading.IsCancellationRequested);
         await cluster.WaitForLeaderAsync();
         await cluster.EnqueueAsync(leader);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         _release.Set();
     }
 
@@ -41,7 +41,7 @@ public sealed class LeadershipTests : IDisposable
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.UntilVotersAsync(0, 1, 2);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1), cluster.StopAsync(2));
         await using (LogUnderTest partitioned = await LogUnderTest.OpenAsync(cluster.OptionsOf(0).DataDirectory))
         {

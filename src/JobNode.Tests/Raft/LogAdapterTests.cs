@@ -24,7 +24,7 @@ public sealed class LogAdapterTests : IDisposable
             await log.AppendAsync(index, 1);
 
             string copy = Path.Combine(_root, $"copy{index}");
-            ClusterUnderTest.CopyFolder(DataPath, copy);
+            ClusterUnderTest.CopyDirectory(DataPath, copy);
             await using LogUnderTest reopened = await LogUnderTest.OpenAsync(copy);
             Assert.Equal(index, reopened.Log.LastIndex);
         }

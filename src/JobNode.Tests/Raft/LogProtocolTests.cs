@@ -74,7 +74,7 @@ public sealed class LogProtocolTests
     {
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         await Task.WhenAll(cluster.Running.Select(UntilProtocolsAreSavedAsync));
         await cluster.CrashAsync(0, 1, 2);
         cluster.Network.Heal();

@@ -41,13 +41,13 @@ public sealed class ReplicatorTests : IDisposable
         for (int loss = 0; loss < 2; loss++)
         {
             await UntilStreamsAsync(reachQuorum: true);
-            cluster.Network.RefusesPlainConnections = true;
+            cluster.Network.RejectsFramedConnections = true;
             cluster.Network.Cut(cluster.OptionsOf(await cluster.WaitForLeaderAsync()).ClusterListen.Port);
             cluster.Network.Heal();
             await cluster.EnqueueAsync(0);
             await UntilStreamsAsync(reachQuorum: false);
             await cluster.EnqueueAsync(1);
-            cluster.Network.RefusesPlainConnections = false;
+            cluster.Network.RejectsFramedConnections = false;
         }
 
         await UntilStreamsAsync(reachQuorum: true);

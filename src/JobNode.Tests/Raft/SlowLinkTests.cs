@@ -40,7 +40,7 @@ public sealed class SlowLinkTests
         }
 
         await cluster.StartAsync(slow);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
 
         Assert.InRange(cluster.Get<RaftLog>(slow).Progress.Steps, 1, long.MaxValue);
         Assert.InRange(cluster.Network.BytesTo(port), Entries * EntryBytes, Entries * EntryBytes * 3 / 2);
@@ -55,7 +55,7 @@ public sealed class SlowLinkTests
         int port = cluster.OptionsOf((await cluster.WaitForLeaderAsync() + 1) % 3).ClusterListen.Port;
 
         await FillAsync(cluster);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
 
         Assert.InRange(cluster.Network.BytesTo(port), 0, Entries * EntryBytes * 3 / 2);
     }

@@ -49,7 +49,7 @@ public sealed class SnapshotInstallTests : IDisposable
         Assert.Empty(Directory.GetFiles(log.Folder.Snapshots));
 
         string copy = Path.Combine(_root, "copy");
-        ClusterUnderTest.CopyFolder(DataPath, copy);
+        ClusterUnderTest.CopyDirectory(DataPath, copy);
         await File.WriteAllBytesAsync(Path.Combine(copy, "snapshots", "received"), bytes);
         await using LogUnderTest reopened = await LogUnderTest.OpenAsync(copy);
         await reopened.CommitAsync(5);

@@ -44,7 +44,7 @@ public sealed class DispatcherTests
         for (int seed = 0; seed < 25; seed++)
         {
             var model = new WorkModel(seed, verifyShare: 1);
-            model.Lead();
+            model.StartLeader();
             model.Join("node1", wrongEvery: 1 + (seed % 4));
             model.Join("node2");
             model.Join("node3");
@@ -478,19 +478,19 @@ public sealed class DispatcherTests
     private void Advance(WorkerState worker, int id, ulong done) => _dispatcher.Advance(
         worker,
         [new Job { Id = RandomCommands.Number(id), Digest = RandomCommands.Digest(1), Done = done }],
-        isReturn: false);
+        isFinal: false);
 
     /// <summary>Reports the final progress of all jobs that were revoked from the worker.</summary>
     private void ConfirmRevoked(WorkerState worker, ulong done) => _dispatcher.Advance(
         worker,
         [.. worker.Revoked.Select(job => new Job { Id = job.ChainId.ToBytes(), Digest = RandomCommands.Digest(1), Done = done })],
-        isReturn: true);
+        isFinal: true);
 
     private static WorkModel Run(int seed, double verifyShare, int wrongEvery)
     {
         var random = new Random(seed);
         var model = new WorkModel(seed, verifyShare);
-        model.Lead();
+        model.StartLeader();
         for (int step = 0; step < 300; step++)
         {
             string node = $"node{random.Next(1, 5)}";
@@ -498,16 +498,16 @@ public sealed class DispatcherTests
             switch (random.Next(25))
             {
                 case 0:
-                    model.Lose(node);
+                    model.Disconnect(node);
                     break;
                 case 1 or 2:
                     model.Join(node, wrong);
                     break;
                 case 3 when random.Next(4) == 0:
-                    model.Lead();
+                    model.StartLeader();
                     break;
                 case 4:
-                    model.Settle();
+                    model.DeliverAll();
                     break;
                 default:
                     model.Step();

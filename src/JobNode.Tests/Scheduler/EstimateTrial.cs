@@ -49,7 +49,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         AddBatches(client: 4, 0, 12 * lanes, 0.2 * work);
         Continue(0.15 * hours * 3_600);
         AddBatches(client: 5, 3, 5 * lanes, 0.1 * work);
-        cluster.Slow(share);
+        cluster.Throttle(share);
         _lastArrival = cluster.Now;
         Continue(double.PositiveInfinity);
         return [.. _estimates.Select(Compare).Where(found => found.Ahead > 0)];
@@ -96,7 +96,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         for (int forecast = 0; cluster.Now < end && cluster.HasWork; forecast++)
         {
             cluster.Run(Math.Min(SecondsPerForecast, end - cluster.Now));
-            _snapshot = cluster.Foresee(_snapshot);
+            _snapshot = cluster.ComputeEtas(_snapshot);
             if (forecast % ForecastsPerSample == 0)
             {
                 Sample(_snapshot);
@@ -110,7 +110,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
         int[] waiting = [.. Enumerable.Range(0, cluster.Jobs.Count).Where(job => cluster.Jobs[job].EndedAt is null)];
         foreach (int job in waiting.OrderBy(_ => _random.Next()).Take(JobsPerSample))
         {
-            Record(Subject.Job, job, cluster.Ask(snapshot, job));
+            Record(Subject.Job, job, cluster.EtaOf(snapshot, job));
         }
 
         foreach (int batch in waiting.Select(job => cluster.Jobs[job].Batch).Distinct().Where(batch => batch > 0))

@@ -31,10 +31,10 @@ public sealed class EtaTests
         Enqueue(1_000, client: 1, Minute);
         Enqueue(1, client: 1, 1_000);
         Enqueue(1, client: 2, Minute);
-        EtaSnapshot snapshot = _cluster.Foresee();
-        Assert.InRange(_cluster.Ask(snapshot, 1_000).End, 0, 5);
-        Assert.InRange(_cluster.Ask(snapshot, 1_001).Start, 0, 5);
-        Assert.InRange(_cluster.Ask(snapshot, 999).End, 11_800, 12_200);
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
+        Assert.InRange(_cluster.EtaOf(snapshot, 1_000).End, 0, 5);
+        Assert.InRange(_cluster.EtaOf(snapshot, 1_001).Start, 0, 5);
+        Assert.InRange(_cluster.EtaOf(snapshot, 999).End, 11_800, 12_200);
     }
 
     [Fact]
@@ -43,8 +43,8 @@ public sealed class EtaTests
         Join();
         Enqueue(50, client: 1, Minute);
         Enqueue(20, client: 1, Minute, priority: 1, batch: 7);
-        EtaSnapshot snapshot = _cluster.Foresee();
-        double[] ends = [.. Enumerable.Range(0, 70).Select(job => _cluster.Ask(snapshot, job).End)];
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
+        double[] ends = [.. Enumerable.Range(0, 70).Select(job => _cluster.EtaOf(snapshot, job).End)];
         Assert.True(ends[50..].Max() < ends[..50].Min());
         Assert.Equal(ends[50..].Max(), snapshot.OfBatch(7, default).End);
         Assert.Equal(ends.Max(), snapshot.OfClient(1, default).End);
@@ -58,9 +58,9 @@ public sealed class EtaTests
         Join();
         Enqueue(50_000, client: 1, 2_000_000);
         Enqueue(50_000, client: 2, 100_000);
-        EtaSnapshot snapshot = _cluster.Foresee();
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
         Assert.Equal(50_000 * 2.1e6 / 20e6, snapshot.OfClient(1, default).End, tolerance: 100.0);
-        double[] ends = [.. Enumerable.Range(50_000, 50_000).Select(job => _cluster.Ask(snapshot, job).End)];
+        double[] ends = [.. Enumerable.Range(50_000, 50_000).Select(job => _cluster.EtaOf(snapshot, job).End)];
         Assert.Equal(ends.Order(), ends);
         Assert.InRange(ends[25_000], 0.45 * ends[^1], 0.55 * ends[^1]);
     }
@@ -76,15 +76,15 @@ public sealed class EtaTests
         double? end = null;
         for (int i = 0; i < 30; i++)
         {
-            snapshot = _cluster.Foresee(snapshot);
-            double next = _cluster.Now + _cluster.Ask(snapshot, 399).End;
+            snapshot = _cluster.ComputeEtas(snapshot);
+            double next = _cluster.Now + _cluster.EtaOf(snapshot, 399).End;
             Assert.InRange(next, (end ?? next) - 5, (end ?? next) + 5);
             end = next;
             _cluster.Run(2);
         }
 
-        _cluster.Lose();
-        Assert.InRange(_cluster.Now + _cluster.Ask(_cluster.Foresee(snapshot), 399).End, 1.5 * end!.Value, 2.5 * end.Value);
+        _cluster.RemoveNode();
+        Assert.InRange(_cluster.Now + _cluster.EtaOf(_cluster.ComputeEtas(snapshot), 399).End, 1.5 * end!.Value, 2.5 * end.Value);
     }
 
     [Theory]
@@ -93,13 +93,13 @@ public sealed class EtaTests
     public void ETAs_adapt_quickly_to_CPU_contention(double share)
     {
         Join();
-        _cluster.Slow(share);
+        _cluster.Throttle(share);
         Enqueue(40, client: 1, share * Minute / 8, batch: 1);
         EtaSnapshot? snapshot = null;
         var shown = new List<(double At, double Seconds)>();
         while (_cluster.HasWork)
         {
-            snapshot = _cluster.Foresee(snapshot);
+            snapshot = _cluster.ComputeEtas(snapshot);
             shown.Add((_cluster.Now, snapshot.OfBatch(1, TimeSpan.FromSeconds(_cluster.Now)).End));
             _cluster.Run(1);
         }
@@ -119,8 +119,8 @@ public sealed class EtaTests
         _cluster.Join(threads: 1, lanes: 1, Chain / 2, Chain / 2);
         Enqueue(2, client: 1, 10 * Minute);
         _cluster.Run(10);
-        EtaSnapshot snapshot = _cluster.Foresee();
-        double[] ends = [.. Enumerable.Range(0, 2).Select(job => _cluster.Ask(snapshot, job).End).Order()];
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
+        double[] ends = [.. Enumerable.Range(0, 2).Select(job => _cluster.EtaOf(snapshot, job).End).Order()];
         Assert.InRange(ends[0], 570, 610);
         Assert.True(ends[1] > 800, $"the job on the slow node is expected in {ends[1]} s");
     }
@@ -130,15 +130,15 @@ public sealed class EtaTests
     {
         Join();
         Enqueue(20, client: 1, Minute);
-        Assert.Equal(240, _cluster.Ask(_cluster.Foresee(), 19).End, tolerance: 5.0);
+        Assert.Equal(240, _cluster.EtaOf(_cluster.ComputeEtas(), 19).End, tolerance: 5.0);
         for (int job = 0; job < 10; job++)
         {
             _cluster.Pause(job);
         }
 
-        EtaSnapshot snapshot = _cluster.Foresee();
-        Assert.Null(_cluster.Ask(snapshot, 0).SecondsToEnd);
-        Assert.Equal(120, _cluster.Ask(snapshot, 19).End, tolerance: 5.0);
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
+        Assert.Null(_cluster.EtaOf(snapshot, 0).SecondsToEnd);
+        Assert.Equal(120, _cluster.EtaOf(snapshot, 19).End, tolerance: 5.0);
     }
 
     [Fact]
@@ -147,15 +147,15 @@ public sealed class EtaTests
         Join();
         Enqueue(1, client: 1, 1e19);
         Enqueue(15, client: 1, Minute);
-        Assert.InRange(_cluster.Ask(_cluster.Foresee(), 0).End, 2e12, 3e12);
+        Assert.InRange(_cluster.EtaOf(_cluster.ComputeEtas(), 0).End, 2e12, 3e12);
     }
 
     [Fact]
     public void Without_workers_there_are_no_ETAs()
     {
         Enqueue(1, client: 1, Minute);
-        EtaSnapshot snapshot = _cluster.Foresee();
-        Assert.Null(_cluster.Ask(snapshot, 0).SecondsToEnd);
+        EtaSnapshot snapshot = _cluster.ComputeEtas();
+        Assert.Null(_cluster.EtaOf(snapshot, 0).SecondsToEnd);
         Assert.Null(snapshot.OfClient(1, default).SecondsToEnd);
     }
 

@@ -83,7 +83,7 @@ public sealed class SchedulerServiceTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
-        await cluster.UntilWellAsync();
+        await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
         string address = cluster.OptionsOf(leader).ClusterListen.ToString();
 

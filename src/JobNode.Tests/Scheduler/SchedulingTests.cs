@@ -88,7 +88,7 @@ public sealed class SchedulingTests
         Join(Lanes);
         double size = iterations / 10;
         Enqueue(1, iterations);
-        double limit = (SchedulingPolicy.OvertakingFactor + 8) * iterations / (Lanes * Rate);
+        double limit = (SchedulingPolicy.AgingFactor + 8) * iterations / (Lanes * Rate);
         while (_cluster.Now < limit)
         {
             while (_cluster.Tables.Pending.Count < 20)
@@ -127,7 +127,7 @@ public sealed class SchedulingTests
         Enqueue(1, 1e10);
         _cluster.Run(60);
         Assert.Single(_cluster.Dispatcher.Workers[1].Jobs);
-        _cluster.Slow(node: 1, 0.01);
+        _cluster.Throttle(node: 1, 0.01);
         _cluster.Run(40);
         Assert.Single(_cluster.Dispatcher.Workers[0].Jobs);
         Assert.Equal(2, _cluster.Jobs[0].Assignments);
@@ -145,7 +145,7 @@ public sealed class SchedulingTests
         Enqueue(3, 1e12);
         while (_cluster.Now < 1_800)
         {
-            _cluster.Slow(random.Next(2), 0.4 + (0.6 * random.NextDouble()));
+            _cluster.Throttle(random.Next(2), 0.4 + (0.6 * random.NextDouble()));
             _cluster.Run(2);
         }
 
@@ -169,13 +169,13 @@ public sealed class SchedulingTests
                     cluster.Enqueue(random.Next(4), size, Math.Max(0, random.Next(-5, 3)), random.Next(1, 6));
                 }
 
-                cluster.Slow(0.5 + (random.NextDouble() / 2));
+                cluster.Throttle(0.5 + (random.NextDouble() / 2));
                 cluster.Run(random.Next(1, 5));
-                snapshot = cluster.Foresee(snapshot);
+                snapshot = cluster.ComputeEtas(snapshot);
                 var now = TimeSpan.FromSeconds(cluster.Now);
                 foreach ((int number, SimulatedJob job) in cluster.Jobs.Index().Where(job => job.Item.EndedAt is null))
                 {
-                    double end = cluster.Ask(snapshot, number).End;
+                    double end = cluster.EtaOf(snapshot, number).End;
                     Assert.True(end <= snapshot.OfBatch((UInt128)job.Batch, now).End, $"batch, seed {seed}");
                     Assert.True(end <= snapshot.OfClient(job.Client, now).End, $"client, seed {seed}");
                     Assert.True(end <= snapshot.OfQueue(now).End, $"queue, seed {seed}");
@@ -190,7 +190,7 @@ public sealed class SchedulingTests
         Join(lanes: 5);
         Enqueue(3, 1e12);
         Enqueue(10, 1e6 + 1);
-        Assert.Equal((3 * 600 * Rate) + 1e7, _cluster.Foresee().IterationsWithin(TimeSpan.FromMinutes(10)), tolerance: 1.0);
+        Assert.Equal((3 * 600 * Rate) + 1e7, _cluster.ComputeEtas().IterationsWithin(TimeSpan.FromMinutes(10)), tolerance: 1.0);
     }
 
     private void Join(uint lanes, double rate = Rate) => _cluster.Join(lanes, lanes, rate, lanes * rate);

@@ -53,17 +53,17 @@ internal sealed class SimulatedCluster
     }
 
     /// <summary>Removes the last node that joined.</summary>
-    public void Lose()
+    public void RemoveNode()
     {
         Dispatcher.Leave(_nodes[^1].Worker);
         _nodes.RemoveAt(_nodes.Count - 1);
     }
 
     /// <summary>Simulates CPU contention: the hash threads of every node get only this fraction of the CPU time.</summary>
-    public void Slow(double share) => _nodes.ForEach(node => node.Share = share);
+    public void Throttle(double share) => _nodes.ForEach(node => node.CpuShare = share);
 
     /// <summary>Simulates CPU contention on one node.</summary>
-    public void Slow(int node, double share) => _nodes[node].Share = share;
+    public void Throttle(int node, double share) => _nodes[node].CpuShare = share;
 
     /// <summary>Crashes all nodes, losing any state that is not in the log.</summary>
     public void Crash()
@@ -112,10 +112,10 @@ internal sealed class SimulatedCluster
                 finished.ForEach(job => Find(job).EndedAt = Now);
                 Dispatcher.Finish(node.Worker, finished);
                 hasFinished |= finished.Count > 0;
-                Dispatcher.Advance(node.Worker, node.TakeDropped(), isReturn: true);
+                Dispatcher.Advance(node.Worker, node.TakeDropped(), isFinal: true);
                 if (_steps % StepsPerReport == 0)
                 {
-                    Dispatcher.Advance(node.Worker, node.Report(TimeSpan.FromSeconds(Now)), isReturn: false);
+                    Dispatcher.Advance(node.Worker, node.Report(TimeSpan.FromSeconds(Now)), isFinal: false);
                 }
             }
 
@@ -128,7 +128,7 @@ internal sealed class SimulatedCluster
 
     /// <summary>Computes ETAs the way <see cref="EtaService"/> does.</summary>
     /// <param name="last">The previous snapshot, if any, for smoothing.</param>
-    public EtaSnapshot Foresee(EtaSnapshot? last = null)
+    public EtaSnapshot ComputeEtas(EtaSnapshot? last = null)
     {
         var state = DispatcherSnapshot.Of(Dispatcher);
         var backlog = new Backlog(state.LongJobs);
@@ -145,7 +145,7 @@ internal sealed class SimulatedCluster
     }
 
     /// <summary>Estimates when a job starts and ends, in seconds from now.</summary>
-    public JobEta Ask(EtaSnapshot snapshot, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
+    public JobEta EtaOf(EtaSnapshot snapshot, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
         ? snapshot.OfJob(pending, TimeSpan.FromSeconds(Now)) : JobEta.Unknown;
 
     private SimulatedJob Find(Job job) => Jobs[(int)JobId.From(job.Id).Value - 1];
@@ -164,7 +164,7 @@ internal sealed class SimulatedCluster
         {
             while (node.Worker.TakeOutbox() is { } message)
             {
-                node.Take(message);
+                node.Receive(message);
                 foreach (Job job in message.Assigned)
                 {
                     Find(job).StartedAt ??= Now;

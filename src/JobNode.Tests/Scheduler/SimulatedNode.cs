@@ -27,9 +27,9 @@ internal sealed class SimulatedNode(WorkerState worker)
     public WorkerState Worker => worker;
 
     /// <summary>The fraction of CPU time that other processes leave to the hash threads.</summary>
-    public double Share { get; set; } = 1;
+    public double CpuShare { get; set; } = 1;
 
-    public void Take(FromLeader message)
+    public void Receive(FromLeader message)
     {
         foreach (Google.Protobuf.ByteString id in message.Dropped)
         {
@@ -60,7 +60,7 @@ internal sealed class SimulatedNode(WorkerState worker)
     public IEnumerable<Job> Report(TimeSpan now)
     {
         _meter.Sample(now, _work);
-        (worker.Member.FullRate, worker.Member.ChainRate) = (_meter.Full, _meter.Chain);
+        (worker.Member.FullRate, worker.Member.ChainRate) = (_meter.FullRate, _meter.ChainRate);
         return [.. _chains.Values.Select(chain => chain.ToJob())];
     }
 
@@ -74,8 +74,8 @@ internal sealed class SimulatedNode(WorkerState worker)
 
         double busy = seconds * Math.Min(_lanes.Count, worker.Member.Threads);
         _work.Time += TimeSpan.FromSeconds(busy);
-        _work.ExpectedSeconds += busy * Share;
-        double rate = Share * Math.Min(_chainRate, _fullRate / Math.Max(1, _lanes.Count));
+        _work.ExpectedSeconds += busy * CpuShare;
+        double rate = CpuShare * Math.Min(_chainRate, _fullRate / Math.Max(1, _lanes.Count));
         for (int lane = _lanes.Count - 1; lane >= 0; lane--)
         {
             Advance(lane, seconds, rate, finished);

@@ -29,7 +29,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         .Select(job => job.Iterations);
 
     /// <summary>Starts a new leader with an empty dispatcher. The workers reconnect and report the jobs that they hold.</summary>
-    public void Lead()
+    public void StartLeader()
     {
         _dispatcher = new Dispatcher(verifyShare, _random);
         foreach ((string node, ModelWorker worker) in _workers)
@@ -42,7 +42,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     /// <param name="wrongEvery">The node corrupts about one in this many segments; 0 for none.</param>
     public void Join(string node, int wrongEvery = 0)
     {
-        Lose(node);
+        Disconnect(node);
         if (!_workers.TryGetValue(node, out ModelWorker? worker))
         {
             uint threads = (uint)_random.Next(1, 4);
@@ -62,7 +62,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         _dispatcher.Finish(worker.State, [.. worker.Unacked.Values.Select(job => job.Clone())]);
     }
 
-    public void Lose(string node)
+    public void Disconnect(string node)
     {
         if (_workers.TryGetValue(node, out ModelWorker? worker) && worker.State is { } state)
         {
@@ -144,14 +144,14 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         for (int turn = 0; Tables.Pending.Count > 0 || _log.Count > 0; turn++)
         {
             Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never finish");
-            Settle();
+            DeliverAll();
             Dispatch();
             _workers.Values.Where(worker => worker.State is not null).ToList().ForEach(Compute);
         }
     }
 
     /// <summary>Delivers all messages, and checks that each worker has the jobs that the leader assigned to it.</summary>
-    public void Settle()
+    public void DeliverAll()
     {
         do
         {
@@ -168,11 +168,11 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         foreach (ModelWorker worker in _workers.Values.Where(worker => worker.State is not null))
         {
             // A worker may hold an extra job if its result crossed a reassignment of that job in flight.
-            bool IsWanted(JobId id) => worker.State!.Checks.ContainsKey(id)
+            bool IsWanted(JobId id) => worker.State!.SpotChecks.ContainsKey(id)
                 || _dispatcher.FindRunning(id) is { IsFinished: false };
             Assert.DoesNotContain(worker.State!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
-                worker.State!.Jobs.Select(job => job.ChainId).Concat(worker.State.Checks.Keys).Order(),
+                worker.State!.Jobs.Select(job => job.ChainId).Concat(worker.State.SpotChecks.Keys).Order(),
                 worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
         }
     }
@@ -281,12 +281,12 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     {
         for (int left = max; left > 0 && worker.FromLeader.TryDequeue(out FromLeader? message); left--)
         {
-            worker.Take(message);
+            worker.Receive(message);
         }
 
         for (int left = max; left > 0 && worker.ToLeader.TryDequeue(out FromWorker? message); left--)
         {
-            _dispatcher.Advance(worker.State!, message.Progress, isReturn: message.Node is null);
+            _dispatcher.Advance(worker.State!, message.Progress, isFinal: message.Node is null);
             _dispatcher.Finish(worker.State!, message.Finished);
         }
     }
@@ -332,7 +332,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         public Queue<FromWorker> ToLeader { get; } = new();
 
         /// <summary>Handles a message the way <see cref="JobNode.Worker.WorkerService"/> does.</summary>
-        public void Take(FromLeader message)
+        public void Receive(FromLeader message)
         {
             var reply = new FromWorker();
             message.Acked.ToList().ForEach(id => Unacked.Remove(id));

@@ -80,7 +80,7 @@ public sealed class DataDirectoryTests
         await cluster.StartAsync(2);
 
         await cluster.EnqueueAsync(0);
-        await cluster.AssertEqualAsync();
+        await cluster.AssertConvergedAsync();
         Assert.Equal(id, cluster.Get<DataDirectory>(2).NodeId);
         await cluster.UntilVotersAsync(0, 1, 2);
     }

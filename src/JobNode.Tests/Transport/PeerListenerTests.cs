@@ -56,7 +56,7 @@ public sealed class PeerListenerTests : IDisposable
     public async Task Entries_are_replicated_over_HTTP_to_voters_that_accept_no_framed_connections()
     {
         await using var cluster = new ClusterUnderTest(3);
-        cluster.Network.RefusesPlainConnections = true;
+        cluster.Network.RejectsFramedConnections = true;
         await cluster.StartAsync();
 
         string[] sent = await Task.WhenAll(cluster.Running.Select(node => cluster.EnqueueAsync(node)));
@@ -73,7 +73,7 @@ public sealed class PeerListenerTests : IDisposable
         int follower = (leader + 1) % 3;
         string first = await cluster.EnqueueAsync(follower);
 
-        cluster.Network.Silent = cluster.OptionsOf(leader).ClusterListen.Port;
+        cluster.Network.UnresponsivePort = cluster.OptionsOf(leader).ClusterListen.Port;
         using HttpResponseMessage response = await cluster.Http.PutAsync(
             cluster.Api(follower, "/enqueue?iterations=1"), new StringContent("x"));
         string second = response.Read(ApiJson.Default.EnqueuedJob).Id;

@@ -102,7 +102,7 @@ public sealed class LocalRunQueueTests
         TestQueue queue = Create(threads: 1);
         queue.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
         RunTurns(queue, 4 * SliceTurns);
-        Dictionary<int, ulong> before = queue.Snapshot().Held.ToDictionary(Number, job => job.Done);
+        Dictionary<int, ulong> before = queue.CreateHello().Held.ToDictionary(Number, job => job.Done);
         for (int turn = 0; turn < 10 * SliceTurns; turn++)
         {
             // More jobs than there are lanes.
@@ -111,7 +111,7 @@ public sealed class LocalRunQueueTests
         }
 
         Assert.All(
-            queue.Snapshot().Held.Where(job => before.ContainsKey(Number(job))),
+            queue.CreateHello().Held.Where(job => before.ContainsKey(Number(job))),
             job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} made no progress"));
     }
 
@@ -125,7 +125,7 @@ public sealed class LocalRunQueueTests
             queue.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, Endless)));
             RunTurns(queue, turns);
             JobId[] running = [.. _threads[0].Lanes.Chains.ToArray().Select(chain => chain.Id)];
-            IEnumerable<JobId> waiting = queue.Snapshot().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
+            IEnumerable<JobId> waiting = queue.CreateHello().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
             JobId[] dropped = [.. running, .. waiting];
             queue.Drop(dropped.Select(id => id.ToBytes()));
             RunTurns(queue, 2);
@@ -160,11 +160,11 @@ public sealed class LocalRunQueueTests
         queue.Add([job]);
         RunTurns(queue, 2);
         Job result = Assert.Single((await TakeFinishedAsync(queue)).Finished);
-        Assert.Equal([result], queue.Snapshot().Finished);
+        Assert.Equal([result], queue.CreateHello().Finished);
         queue.Add([job]);
         Assert.Equal([result], (await TakeFinishedAsync(queue)).Finished);
         queue.Acknowledge([job.Id]);
-        Assert.Empty(queue.Snapshot().Finished);
+        Assert.Empty(queue.CreateHello().Finished);
     }
 
     [Fact]
@@ -211,7 +211,7 @@ public sealed class LocalRunQueueTests
         RunTurns(queue, 10);
         queue.Exchange(0, _threads[0].Lanes);
         Assert.Equal((10UL * QuantumSteps, TimeSpan.Zero, 0), queue.Work);
-        _threads[0].Lanes.Advanced(1_000_000, TimeSpan.FromSeconds(7));
+        _threads[0].Lanes.OnAdvanced(1_000_000, TimeSpan.FromSeconds(7));
         queue.Exchange(0, _threads[0].Lanes);
         Assert.Equal(TimeSpan.FromSeconds(7), queue.Work.Time);
         Assert.True(queue.Work.ExpectedSeconds > 0);
@@ -287,7 +287,7 @@ public sealed class LocalRunQueueTests
         {
             ulong steps = lanes.NextSteps(QuantumSteps);
             kernel.Advance(lanes.Active, steps);
-            lanes.Advanced(steps, TimeSpan.FromMilliseconds(1));
+            lanes.OnAdvanced(steps, TimeSpan.FromMilliseconds(1));
         }
     }
 

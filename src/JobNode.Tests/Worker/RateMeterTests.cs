@@ -14,7 +14,7 @@ public sealed class RateMeterTests
         var meter = new RateMeter(Full, Chain, threads: 1);
         meter.Sample(TimeSpan.Zero, default);
         meter.Sample(TimeSpan.FromSeconds(1), default);
-        Assert.Equal((Full, Chain, 0), (meter.Full, meter.Chain, meter.Now));
+        Assert.Equal((Full, Chain, 0), (meter.FullRate, meter.ChainRate, meter.Throughput));
     }
 
     [Fact]
@@ -23,15 +23,15 @@ public sealed class RateMeterTests
         var meter = new RateMeter(Full, Chain, threads: 1);
         meter.Sample(TimeSpan.Zero, default);
         meter.Sample(TimeSpan.FromSeconds(1), (4_000, TimeSpan.FromMilliseconds(60), 0.001));
-        Assert.InRange(meter.Full, 0.94 * Full, Full);
-        Assert.Equal(4_000, meter.Now);
+        Assert.InRange(meter.FullRate, 0.94 * Full, Full);
+        Assert.Equal(4_000, meter.Throughput);
     }
 
     [Fact]
     public void On_a_machine_that_is_busy_from_the_start_the_capacity_converges_within_seconds()
     {
         RateMeter meter = AfterSeconds(2, iterationsPerSecond: 500_000, threads: 1, speed: 0.01);
-        Assert.InRange(meter.Full, 0.01 * Full, 0.011 * Full);
+        Assert.InRange(meter.FullRate, 0.01 * Full, 0.011 * Full);
     }
 
     [Fact]
@@ -45,7 +45,7 @@ public sealed class RateMeterTests
             expected += second % 10 < 5 ? 1 : 0.2;
             if (second > 20)
             {
-                Assert.InRange(meter.Full, 0.5 * Full, 0.7 * Full);
+                Assert.InRange(meter.FullRate, 0.5 * Full, 0.7 * Full);
             }
         }
     }
@@ -54,23 +54,23 @@ public sealed class RateMeterTests
     public void One_busy_lane_shows_in_the_throughput_and_not_in_the_capacity()
     {
         RateMeter meter = AfterSeconds(10, iterationsPerSecond: Chain, threads: 2, speed: 1);
-        Assert.Equal(Chain, meter.Now, 1.0);
-        Assert.Equal(Full, meter.Full, 1.0);
+        Assert.Equal(Chain, meter.Throughput, 1.0);
+        Assert.Equal(Full, meter.FullRate, 1.0);
     }
 
     [Fact]
     public void The_capacity_tracks_the_actual_speed_and_is_kept_when_the_node_goes_idle()
     {
         RateMeter meter = AfterSeconds(100, iterationsPerSecond: 10_000_000, threads: 1, speed: 0.2);
-        Assert.Equal(10_000_000, meter.Now, 1.0);
+        Assert.Equal(10_000_000, meter.Throughput, 1.0);
         for (int second = 100; second < 110; second++)
         {
             meter.Sample(TimeSpan.FromSeconds(second), Work(100, 10_000_000, 0.2));
         }
 
-        Assert.Equal(0, meter.Now);
-        Assert.InRange(meter.Full, 0.2 * Full, 0.202 * Full);
-        Assert.InRange(meter.Chain, 0.2 * Chain, 0.202 * Chain);
+        Assert.Equal(0, meter.Throughput);
+        Assert.InRange(meter.FullRate, 0.2 * Full, 0.202 * Full);
+        Assert.InRange(meter.ChainRate, 0.2 * Chain, 0.202 * Chain);
     }
 
     private static RateMeter AfterSeconds(int seconds, double iterationsPerSecond, int threads, double speed)

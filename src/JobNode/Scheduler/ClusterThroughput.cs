@@ -12,7 +12,7 @@ internal sealed class ClusterThroughput
     /// <param name="nodes">The nodes that accept jobs.</param>
     public ClusterThroughput(IReadOnlyCollection<Member> nodes)
     {
-        ShortInFlight = nodes.Sum(node => Math.Max(
+        ShortPrefetch = nodes.Sum(node => Math.Max(
             node.FullRate * SchedulingPolicy.ShortPrefetchSeconds, SchedulingPolicy.MinShortIterationsPerLane * node.Lanes));
         var free = new PriorityQueue<(Member Node, int Chains), double>(
             nodes.Where(node => node.Lanes > 0).Select(node => ((node, 0), -ChainRateOf(node, 1))));
@@ -30,7 +30,7 @@ internal sealed class ClusterThroughput
     public int Lanes => _rates.Count - 1;
 
     /// <summary>The total prefetch window of all nodes for short jobs, in iterations.</summary>
-    public double ShortInFlight { get; }
+    public double ShortPrefetch { get; }
 
     /// <summary>Mean iterations per second per chain when a node runs the given number of chains.</summary>
     public static double ChainRateOf(Member node, int chains) => RateOf(node, chains) / chains;

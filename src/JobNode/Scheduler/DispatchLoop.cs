@@ -132,8 +132,8 @@ internal sealed partial class DispatchLoop(
         if (message.Progress.Count + message.Finished.Count > 0 || message.Node is { Draining: true })
         {
             // Progress outside a heartbeat is the final progress of revoked jobs.
-            bool isReturn = message.Node is null;
-            await QueryAsync(_ => Handle(session, message, isReturn), token, canWait: message.Finished.Count == 0 && !isReturn);
+            bool isFinal = message.Node is null;
+            await QueryAsync(_ => Handle(session, message, isFinal), token, canWait: message.Finished.Count == 0 && !isFinal);
         }
     }
 
@@ -149,14 +149,14 @@ internal sealed partial class DispatchLoop(
     }
 
     /// <returns>False if the worker has left.</returns>
-    private bool Handle(NodeSession session, FromWorker message, bool isReturn)
+    private bool Handle(NodeSession session, FromWorker message, bool isFinal)
     {
         if (!_workers.TryGetValue(session, out WorkerState? worker))
         {
             return false;
         }
 
-        dispatcher.Advance(worker, message.Progress, isReturn);
+        dispatcher.Advance(worker, message.Progress, isFinal);
         dispatcher.Finish(worker, message.Finished);
         if (message.Node is { Draining: true })
         {

@@ -103,7 +103,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         {
             if (findPending(change.Id) is { } changed)
             {
-                Change(changed);
+                OnJobChanged(changed);
             }
 
             return;
@@ -133,7 +133,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// Handles a progress report. A final report confirms that the worker has dropped these jobs, which completes their
     /// revocation.
     /// </summary>
-    public void Advance(WorkerState worker, IEnumerable<Job> progress, bool isReturn)
+    public void Advance(WorkerState worker, IEnumerable<Job> progress, bool isFinal)
     {
         foreach (Job message in progress)
         {
@@ -160,7 +160,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                 SampleSegment(new ChainSegment(job, start, startDone, job.Digest, job.Done, worker));
             }
 
-            if (isReturn && job.RevokedFrom == worker)
+            if (isFinal && job.RevokedFrom == worker)
             {
                 job.MakeReady();
             }
@@ -174,7 +174,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             JobId id = JobId.From(message.Id);
             Digest512 result = Digest512.From(message.Digest.Span);
             DispatchedJob? job = Jobs.Find(id);
-            if (worker.Checks.Remove(id, out ChainSegment? segment))
+            if (worker.SpotChecks.Remove(id, out ChainSegment? segment))
             {
                 worker.Outbox.Acked.Add(message.Id);
                 if (result == segment.End)
@@ -329,7 +329,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// Handles a pause, resume or priority change. A running short job is left alone: it finishes faster than it could be
     /// revoked.
     /// </summary>
-    private void Change(JobRecord pending)
+    private void OnJobChanged(JobRecord pending)
     {
         Jobs.QueueOf(pending).Rewind(pending.Sequence);
         if (Jobs.Find(new JobId(pending.Id)) is not { } job)
@@ -410,7 +410,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     private void ReassignChecks(WorkerState worker)
     {
-        foreach (ChainSegment segment in worker.TakeChecks())
+        foreach (ChainSegment segment in worker.TakeSpotChecks())
         {
             AcceptOrCheck(segment.Job);
         }

@@ -9,7 +9,7 @@ namespace JobNode.Scheduler;
 /// </summary>
 /// <remarks>
 /// Pure SRPT starves long jobs, so the queue ages them: work done on later arrivals earns credit for the oldest job, which moves
-/// to the front once credit ≥ <see cref="SchedulingPolicy.OvertakingFactor"/> × its remaining work. A backlog without arrivals
+/// to the front once credit ≥ <see cref="SchedulingPolicy.AgingFactor"/> × its remaining work. A backlog without arrivals
 /// earns no credit and stays in SRPT order.
 /// </remarks>
 internal sealed class RunQueue(bool isShort)
@@ -69,7 +69,7 @@ internal sealed class RunQueue(bool isShort)
                 (_horizon, _credit) = (pending.Next, 0);
             }
 
-            double cost = SchedulingPolicy.OvertakingFactor * (job.Iterations - job.Done);
+            double cost = SchedulingPolicy.AgingFactor * (job.Iterations - job.Done);
             if (_credit < cost)
             {
                 return null;

@@ -22,7 +22,7 @@ internal static class SchedulingPolicy
     public const ulong SliceIterations = MaxShortIterations;
 
     /// <summary>Aging: newer jobs may do this multiple of the oldest job's remaining work before it moves to the front.</summary>
-    public const double OvertakingFactor = 16;
+    public const double AgingFactor = 16;
 
     /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
     public const int ReadyLowWatermark = 4_096;

@@ -26,7 +26,7 @@ internal sealed class WorkerState(Member member)
     public int Unacked { get; set; }
 
     /// <summary>Spot checks of other workers' segments, each under an ID of its own.</summary>
-    public Dictionary<JobId, ChainSegment> Checks { get; } = [];
+    public Dictionary<JobId, ChainSegment> SpotChecks { get; } = [];
 
     /// <summary>Whether the worker is excluded from scheduling for computing a wrong result.</summary>
     public bool IsQuarantined { get; set; }
@@ -126,20 +126,20 @@ internal sealed class WorkerState(Member member)
     public void Assign(ChainSegment check)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
-        Checks.Add(id, check);
+        SpotChecks.Add(id, check);
         _unsent.Add(id, new ChainPart(check.Start, check.StartDone, check.EndDone).ToJob(id));
     }
 
     /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
-    public ChainSegment[] TakeChecks()
+    public ChainSegment[] TakeSpotChecks()
     {
-        ChainSegment[] wanted = [.. Checks.Values.Where(check => check.IsCurrent)];
-        foreach (JobId id in Checks.Keys)
+        ChainSegment[] wanted = [.. SpotChecks.Values.Where(check => check.IsCurrent)];
+        foreach (JobId id in SpotChecks.Keys)
         {
             Drop(id);
         }
 
-        Checks.Clear();
+        SpotChecks.Clear();
         return wanted;
     }
 

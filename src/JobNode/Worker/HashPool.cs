@@ -49,7 +49,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
             field = value;
             if (isStarting)
             {
-                Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
+                Array.ForEach(WakeEvents, wakeUp => wakeUp.Set());
             }
         }
     }
@@ -65,7 +65,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     public void Stop()
     {
         _isStopping = true;
-        Array.ForEach(WakeUps, wakeUp => wakeUp.Set());
+        Array.ForEach(WakeEvents, wakeUp => wakeUp.Set());
         Array.ForEach(_threads, thread => thread.Join());
     }
 
@@ -110,7 +110,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
 
                 if (lanes.Active == 0)
                 {
-                    if (!WakeUps[thread].WaitOne(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
+                    if (!WakeEvents[thread].WaitOne(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
                     {
                         Probe(thread, kernel, lanes, idle);
                     }
@@ -120,7 +120,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
             }
 
             ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
-            lanes.Advanced(steps, Call(thread, kernel, lanes.Active, steps, idle));
+            lanes.OnAdvanced(steps, Call(thread, kernel, lanes.Active, steps, idle));
         }
     }
 

@@ -44,7 +44,7 @@ internal sealed class Lanes(ChainLanes kernel)
     }
 
     /// <summary>Accounts for a kernel call and evicts the chains that are finished or dropped.</summary>
-    public void Advanced(ulong steps, TimeSpan elapsed)
+    public void OnAdvanced(ulong steps, TimeSpan elapsed)
     {
         double expected = kernel.ExpectedSeconds(Active, steps);
         bool isSample = expected >= MinSampleSeconds;
@@ -67,7 +67,7 @@ internal sealed class Lanes(ChainLanes kernel)
     }
 
     /// <summary>Copies the current digests to the chains, which stay in their lanes.</summary>
-    public void Snapshot()
+    public void StoreDigests()
     {
         for (int lane = 0; lane < Active; lane++)
         {

@@ -61,7 +61,7 @@ internal class LocalRunQueue(int threads)
     /// One per thread, signaled when the thread is idle and a chain is waiting. SemaphoreSlim spins before it blocks, which would
     /// cost 3% of the CPU time of a tiny job.
     /// </summary>
-    protected AutoResetEvent[] WakeUps { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
+    protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
     /// <summary>Adds jobs. Idempotent: a job that is already held is ignored, and a finished one has its result resent.</summary>
     public void Add(IEnumerable<Job> jobs)
@@ -150,7 +150,7 @@ internal class LocalRunQueue(int threads)
     }
 
     /// <summary>Returns the initial message for a new session: all held jobs and all unacknowledged results.</summary>
-    public FromWorker Snapshot()
+    public FromWorker CreateHello()
     {
         lock (_lock)
         {
@@ -169,7 +169,7 @@ internal class LocalRunQueue(int threads)
     /// </summary>
     public void Exchange(int thread, Lanes lanes)
     {
-        lanes.Snapshot();
+        lanes.StoreDigests();
         lock (_lock)
         {
             _work = (
@@ -270,7 +270,7 @@ internal class LocalRunQueue(int threads)
         {
             if (_active[thread] == 0)
             {
-                WakeUps[thread].Set();
+                WakeEvents[thread].Set();
             }
         }
     }

@@ -30,11 +30,11 @@ internal sealed class RateMeter(double fullAtStart, double chainAtStart, int thr
     /// <summary>The current speed as a fraction of the startup speed.</summary>
     public double RelativeRate { get; private set; } = 1;
 
-    public double Full => fullAtStart * RelativeRate;
+    public double FullRate => fullAtStart * RelativeRate;
 
-    public double Chain => chainAtStart * RelativeRate;
+    public double ChainRate => chainAtStart * RelativeRate;
 
-    public double Now { get; private set; }
+    public double Throughput { get; private set; }
 
     /// <param name="at">The current monotonic time.</param>
     /// <param name="work">Cumulative totals.</param>
@@ -53,7 +53,7 @@ internal sealed class RateMeter(double fullAtStart, double chainAtStart, int thr
         _last = work;
         _samples.Enqueue((at, work.Iterations));
         (TimeSpan firstAt, ulong first) = _samples.Peek();
-        Now = at > firstAt ? (work.Iterations - first) / (at - firstAt).TotalSeconds : 0;
+        Throughput = at > firstAt ? (work.Iterations - first) / (at - firstAt).TotalSeconds : 0;
         if (_samples.Count >= MaxSamples)
         {
             _samples.Dequeue();

@@ -130,7 +130,7 @@ internal sealed partial class WorkerService(
         using AsyncDuplexStreamingCall<FromWorker, FromLeader> call = leader.IsSelf
             ? scheduler.Connect(ended.Token)
             : leader.Rpc.Work(cancellationToken: ended.Token);
-        FromWorker hello = pool.Snapshot();
+        FromWorker hello = pool.CreateHello();
         hello.Node = Describe();
 
         // A stream allows only one write at a time.
@@ -236,10 +236,10 @@ internal sealed partial class WorkerService(
         me.Isa = kernel.Best.Name;
         me.Lanes = (uint)(kernel.Best.Lanes * health.Threads);
         me.LanesBusy = (uint)pool.LanesBusy;
-        me.FullRate = _rates.Full;
-        me.ChainRate = _rates.Chain;
+        me.FullRate = _rates.FullRate;
+        me.ChainRate = _rates.ChainRate;
         me.LaneShares.Add(_laneShares);
-        me.Rate = _rates.Now;
+        me.Rate = _rates.Throughput;
         me.IsStarved = pool.IsProbing;
         return me;
     }

@@ -32,22 +32,22 @@ public sealed class LegacyLogTests : IDisposable
     {
         await WriteLegacyLogAsync();
         string old = Path.Combine(_root, "old");
-        ClusterUnderTest.CopyFolder(DataPath, old);
+        ClusterUnderTest.CopyDirectory(DataPath, old);
         await AssertConvertedAsync();
         string converted = Path.Combine(_root, "converted");
         Directory.Move(DataPath, converted);
 
         // Interrupted while copying the entries.
-        ClusterUnderTest.CopyFolder(old, DataPath);
-        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal.new"));
+        ClusterUnderTest.CopyDirectory(old, DataPath);
+        ClusterUnderTest.CopyDirectory(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal.new"));
         string copy = Directory.GetFiles(Path.Combine(DataPath, "journal.new")).Single();
         await File.WriteAllBytesAsync(copy, (await File.ReadAllBytesAsync(copy))[..200]);
         await AssertConvertedAsync();
 
         // Interrupted while deleting the legacy log.
         Directory.Delete(DataPath, recursive: true);
-        ClusterUnderTest.CopyFolder(old, DataPath);
-        ClusterUnderTest.CopyFolder(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal"));
+        ClusterUnderTest.CopyDirectory(old, DataPath);
+        ClusterUnderTest.CopyDirectory(Path.Combine(converted, "journal"), Path.Combine(DataPath, "journal"));
         File.Delete(Path.Combine(DataPath, "log", "checkpoint"));
         await AssertConvertedAsync();
 
@@ -62,7 +62,7 @@ public sealed class LegacyLogTests : IDisposable
         await WriteLegacyLogAsync();
         string log = Path.Combine(DataPath, "log");
         string torn = Path.Combine(_root, "torn");
-        ClusterUnderTest.CopyFolder(log, torn);
+        ClusterUnderTest.CopyDirectory(log, torn);
         await using (var old = new WriteAheadLog(LegacyLog.OptionsFor(log), IStateMachine.CreateNoOp()))
         {
             await AppendAsync(old, 8, 9);
@@ -71,9 +71,9 @@ public sealed class LegacyLogTests : IDisposable
 
         // The metadata of the new entry reached the disk, but its content did not.
         Directory.Delete(Path.Combine(torn, "metadata"), recursive: true);
-        ClusterUnderTest.CopyFolder(Path.Combine(log, "metadata"), Path.Combine(torn, "metadata"));
+        ClusterUnderTest.CopyDirectory(Path.Combine(log, "metadata"), Path.Combine(torn, "metadata"));
         Directory.Delete(log, recursive: true);
-        ClusterUnderTest.CopyFolder(torn, log);
+        ClusterUnderTest.CopyDirectory(torn, log);
         await Assert.ThrowsAsync<InvalidDataException>(() => OfflineData.CheckAsync(DataPath, default));
 
         await File.WriteAllTextAsync(Path.Combine(log, "overwriting-from"), "8");

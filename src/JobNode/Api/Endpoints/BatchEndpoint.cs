@@ -168,7 +168,7 @@ internal static class BatchEndpoint
             }
 
             var files = new List<(Task<Digest512> Digest, string Name)>();
-            var hashes = new FileHashes(lanes, options.MaxBodyBytes);
+            var hashes = new FormFileHasher(lanes, options.MaxBodyBytes);
             MultipartPipeReader form = http.Request.OpenForm(options);
             while (await FormPart.ReadNextAsync(form) is { } part)
             {
@@ -224,7 +224,7 @@ internal static class BatchEndpoint
         async Task EnqueueLinesAsync()
         {
             PipeReader body = await ReadAsUtf8Async(http.Request, options);
-            var parser = new JsonJobs();
+            var parser = new JsonJobParser();
             int invalidLines = 0;
             bool isRejected = false;
             var inFlight = new List<Task<(string Line, int Status)>>();
@@ -310,7 +310,7 @@ internal static class BatchEndpoint
 
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {
-                (Job job, ReadOnlyMemory<byte> data) = JsonJobs.Parse(text, line, fields, part, options.MaxIterations);
+                (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, part, options.MaxIterations);
                 job.Digest = (await lanes.AppendAsync(new BodyHasher(), new(data), mayBlock: false)).Finish().ToBytes();
                 return job;
             }

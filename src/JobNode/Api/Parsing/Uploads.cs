@@ -96,7 +96,7 @@ internal static class Uploads
 
             if (request.IsUrlEncoded())
             {
-                if (await UrlEncodedFields.TryHashAsync(http, fields, options) is { } data)
+                if (await UrlEncodedForm.TryHashAsync(http, fields, options) is { } data)
                 {
                     return (data, "");
                 }

@@ -50,14 +50,14 @@ internal sealed partial class EventLog(
         NodeStatus local = view.Describe().Node;
         Add(new ClusterEvent(
             EventKind.Started, time.GetUtcNow(), local.Id, $"{local.ApiAddress} has started with jobnode {local.Version}"));
-        StatusChanges changes = new();
+        StatusChangeDetector changes = new();
         for (bool wasVoter = false; ; await Task.Delay(PollInterval, time, stoppingToken))
         {
             // Workers watch only the voters. Otherwise each node's overhead would grow with the size of the cluster.
             bool isVoter = voters.IsVoter;
             if (isVoter != wasVoter)
             {
-                (wasVoter, changes) = (isVoter, new StatusChanges());
+                (wasVoter, changes) = (isVoter, new StatusChangeDetector());
             }
 
             ClusterStatus status = isVoter ? await view.DescribeAllAsync(stoppingToken) : view.Describe();

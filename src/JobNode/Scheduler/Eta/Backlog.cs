@@ -8,8 +8,8 @@ namespace JobNode.Scheduler.Eta;
 /// Collects all pending jobs for the ETA simulation, in small batches, because each read holds the state lock. In a large
 /// backlog, jobs of similar size in the same queue are merged into one <see cref="JobGroup"/>.
 /// </summary>
-/// <param name="known">The long jobs that the dispatcher has started.</param>
-internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
+/// <param name="startedJobs">The long jobs that the dispatcher has started.</param>
+internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs)
 {
     /// <summary>Keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 4_096;
@@ -103,8 +103,8 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
         }
 
         StartedJob started = default;
-        bool isKnown = !SchedulingPolicy.IsShort(job.Iterations) && known.TryGetValue(new JobId(job.Id), out started);
-        bool isUnstarted = !isKnown && job.Done == 1;
+        bool isStarted = !SchedulingPolicy.IsShort(job.Iterations) && startedJobs.TryGetValue(new JobId(job.Id), out started);
+        bool isUnstarted = !isStarted && job.Done == 1;
         List<JobGroup> groups = _last.Groups;
         if (isUnstarted && groups is [.., { IsOpen: true } last] && last.Rank == job.GlobalPriority && HasRoom(last, queued))
         {
@@ -112,12 +112,12 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> known)
             return;
         }
 
-        groups.Add(new JobGroup(job, isKnown ? started.Left : job.Iterations - job.Done)
+        groups.Add(new JobGroup(job, isStarted ? started.Left : job.Iterations - job.Done)
         {
             Key = key,
             IsOpen = isUnstarted,
             IsOverdue = started.IsOverdue,
-            Slowdown = isKnown ? started.Slowdown : 1,
+            Slowdown = isStarted ? started.Slowdown : 1,
         });
     }
 }

@@ -57,7 +57,7 @@ internal sealed class ClientShare
     /// <summary>Starts long jobs until the client's lanes are full.</summary>
     /// <param name="now">Seconds since the start.</param>
     /// <returns>The number of running long jobs.</returns>
-    public int Run(double now)
+    public int FillLanes(double now)
     {
         while (_running.Count < Lanes - LanesTolerance && _long.TryDequeue(out JobGroup? group))
         {

@@ -5,9 +5,9 @@ namespace JobNode.Scheduler.Eta;
 /// order, so a job finishes when the client's share of the lanes has done all the work up to and including it. Shares are
 /// reallocated whenever a client's demand drops below its share.
 /// </summary>
-/// <param name="speed">The cluster's throughput.</param>
+/// <param name="throughput">The cluster's throughput.</param>
 /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
-internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
+internal sealed class EtaSimulation(ClusterThroughput throughput, double overhead)
 {
     /// <summary>The shares of short and long jobs depend on each other, so they are found by fixed-point iteration.</summary>
     private const int SharingRounds = 3;
@@ -20,7 +20,7 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
     /// <summary>Sets the start and end times of every group.</summary>
     public void Run(IReadOnlyCollection<JobGroup> groups)
     {
-        if (speed.Lanes == 0)
+        if (throughput.Lanes == 0)
         {
             return;
         }
@@ -67,8 +67,8 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
     /// </summary>
     private void AllocateShares()
     {
-        double lanes = speed.Lanes;
-        double inFlight = speed.ShortInFlight;
+        double lanes = throughput.Lanes;
+        double inFlight = throughput.ShortPrefetch;
         for (int first = 0, end; first < _shares.Length; first = end)
         {
             end = first + 1;
@@ -90,11 +90,11 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
                 sameRank,
                 inFlight,
                 share => share.Lanes * SchedulingPolicy.SliceIterations,
-                share => share.ShortLength > 0 ? speed.ShortInFlight : 0);
+                share => share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
             foreach (ClientShare share in sameRank)
             {
                 share.ShortInFlight = Math.Clamp(
-                    level - (share.Lanes * SchedulingPolicy.SliceIterations), 0, share.ShortLength > 0 ? speed.ShortInFlight : 0);
+                    level - (share.Lanes * SchedulingPolicy.SliceIterations), 0, share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
                 inFlight -= share.ShortInFlight;
             }
         }
@@ -139,11 +139,11 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
         }
 
         double length = shortInFlight / Math.Max(shortChains, 1e-9);
-        shortChains = shortInFlight == 0 ? 0 : Math.Max(shortChains, speed.Lanes - longLanes);
-        double chains = Math.Min(speed.Lanes, longLanes + shortChains);
-        double rate = speed.RateOf((int)Math.Round(chains)) / Math.Max(1, chains);
+        shortChains = shortInFlight == 0 ? 0 : Math.Max(shortChains, throughput.Lanes - longLanes);
+        double chains = Math.Min(throughput.Lanes, longLanes + shortChains);
+        double rate = throughput.RateOf((int)Math.Round(chains)) / Math.Max(1, chains);
         double shortTurns = Math.Max(1, Math.Ceiling(length / rate / slice));
-        double turn = ((longLanes * slice) + (shortChains * length / rate / shortTurns)) / speed.Lanes;
+        double turn = ((longLanes * slice) + (shortChains * length / rate / shortTurns)) / throughput.Lanes;
         double inLane = Math.Min(1, slice / turn);
         double shortRate = shortInFlight == 0 ? 0 : length / ((length / (rate * (chains - (longLanes * inLane)))) + overhead);
         if (now == 0 && shortRate > 0)
@@ -154,7 +154,7 @@ internal sealed class EtaSimulation(ClusterThroughput speed, double overhead)
         foreach (ClientShare share in _shares)
         {
             share.ShortRate = shortInFlight == 0 ? 0 : shortRate * share.ShortInFlight / shortInFlight;
-            int running = share.Run(now);
+            int running = share.FillLanes(now);
             share.LongRate = rate * inLane * share.Lanes / Math.Max(1, running);
         }
     }

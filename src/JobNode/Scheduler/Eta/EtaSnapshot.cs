@@ -35,14 +35,14 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public static EtaSnapshot Create(
         DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
-        var speed = new ClusterThroughput(state.Nodes);
-        var simulation = new EtaSimulation(speed, overhead);
+        var throughput = new ClusterThroughput(state.Nodes);
+        var simulation = new EtaSimulation(throughput, overhead);
         simulation.Run(backlog.Groups);
         last?.Smooth(backlog, at);
         return new EtaSnapshot(backlog, at)
         {
             ShortJobsPerSecond = simulation.ShortJobsPerSecond,
-            LaneRate = speed.Lanes == 0 ? 0 : speed.RateOf(speed.Lanes) / speed.Lanes,
+            LaneRate = throughput.Lanes == 0 ? 0 : throughput.RateOf(throughput.Lanes) / throughput.Lanes,
         };
     }
 

@@ -12,7 +12,7 @@ namespace JobNode.Api.Parsing;
 /// Parses URL-encoded forms, as sent by <c>curl -d "data=Hello"</c>. <c>curl --data-binary @file</c> uses the same Content-Type
 /// for raw data, so the body is sniffed, and rejected if ambiguous.
 /// </summary>
-internal static class UrlEncodedFields
+internal static class UrlEncodedForm
 {
     private const int MaxNameBytes = 32;
     private const int MaxBufferedBytes = 1 << 20;

@@ -11,7 +11,7 @@ namespace JobNode.Api.Parsing;
 /// Incrementally splits a JSON body into jobs. Accepts NDJSON, arrays and pretty-printed objects, and resynchronizes at the next
 /// line after a syntax error.
 /// </summary>
-internal sealed class JsonJobs
+internal sealed class JsonJobParser
 {
     private const string Example = "for example {\"text\":\"hello\",\"iterations\":3}";
 

@@ -9,7 +9,7 @@ namespace JobNode.Api.Parsing;
 /// Hashes the files of one form in parallel lanes. Files arrive sequentially, so each is copied and hashed while the next ones
 /// are read. A copy is released as soon as it is hashed, so a slow client does not pin memory.
 /// </summary>
-internal sealed class FileHashes(MessageLanes lanes, long maxFileBytes)
+internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
 {
     /// <summary>Read-ahead per lane and request: two typical large files.</summary>
     private const int BytesPerLane = 512 << 10;

@@ -7,7 +7,7 @@ using JobNode.Jobs;
 namespace JobNode.Tests.Api;
 
 /// <summary>Leases, long polling, acknowledgements and proofs.</summary>
-public sealed class ResultCallsTests(OneNode node) : IClassFixture<OneNode>
+public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
 {
     [Fact]
     public async Task A_leased_result_becomes_pulled_once_acknowledged()

@@ -4,31 +4,31 @@ using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;
 
-public sealed class StatusChangesTests
+public sealed class StatusChangeDetectorTests
 {
-    private readonly StatusChanges _changes = new();
+    private readonly StatusChangeDetector _changes = new();
 
-    public StatusChangesTests() => AssertEvents(
+    public StatusChangeDetectorTests() => AssertEvents(
         ["a is the leader now", "New jobs are accepted"], Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
 
     [Fact]
     public void A_lost_node_and_its_return_are_reported_once()
     {
-        AssertEvents(["c is unreachable"], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
-        AssertEvents([], Node("a", "leader"), Node("b"), Silent("c"), Node("d", "worker"));
+        AssertEvents(["c is unreachable"], Node("a", "leader"), Node("b"), Unreachable("c"), Node("d", "worker"));
+        AssertEvents([], Node("a", "leader"), Node("b"), Unreachable("c"), Node("d", "worker"));
         AssertEvents(["c is back"], Node("a", "leader"), Node("b"), Node("c"), Node("d", "worker"));
     }
 
     [Fact]
     public void A_node_that_was_shut_down_is_not_reported_as_lost() => AssertEvents(
-        ["c has stopped"], Node("a", "leader"), Node("b"), Silent("c") with { Draining = true }, Node("d", "worker"));
+        ["c has stopped"], Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true }, Node("d", "worker"));
 
     [Fact]
     public void A_new_leader_is_reported_but_not_the_nodes_that_it_has_yet_to_hear_from()
     {
-        AssertEvents([], StatusOf(Silent("a"), Node("b"), Node("c")) with { Leader = null }, samples: 2);
-        AssertEvents(["b is the leader now"], StatusOf(Silent("a"), Node("b", "leader"), Node("c")), samples: 2);
-        AssertEvents(["a is unreachable"], Silent("a"), Node("b", "leader"), Node("c"), Node("d", "worker"));
+        AssertEvents([], StatusOf(Unreachable("a"), Node("b"), Node("c")) with { Leader = null }, samples: 2);
+        AssertEvents(["b is the leader now"], StatusOf(Unreachable("a"), Node("b", "leader"), Node("c")), samples: 2);
+        AssertEvents(["a is unreachable"], Unreachable("a"), Node("b", "leader"), Node("c"), Node("d", "worker"));
     }
 
     [Fact]
@@ -43,7 +43,7 @@ public sealed class StatusChangesTests
         Node("d", "worker"),
         Node("e"),
         Node("c") with { Id = "id2" },
-        Silent("c"));
+        Unreachable("c"));
 
     [Fact]
     public void The_log_says_why_new_jobs_are_rejected_and_when_they_are_accepted_again()
@@ -54,14 +54,14 @@ public sealed class StatusChangesTests
         AssertEvents(["New jobs are accepted"], well);
         AssertEvents(
             ["b is unreachable", "c is unreachable", "New jobs are refused. There is no leader."],
-            StatusOf(Node("a"), Silent("b"), Silent("c"), Node("d", "worker")) with { Leader = null });
+            StatusOf(Node("a"), Unreachable("b"), Unreachable("c"), Node("d", "worker")) with { Leader = null });
     }
 
     [Fact]
     public void A_node_that_has_just_started_reports_those_that_are_down()
     {
-        var changes = new StatusChanges();
-        ClusterStatus status = StatusOf(Node("a", "leader"), Silent("b"), Node("c"));
+        var changes = new StatusChangeDetector();
+        ClusterStatus status = StatusOf(Node("a", "leader"), Unreachable("b"), Node("c"));
         Assert.Equal(
             ["a is the leader now", "b is unreachable", "New jobs are accepted"],
             Enumerable.Range(0, 5).SelectMany(_ => changes.Detect(status, default)).Select(found => found.Text));
@@ -70,7 +70,7 @@ public sealed class StatusChangesTests
     [Fact]
     public void A_node_that_loses_its_leader_right_after_startup_reports_that_jobs_are_rejected()
     {
-        var changes = new StatusChanges();
+        var changes = new StatusChangeDetector();
         ClusterStatus well = StatusOf(Node("a", "leader"), Node("b"));
         IEnumerable<ClusterStatus> seen = [well, .. Enumerable.Repeat(well with { Leader = null }, 5)];
         Assert.Contains(

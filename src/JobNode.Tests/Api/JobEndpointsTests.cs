@@ -10,7 +10,7 @@ using JobNode.Tests.Cluster;
 namespace JobNode.Tests.Api;
 
 /// <summary>The job endpoints of docs/http.md, exercised as real clients call them.</summary>
-public sealed class JobCallsTests(OneNode node) : IClassFixture<OneNode>
+public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
 {
     [Fact]
     public async Task The_documented_curl_commands_work()

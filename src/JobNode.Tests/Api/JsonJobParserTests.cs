@@ -7,7 +7,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Tests.Api;
 
-public sealed class JsonJobsTests
+public sealed class JsonJobParserTests
 {
     private const string Job = "{\"text\":\"a\",\"iterations\":3}";
 
@@ -87,13 +87,13 @@ public sealed class JsonJobsTests
     }
 
     private static (Job Job, ReadOnlyMemory<byte> Data) Read(byte[] json) =>
-        JsonJobs.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
+        JsonJobParser.Parse(json, 1, new JobFields(), 1, Limits.MaxIterations);
 
     /// <summary>Feeds the body to the parser in chunks of the given size.</summary>
     private static List<(byte[] Json, int Line)> Split(byte[] body, int chunkBytes)
     {
         var found = new List<(byte[], int)>();
-        var json = new JsonJobs();
+        var json = new JsonJobParser();
         int taken = 0;
         for (int end = 0; end < body.Length;)
         {

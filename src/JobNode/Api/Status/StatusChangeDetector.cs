@@ -1,7 +1,7 @@
 namespace JobNode.Api.Status;
 
 /// <summary>Derives events by diffing successive status samples, taken once a second.</summary>
-internal sealed class StatusChanges
+internal sealed class StatusChangeDetector
 {
     /// <summary>Samples for which a change must persist. A new leader needs a moment to hear from every node.</summary>
     private const int DebounceSamples = 3;
