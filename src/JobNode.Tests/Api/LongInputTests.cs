@@ -56,11 +56,11 @@ public sealed class LongInputTests
         ["Content-Encoding"] = text =>
             new DefaultHttpContext { Request = { Headers = { ContentEncoding = text } } }.Request.Decompress(),
         ["a wrapped value"] = text => InputParser.Unwrap(text),
-        ["a count in a file"] = text => InputParser.TryParseCount(text, out _, out _),
-        ["a time in a file"] = text => InputParser.TryParseDuration(text, needsUnit: true, out _, out _),
-        ["a size in a file"] = text => InputParser.TryParseSize(text, out _, out _),
-        ["a share in a file"] = text => InputParser.TryParsePercent(text, out _, out _),
-        ["a path"] = text => InputParser.TryParsePath(text, out _, out _),
+        ["a count in a file"] = text => _ = InputParser.TryParseCount(text, out _, out _),
+        ["a time in a file"] = text => _ = InputParser.TryParseDuration(text, needsUnit: true, out _, out _),
+        ["a size in a file"] = text => _ = InputParser.TryParseSize(text, out _, out _),
+        ["a share in a file"] = text => _ = InputParser.TryParsePercent(text, out _, out _),
+        ["a path"] = text => _ = InputParser.TryParsePath(text, out _, out _),
         ["an address"] = text => _ = HostPort.TryParse(text, 1, out _, out _),
         ["a token"] = text => TokenFile.ParseToken(text),
     };

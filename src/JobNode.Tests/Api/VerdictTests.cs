@@ -115,7 +115,8 @@ public sealed class VerdictTests
 
     [Fact]
     public void A_rejected_node_is_reported_with_the_reason_instead_of_the_advice_to_restart_it() => AssertVerdict(
-        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true, Refusal = "its certificate has expired." }),
+        StatusOf(
+            Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true, Refusal = "its certificate has expired." }),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster. c is unreachable: its certificate has expired.");
 
@@ -146,7 +147,8 @@ public sealed class VerdictTests
 
     [Fact]
     public void No_repair_is_advised_while_another_voter_is_down() => AssertVerdict(
-        StatusOf(Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Unreachable("c")),
+        StatusOf(
+            Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Unreachable("c")),
         "concern",
         "Needs attention. No jobs to do. One more loss stops the cluster." + CIsUnreachable
         + " The data of a and b differs, and it is not clear which is right. First, start the voters that are down.");

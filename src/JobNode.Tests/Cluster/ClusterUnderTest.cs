@@ -87,7 +87,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         string[] expected = [.. nodes.Select(node => _options[node].ClusterListen.ToString()).Order()];
         await UntilAsync(
             () => nodes.All(node => Get<ClusterJoiner>(node).VoterAddresses.SequenceEqual(expected)),
-            () => $"the voters are {string.Join(", ", wanted)}\n{Describe()}");
+            () => $"the voters are {string.Join(", ", expected)}\n{Describe()}");
     }
 
     public ReplicatedJobs JobsOf(int node) => Get<ReplicatedJobs>(node);

@@ -6,7 +6,7 @@ using JobNode.Storage;
 namespace JobNode.Tests.Raft;
 
 /// <summary>The logs of several voters without a network. Stands in for DotNext and <see cref="Replicator"/>.</summary>
-/// <param name="folder">The parent of the voters' data directories.</param>
+/// <param name="directory">The parent of the voters' data directories.</param>
 /// <param name="entriesPerSnapshot">The number of entries between snapshots.</param>
 internal sealed class VotersUnderTest(string directory, int entriesPerSnapshot) : IAsyncDisposable
 {

@@ -89,7 +89,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     }
 
     /// <returns>False if the other node is down or is not the leader.</returns>
-    private async Task<bool> TryForwardAsync(
+    private static async Task<bool> TryForwardAsync(
         HttpContext http, Leader leader, CancellationToken token, string fence = "none", int attempt = 1)
     {
         http.ThrowIfDisconnected();

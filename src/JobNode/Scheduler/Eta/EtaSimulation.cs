@@ -94,7 +94,9 @@ internal sealed class EtaSimulation(ClusterThroughput throughput, double overhea
             foreach (ClientShare share in sameRank)
             {
                 share.ShortInFlight = Math.Clamp(
-                    level - (share.Lanes * SchedulingPolicy.SliceIterations), 0, share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
+                    level - (share.Lanes * SchedulingPolicy.SliceIterations),
+                    0,
+                    share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
                 inFlight -= share.ShortInFlight;
             }
         }
