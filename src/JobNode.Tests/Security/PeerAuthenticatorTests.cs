@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Net;
-using JobNode.Cli;
 using JobNode.Security;
 using JobNode.Settings;
 using JobNode.Tests.Hosting;

@@ -1,8 +1,7 @@
-// Kept for clients written against version 0.1.
+// Needed for clients written against version 0.1.
 using System.Text.Json;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
-using JobNode.Cli;
 
 namespace JobNode.Api.Legacy;
 

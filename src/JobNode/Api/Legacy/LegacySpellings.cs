@@ -1,4 +1,4 @@
-// Kept for jobs and pulls stored by versions 0.1 to 0.5.
+// Needed for jobs and pulls stored by versions 0.1 to 0.5.
 using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
