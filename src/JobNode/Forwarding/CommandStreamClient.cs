@@ -11,6 +11,10 @@ internal sealed class CommandStreamClient : IDisposable
     private const int MaxCommandsPerMessage = 4_096;
     private const int MaxQueued = 65_536;
 
+    /// <summary>While requests are queued on the thread pool, the writer yields to them, so that their commands share a message.
+    /// </summary>
+    private const int MaxYields = 8;
+
     private readonly Channel<Waiter> _queued = Channel.CreateBounded<Waiter>(MaxQueued);
     private readonly Channel<Waiter> _inFlight = Channel.CreateUnbounded<Waiter>();
     private readonly TaskCompletionSource _established = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -75,6 +79,11 @@ internal sealed class CommandStreamClient : IDisposable
         await _established.Task.WaitAsync(_closed.Token);
         while (await _queued.Reader.WaitToReadAsync(_closed.Token))
         {
+            for (int yields = 0; yields < MaxYields && ThreadPool.PendingWorkItemCount > 0; yields++)
+            {
+                await Task.Yield();
+            }
+
             var message = new Proposals();
             while (message.Commands.Count < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter))
             {
@@ -82,13 +91,14 @@ internal sealed class CommandStreamClient : IDisposable
                 _inFlight.Writer.TryWrite(waiter);
             }
 
-            await stream.WriteAsync(message, _closed.Token);
+            // The call itself is bound to the token.
+            await stream.WriteAsync(message, CancellationToken.None);
         }
     }
 
     private async Task ReadAsync(IAsyncStreamReader<Outcomes> stream)
     {
-        await foreach (Outcomes message in stream.ReadAllAsync(_closed.Token))
+        await foreach (Outcomes message in stream.ReadAllAsync(CancellationToken.None))
         {
             _established.TrySetResult();
             foreach (Outcome outcome in message.Outcomes_)

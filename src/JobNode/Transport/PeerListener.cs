@@ -131,7 +131,10 @@ internal sealed partial class PeerListener(
         {
             const int DeferAccept = 9;
             _owner = owner;
-            _connections = new SocketConnectionContextFactory(new SocketConnectionFactoryOptions(), logger);
+
+            // Saves two thread switches per forwarded command. Only HTTP/2 framing and TLS run inline: Kestrel still dispatches
+            // each stream to the thread pool.
+            _connections = new(new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true }, logger);
             _socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
 
             // TCP_DEFER_ACCEPT: the kernel completes an accept only once the first bytes have arrived.
