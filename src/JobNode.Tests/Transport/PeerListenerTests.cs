@@ -4,6 +4,7 @@ using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
 using JobNode.Storage;
+using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Security;
 using JobNode.Transport;
