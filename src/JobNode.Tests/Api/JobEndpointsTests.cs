@@ -84,19 +84,20 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     {
         for (int i = 0; i < 5; i++)
         {
-            await node.EnqueueAsync($"page {i}");
+            await node.EnqueueAsync($"page {i}", "iterations=3&batch=pages");
         }
 
-        JobPage whole = (await node.Http.GetAsync("/jobs?state=pending&limit=1000")).Read(ApiJson.Default.JobPage);
+        JobPage whole = (await node.Http.GetAsync("/jobs?batch=pages&limit=1000")).Read(ApiJson.Default.JobPage);
         var joined = new List<JobView>();
         for (string? cursor = ""; cursor is not null;)
         {
             string from = cursor.Length == 0 ? "" : $"&cursor={cursor}";
-            JobPage page = (await node.Http.GetAsync($"/jobs?state=pending&limit=2{from}")).Read(ApiJson.Default.JobPage);
+            JobPage page = (await node.Http.GetAsync($"/jobs?batch=pages&limit=2{from}")).Read(ApiJson.Default.JobPage);
             joined.AddRange(page.Jobs);
             cursor = page.NextCursor;
         }
 
+        Assert.Equal(5, joined.Count);
         Assert.Equal(whole.Jobs, joined);
     }
 

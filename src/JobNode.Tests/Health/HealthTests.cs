@@ -131,14 +131,14 @@ public sealed class HealthTests
             await cluster.StartAsync(2);
         }
 
-        const string Reason = ": it has a different join token. Use the same --join-token-file on all nodes.";
-        await WaitForVerdictAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
-        await WaitForVerdictAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen}{Reason}");
+        const string Reason = "unreachable: it has a different join token. Use the same --join-token-file on all nodes.";
+        await WaitForVerdictAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen} is {Reason}");
+        await WaitForVerdictAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen} is {Reason}");
 
         // A node that has just started does not know the API addresses of the others yet.
         string[] others = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node)).Select(
             options => isRestarted ? $"{options.ClusterListen} (cluster port)" : $"{options.Listen}")];
-        await WaitForVerdictAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)}{Reason}");
+        await WaitForVerdictAsync(cluster, 2, "Stopped.", $"{string.Join(" and ", others)} are {Reason}");
         Array.ForEach(files, File.Delete);
     }
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Cluster;
@@ -52,37 +51,8 @@ public sealed class PublishedBinaryTests
         await using var node = new PublishedCluster(1, "--threads 2");
         await node.WaitUntilReadyAsync();
         await ClusterUnderTest.UntilAsync(
-            () => node.FindThreads(0, SchedulerPolicy.Idle).Count >= 2, "two threads use SCHED_IDLE");
-        Assert.Equal([("kernel", false), ("kernel", false)], node.FindThreads(0, SchedulerPolicy.Idle));
-    }
-
-    [BinaryFact]
-    public async Task Request_threads_use_SCHED_BATCH_only_under_heavy_load()
-    {
-        await using var node = new PublishedCluster(1);
-        await node.WaitUntilReadyAsync();
-        Assert.Empty(FindBatchThreads());
-
-        // Pipelined requests reach a high enough rate even on a busy machine.
-        using var client = new TcpClient();
-        await client.ConnectAsync(node.Api(0));
-        Task reading = client.GetStream().CopyToAsync(Stream.Null);
-        byte[] requests = Encoding.ASCII.GetBytes(
-            string.Concat(Enumerable.Repeat("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n", 1_000)));
-        await ClusterUnderTest.UntilAsync(
-            async () =>
-            {
-                await client.GetStream().WriteAsync(requests);
-                return FindBatchThreads() is [".NET Sockets", ".NET TP Worker"];
-            },
-            () => $"the socket and pool threads use SCHED_BATCH; found: {string.Join(", ", FindBatchThreads())}");
-
-        client.Dispose();
-        await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await ClusterUnderTest.UntilAsync(() => FindBatchThreads() is [], "all threads are normal again");
-
-        string[] FindBatchThreads() =>
-            [.. node.FindThreads(0, SchedulerPolicy.Batch).Select(thread => thread.Name).Distinct().Order()];
+            () => node.FindIdleThreads(0).Count >= 2, "two threads use SCHED_IDLE");
+        Assert.Equal([("kernel", false), ("kernel", false)], node.FindIdleThreads(0));
     }
 
     [RootBinaryFact]

@@ -80,17 +80,18 @@ internal sealed class PublishedCluster : IAsyncDisposable
     public long[] MemoryMb() =>
         [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
 
-    /// <summary>Returns a node's threads with this scheduling policy, and whether each has no signals blocked.</summary>
-    public List<(string Name, bool TakesSignals)> FindThreads(int node, SchedulerPolicy policy)
+    /// <summary>Returns a node's SCHED_IDLE threads, and whether each has no signals blocked.</summary>
+    public List<(string Name, bool TakesSignals)> FindIdleThreads(int node)
     {
         const int BlockedSignals = 30, Policy = 39;
+        const string SchedIdle = "5";
         var threads = new List<(string, bool)>();
         foreach (string thread in Directory.GetDirectories($"/proc/{_nodes[node].Id}/task"))
         {
             try
             {
                 if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
-                    && rest.Split(' ') is var fields && fields[Policy] == $"{policy:d}")
+                    && rest.Split(' ') is var fields && fields[Policy] == SchedIdle)
                 {
                     threads.Add((name, fields[BlockedSignals] == "0"));
                 }
@@ -125,11 +126,4 @@ internal sealed class PublishedCluster : IAsyncDisposable
 
     private static Process Start(string command) =>
         Process.Start(new ProcessStartInfo("bash", ["-c", command]) { UseShellExecute = false })!;
-}
-
-/// <summary>SCHED_BATCH and SCHED_IDLE, with their Linux values.</summary>
-internal enum SchedulerPolicy
-{
-    Batch = 3,
-    Idle = 5,
 }
