@@ -22,33 +22,46 @@ internal sealed record PulledJob(
     string? Name,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] uint? Deliveries = null);
 
-/// <summary>A batch's job counts by state. Running jobs count as pending.</summary>
+/// <summary>A batch, or one client's part of it. Running jobs count as pending.</summary>
 /// <param name="Name">The batch's name.</param>
 /// <param name="Pending">Unfinished jobs.</param>
 /// <param name="Completed">Jobs whose results can be pulled.</param>
-/// <param name="Pulled">Jobs whose results were pulled.</param>
-/// <param name="Cancelled">Cancelled jobs.</param>
+/// <param name="Pulled">Jobs whose results were pulled, including those that are no longer retained.</param>
+/// <param name="Cancelled">Cancelled jobs, including those that are no longer retained.</param>
 /// <param name="Progress">Fraction of the batch's iterations completed, from 0 to 1.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
 /// <param name="Client">Token name or address of the client that enqueued the last job; null if unknown.</param>
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
+/// <param name="State">running, paused (all unfinished jobs are), done, or cancelled (the last job to end was).</param>
+/// <param name="Owners">The clients that have enqueued jobs into it, sorted.</param>
+/// <param name="Expired">Results that expired without being pulled.</param>
+/// <param name="EnqueuedAt">When its latest job was enqueued: ISO 8601, UTC, milliseconds.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
     int Completed,
-    int Pulled,
-    int Cancelled,
+    long Pulled,
+    long Cancelled,
     double Progress,
     int Paused = 0,
     string? Client = null,
-    double? EtaSeconds = null);
+    double? EtaSeconds = null,
+    string? State = null,
+    IReadOnlyList<string>? Owners = null,
+    long Expired = 0,
+    string? EnqueuedAt = null)
+{
+    /// <summary>All jobs that were ever enqueued into the batch.</summary>
+    public long Total => Pending + Completed + Pulled + Cancelled + Expired;
+}
 
 /// <summary>A client with unfinished jobs or unpulled results.</summary>
 /// <param name="Name">Its token name or address; null if unknown.</param>
 /// <param name="Pending">Unfinished jobs, including running ones.</param>
 /// <param name="Completed">Jobs whose results can be pulled.</param>
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
-internal sealed record ClientView(string? Name, int Pending, int Completed, double? EtaSeconds);
+/// <param name="Paused">How many of the pending jobs are paused.</param>
+internal sealed record ClientView(string? Name, int Pending, int Completed, double? EtaSeconds, int Paused = 0);
 
 /// <summary>A job, as returned by <c>GET /jobs</c> and <c>GET /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -235,7 +248,10 @@ internal sealed record MemberList(string? Leader, IReadOnlyList<MemberStatus> Me
 /// <summary>The response to <c>GET /caller</c>.</summary>
 /// <param name="Name">The caller's token name, or its address if there is no token.</param>
 /// <param name="May">Permitted actions: any of enqueue, cancel, pull and admin.</param>
-internal sealed record CallerView(string Name, IReadOnlyList<string> May);
+/// <param name="OwnJobsOnly">Whether the token has the scope "own", which hides other clients' jobs.</param>
+/// <param name="MayChangeOthers">Whether it may pause, resume, reprioritize or select the jobs of other clients in bulk.</param>
+internal sealed record CallerView(
+    string Name, IReadOnlyList<string> May, bool OwnJobsOnly = false, bool MayChangeOthers = false);
 
 /// <summary>The response to a mutating request: what was done, or will be.</summary>
 internal sealed record Done(string Detail);
@@ -243,7 +259,11 @@ internal sealed record Done(string Detail);
 /// <summary>The response to a bulk change.</summary>
 /// <param name="Jobs">Number of jobs changed.</param>
 /// <param name="Detail">Human-readable summary.</param>
-internal sealed record ChangedJobs(long Jobs, string Detail);
+/// <param name="DryRunId">After a dry run: pass it as <c>dryRunId</c> to change only the jobs that were counted.</param>
+internal sealed record ChangedJobs(
+    long Jobs,
+    string Detail,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? DryRunId = null);
 
 /// <summary>The response to <c>DELETE /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -291,6 +311,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(EnqueuedJob))]
 [JsonSerializable(typeof(List<PulledJob>))]
 [JsonSerializable(typeof(List<string>))]
+[JsonSerializable(typeof(BatchView))]
 [JsonSerializable(typeof(List<BatchView>))]
 [JsonSerializable(typeof(List<ClientView>))]
 [JsonSerializable(typeof(JobView))]
