@@ -5,6 +5,9 @@ namespace JobNode.Settings;
 /// <summary>Formats numbers for display.</summary>
 internal static class HumanFormat
 {
+    private const double Day = 86_400;
+    private const double Year = 365.25 * Day;
+
     private static readonly string[] Units = ["", "k", "M", "G", "T", "P", "E"];
 
     /// <summary>Formats a number with an SI prefix, such as 12.3M.</summary>
@@ -29,6 +32,22 @@ internal static class HumanFormat
         _ => $"{Compact(seconds / 86_400)} days",
     };
 
+    /// <summary>
+    /// Formats an estimated duration, such as "about 20 s", "about 3 h" or "about 1.5 days". The steps are coarse, so the text
+    /// stays the same while the estimate jitters by a few percent.
+    /// </summary>
+    public static string Estimate(double seconds) => seconds switch
+    {
+        < 55 => $"about {Coarse(Math.Max(5, seconds), finestStep: 5)} s",
+        < 55 * 60 => $"about {Coarse(seconds / 60, finestStep: 1)} min",
+        < 22.5 * 3600 => $"about {Coarse(seconds / 3600, finestStep: 0.5)} h",
+        < 1.25 * Day => "about 1 day",
+        < 350 * Day => $"about {Coarse(seconds / Day, finestStep: 0.5)} days",
+        < 1.25 * Year => "about 1 year",
+        < 100 * Year => $"about {Coarse(seconds / Year, finestStep: 0.5)} years",
+        _ => "over 100 years",
+    };
+
     /// <summary>Formats a percentage, such as 51.2%. Rounds down, so that only finished work shows 100%.</summary>
     public static string Percent(double fraction) =>
         (Math.Floor(fraction * 1000) / 10).ToString("0.0", CultureInfo.InvariantCulture) + "%";
@@ -36,4 +55,10 @@ internal static class HumanFormat
     /// <summary>Formats a count with its noun, such as 1 job or 2 jobs.</summary>
     public static string Count(long count, string singular, string? plural = null) =>
         $"{count} {(count == 1 ? singular : plural ?? singular + "s")}";
+
+    private static string Coarse(double value, double finestStep)
+    {
+        double step = Math.Max(finestStep, value switch { < 2 => 0.5, < 10 => 1, < 30 => 5, < 100 => 10, _ => 50 });
+        return (Math.Round(value / step, MidpointRounding.AwayFromZero) * step).ToString("0.#", CultureInfo.InvariantCulture);
+    }
 }
