@@ -226,8 +226,8 @@ internal static class JobVerbs
         List<BatchView> batches = await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation);
         BatchView batch = batches.Find(batch => batch.Name == name || batch.Name == Query.NormalizeName(name))
             ?? throw new CliException($"there is no batch {name}. Batches: {string.Join(", ", batches.Select(b => b.Name))}.");
-        int done = batch.Completed + batch.Pulled;
-        int total = done + batch.Pending + batch.Cancelled;
+        long done = batch.Completed + batch.Pulled;
+        long total = done + batch.Pending + batch.Cancelled;
         await parsed.Out.WriteLineAsync(
             $"{name}: {HumanFormat.Percent(batch.Progress)}, {done} of {HumanFormat.Count(total, "job")} done, "
             + $"{batch.Completed} to pull, {batch.Pending} to do, {batch.Cancelled} cancelled"
