@@ -48,6 +48,27 @@ public sealed class StatusViewTests
     }
 
     [Fact]
+    public async Task An_unreachable_node_shows_no_load()
+    {
+        await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { Threads = 1 });
+        await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
+        await cluster.EnqueueAsync(0, iterations: 1_000_000_000_000);
+        MemberStatus? busy = null;
+        await ClusterUnderTest.UntilAsync(
+            async () => (busy = (await cluster.StatusAsync(0)).Nodes.FirstOrDefault(node => node.LanesBusy > 0)) is not null,
+            () => "a node computes the job");
+        int dead = Enumerable.Range(0, 3).Single(node => $"{cluster.OptionsOf(node).Listen}" == busy!.ApiAddress);
+        await cluster.CrashAsync(dead);
+
+        MemberStatus? lost = null;
+        await ClusterUnderTest.UntilAsync(
+            async () => (lost = (await cluster.StatusAsync((dead + 1) % 3)).Nodes.FirstOrDefault(node => !node.Alive)) != null,
+            () => "it is unreachable");
+        Assert.Equal((0, 0, 0.0), (lost!.LanesBusy, lost.JobsHeld, lost.IterationsPerSecondNow));
+    }
+
+    [Fact]
     public async Task A_node_that_has_never_had_a_leader_does_not_report_an_empty_queue()
     {
         await using var cluster = new ClusterUnderTest(3);

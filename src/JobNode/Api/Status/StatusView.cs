@@ -79,10 +79,18 @@ internal sealed class StatusView(
         ILookup<string, string> authFailures = cluster.Members.Where(member => !member.IsUnreachable).Prepend(me)
             .SelectMany(member => member.AuthFailures)
             .ToLookup(failure => failure.Key, failure => failure.Value);
+
+        // The leader's totals still include the nodes that only this node knows to be unreachable, such as the leader itself.
+        Member[] lost = [.. cluster.Members.Where(member => !member.IsUnreachable)
+            .IntersectBy(nodes.Where(node => !node.Alive).Select(node => node.Address), member => member.Address)];
         nodes =
         [
             .. nodes.Select(node => node.Alive ? node : node with
             {
+                // An unreachable node's last heartbeat says nothing about its load now.
+                LanesBusy = 0,
+                JobsHeld = 0,
+                IterationsPerSecondNow = 0,
                 Refusal = joiner.IsReplaced(node.Address) && !authFailures[node.Address].Contains(ClusterIdentity.ForeignReason)
                     ? "a node without its data now runs there, and will be resynced once there is a leader."
                     : FindRejection(node.Address, authFailures),
@@ -108,8 +116,8 @@ internal sealed class StatusView(
             me.IsVoter ? digest.ToString("x32") : null,
             queue,
             nodes,
-            totals.FullRate,
-            totals.Rate,
+            Math.Max(0, totals.FullRate - lost.Sum(member => member.FullRate)),
+            Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
             iterations,
             cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
             CountWanted(
