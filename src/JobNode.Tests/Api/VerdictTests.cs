@@ -47,7 +47,16 @@ public sealed class VerdictTests
     public void The_remaining_time_is_part_of_the_verdict() => AssertVerdict(
         StatusOf(Node("a", "leader")) with { Queue = new(40, 2, 7, 0, 0), EtaSeconds = 51.3 },
         "well",
-        "All is well. About 60 s left. 1 node.");
+        "All is well. About 50 s left. 1 node.");
+
+    [Theory]
+    [InlineData(0, "All is well. About 3 h left")]
+    [InlineData(5, "All is well. About 3 h left, 5 jobs paused")]
+    [InlineData(40, "All is well. 40 jobs paused")]
+    public void The_headline_rounds_the_estimate_and_counts_paused_jobs(int paused, string headline) => Assert.Equal(
+        headline,
+        (StatusOf(Node("a", "leader")) with { Queue = new(40, 0, 0, 0, 0, Paused: paused), EtaSeconds = 11_111 })
+            .Verdict.Headline);
 
     [Fact]
     public void Without_an_estimate_the_jobs_are_counted() => AssertVerdict(
@@ -165,7 +174,7 @@ public sealed class VerdictTests
         StatusOf(Node("a"), Unreachable("b"), Unreachable("c")) with { Leader = null },
         "down",
         "Stopped. Only 1 of 3 voters are reachable, and 2 are needed. Accepted jobs are safe, but no job can be accepted or "
-        + "finished now. b and c are unreachable. Restart jobnode there.");
+        + "completed now. b and c are unreachable. Restart jobnode there.");
 
     [Fact]
     public void An_election_is_not_an_outage() => AssertVerdict(

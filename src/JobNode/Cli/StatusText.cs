@@ -6,7 +6,7 @@ using Spectre.Console.Rendering;
 
 namespace JobNode.Cli;
 
-/// <summary>Renders the <c>status</c> and <c>top</c> screens.</summary>
+/// <summary>Renders the <c>status</c> and <c>top</c> screens: a summary for terminals, and the full form for scripts.</summary>
 internal static class StatusText
 {
     private const int BarWidth = 16;
@@ -14,28 +14,46 @@ internal static class StatusText
     /// <summary>Only the clients with the most pending jobs are shown.</summary>
     private const int MaxClients = 10;
 
+    /// <summary>The summary lists this many nodes, and counts the rest.</summary>
+    private const int MaxNodes = 7;
+
     private static readonly Style Green = new(Color.Green);
     private static readonly Style Yellow = new(Color.Yellow);
     private static readonly Style Red = new(Color.Red);
 
+    /// <summary>Answers whether the cluster is healthy and when its work is done.</summary>
+    public static IRenderable RenderSummary(ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView> clients)
+    {
+        Verdict verdict = status.Verdict;
+        List<IRenderable> parts =
+        [
+            new Text($"{verdict.Headline}.", StyleOf(verdict)),
+            new Text(verdict.Detail),
+            .. verdict.Findings.Select(finding => new Text($"- {finding}")),
+            .. SummarizeQueue(status).Select(line => new Text(line)),
+        ];
+        if (status.Nodes.Count > 0)
+        {
+            parts.AddRange([new Text(""), .. SummarizeNodes(status)]);
+        }
+
+        return new Rows([.. parts, .. WorkTables(jobs, clients, isSummary: true)]);
+    }
+
+    /// <summary>The full form. Scripts parse it, so its lines and columns must stay.</summary>
     public static IRenderable Render(
         ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
     {
         Verdict verdict = status.Verdict;
         List<IRenderable> parts =
         [
-            new Text($"{verdict.Headline}. {verdict.Detail}", verdict.Health switch
-            {
-                "well" => Green,
-                "concern" => Yellow,
-                _ => Red,
-            }),
+            new Text($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
             .. verdict.Findings.Select(finding => new Text($"- {finding}")),
             new Text(""),
             new Text($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
             .. DescribeWork(status).Select(line => new Text(line)),
         ];
-        if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
+        if (NeedsNodes(status))
         {
             parts.Add(new Text(
                 $"target  {status.NodesWanted} nodes would finish each job within --drain-target, or give it a lane"));
@@ -43,20 +61,103 @@ internal static class StatusText
 
         parts.Add(new Text(""));
         parts.Add(NodeTable(status));
-        ClientView[] busy = [.. (clients ?? []).Where(client => client.Pending > 0)];
+        return new Rows([.. parts, .. WorkTables(jobs, clients ?? [], isSummary: false)]);
+    }
+
+    private static IEnumerable<string> SummarizeQueue(ClusterStatus status)
+    {
+        QueueStatus queue = status.Queue;
+        (long Count, string State)[] unfinished = queue.LastKnown
+            ? [(queue.Pending + queue.Running, "unfinished")]
+            : [(queue.Running, "running"), (queue.Pending - queue.Paused, "pending"), (queue.Paused, "paused")];
+        (long Count, string State)[] all =
+            [.. unfinished, (queue.Completed, "completed"), (queue.Pulled, "pulled"), (queue.Cancelled, "cancelled")];
+        string counts = string.Join(", ", all.Where(jobs => jobs.Count > 0).Select(jobs => $"{jobs.Count} {jobs.State}"));
+        if (counts.Length > 0)
+        {
+            yield return $"Jobs{(queue.LastKnown ? ", as last known" : "")}: {counts}.";
+        }
+
+        if (queue.PausedWork is not null)
+        {
+            yield return $"New jobs {queue.PausedWork} will be paused.";
+        }
+
+        if (NeedsNodes(status))
+        {
+            yield return $"Meeting --drain-target would take {status.NodesWanted} nodes.";
+        }
+    }
+
+    /// <summary>In a large cluster, nodes in trouble and voters come first.</summary>
+    private static IEnumerable<IRenderable> SummarizeNodes(ClusterStatus status)
+    {
+        IReadOnlyList<MemberStatus> nodes = status.Nodes.Count <= MaxNodes
+            ? status.Nodes
+            : [.. status.Nodes.OrderBy(node => StateOf(node) == "alive").ThenBy(node => node.Role == "worker")];
+        var table = new ResponsiveTable("NODE", "ROLE", "STATE", "?>ITERATIONS/S");
+        foreach (MemberStatus node in nodes.Take(MaxNodes))
+        {
+            // Without a leader, the figures are as old as its last report.
+            bool isCurrent = node is { Alive: true, Version.Length: > 0 } && !status.Queue.LastKnown;
+            table.AddRow(
+                StyleOf(node),
+                Verdict.NameOf(node),
+                node.Role,
+                StateOf(node),
+                isCurrent ? HumanFormat.Compact(node.IterationsPerSecondNow) : "");
+        }
+
+        yield return table;
+        if (nodes.Count > MaxNodes)
+        {
+            IEnumerable<string> rest = nodes.Skip(MaxNodes).CountBy(StateOf).Select(state => $"{state.Value} more {state.Key}");
+            yield return new Text($"and {string.Join(", ", rest)}; --verbose lists all nodes");
+        }
+    }
+
+    private static bool NeedsNodes(ClusterStatus status) =>
+        !status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count;
+
+    private static Style StyleOf(Verdict verdict) => verdict.Health switch
+    {
+        "well" => Green,
+        "concern" => Yellow,
+        _ => Red,
+    };
+
+    private static Style StyleOf(MemberStatus node) => StateOf(node) switch
+    {
+        "alive" => Style.Plain,
+        "unreachable" or "quarantined" => Red,
+        _ => Yellow,
+    };
+
+    private static string StateOf(MemberStatus node) => node switch
+    {
+        { Alive: false, Draining: true } => "drained",
+        { Alive: false } => "unreachable",
+        { Quarantine: not null } => "quarantined",
+        { Failure: not null } => "failing",
+        { Draining: true } => "draining",
+        _ => "alive",
+    };
+
+    private static IEnumerable<IRenderable> WorkTables(
+        IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView> clients, bool isSummary)
+    {
+        ClientView[] busy = [.. clients.Where(client => client.Pending > 0)];
         if (busy.Length > 1)
         {
-            parts.Add(new Text(""));
-            parts.Add(ClientTable(busy));
+            yield return new Text("");
+            yield return ClientTable(busy, isSummary);
         }
 
         if (jobs.Count > 0)
         {
-            parts.Add(new Text(""));
-            parts.Add(JobTable(jobs));
+            yield return new Text("");
+            yield return JobTable(jobs, isSummary);
         }
-
-        return new Rows(parts);
     }
 
     private static IEnumerable<string> DescribeWork(ClusterStatus status)
@@ -97,25 +198,11 @@ internal static class StatusText
         {
             // The version is empty for a voter that has not reported since the leader started.
             string IfKnown(string text) => node.Version.Length > 0 ? text : "";
-            string state = node switch
-            {
-                { Alive: false, Draining: true } => "drained",
-                { Alive: false } => "unreachable",
-                { Quarantine: not null } => "quarantined",
-                { Failure: not null } => "failing",
-                { Draining: true } => "draining",
-                _ => "alive",
-            };
             table.AddRow(
-                state switch
-                {
-                    "alive" => Style.Plain,
-                    "unreachable" or "quarantined" => Red,
-                    _ => Yellow,
-                },
+                StyleOf(node),
                 Verdict.NameOf(node),
                 node.Role,
-                state,
+                StateOf(node),
                 node.Isa,
                 IfKnown($"{node.LanesBusy}/{node.Lanes}"),
                 IfKnown($"{node.JobsHeld}"),
@@ -128,9 +215,11 @@ internal static class StatusText
         return table;
     }
 
-    private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients)
+    private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients, bool isSummary)
     {
-        var table = new ResponsiveTable("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
+        ResponsiveTable table = isSummary
+            ? new("~CLIENT", ">UNFINISHED", ">COMPLETED", ">LEFT")
+            : new("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
         foreach (ClientView client in clients.OrderByDescending(client => client.Pending).Take(MaxClients))
         {
             table.AddRow(
@@ -138,15 +227,20 @@ internal static class StatusText
                 client.Name ?? "unknown",
                 $"{client.Pending}",
                 $"{client.Completed}",
-                client.EtaSeconds is { } seconds ? $"about {HumanFormat.Duration(seconds)}" : "");
+                client.EtaSeconds switch
+                {
+                    _ when isSummary && client.Paused == client.Pending => "paused",
+                    { } seconds => isSummary ? HumanFormat.Estimate(seconds) : $"about {HumanFormat.Duration(seconds)}",
+                    null => "",
+                });
         }
 
         return table;
     }
 
-    private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs)
+    private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs, bool isSummary)
     {
-        var table = new ResponsiveTable("?JOB", "PROGRESS", ">OF", ">LEFT", "+?BATCH", "+~NAME");
+        var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~NAME");
         foreach (JobView job in jobs)
         {
             int filled = (int)(job.Progress * BarWidth);
@@ -155,9 +249,10 @@ internal static class StatusText
                 job.Id,
                 job.State == "running"
                     ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
-                    : job.State,
+                    : isSummary && job.Paused ? "paused" : job.State,
                 HumanFormat.Compact(job.Iterations),
-                job.EtaSeconds is { } seconds ? HumanFormat.Duration(seconds) : "",
+                job.EtaSeconds is not { } seconds ? ""
+                    : isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds),
                 job.Batch ?? "",
                 job.Name ?? job.Id);
         }

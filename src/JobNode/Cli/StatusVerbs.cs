@@ -2,6 +2,7 @@ using System.CommandLine;
 using JobNode.Api;
 using JobNode.Runtime;
 using Spectre.Console;
+using Spectre.Console.Rendering;
 
 namespace JobNode.Cli;
 
@@ -18,11 +19,16 @@ internal static class StatusVerbs
     private sealed record Frame(ClusterStatus Status, IReadOnlyList<JobView> Jobs, string Json)
     {
         public IReadOnlyList<ClientView> Clients { get; init; } = [];
+
+        public IRenderable Render(ParseResult parsed) =>
+            new AnsiConsoleOutput(parsed.Out).IsTerminal && !parsed.GetValue<bool>("--verbose")
+                ? StatusText.RenderSummary(Status, Jobs, Clients)
+                : StatusText.Render(Status, Jobs, Clients);
     }
 
     public static Verb CreateStatus() => new Verb(
         "status",
-        "Show the health of the cluster, its nodes and queue.",
+        "Show whether the cluster is healthy, and when its work is done.",
         "jobnode status",
         "jobnode status --watch                   # every 2 seconds, until Ctrl-C",
         "jobnode status --json --node 10.0.0.2:5000")
@@ -32,6 +38,7 @@ internal static class StatusVerbs
             $"Keep refreshing; without a value, every {DefaultRefreshSeconds} seconds.",
             MaxRefreshSeconds,
             implicitValue: DefaultRefreshSeconds),
+        VerboseFlag(),
         Flags.Switch("--json", "Print the response of GET /status, a line of JSON; with --watch, a line each time."),
     }
     .WithApiAction((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
@@ -45,6 +52,7 @@ internal static class StatusVerbs
         "jobnode top --every 5 --node 10.0.0.2:5000")
     {
         Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds),
+        VerboseFlag(),
         Flags.Switch("--json", "Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}."),
     }
     .WithApiAction((parsed, client, cancellation) => new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal
@@ -56,6 +64,9 @@ internal static class StatusVerbs
             () => FetchAsync(client, terminal.Height, cancellation),
             cancellation)
         : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
+
+    private static Option<bool> VerboseFlag() =>
+        Flags.Switch("--verbose", "Also show the raft term, log index, kernels and lanes, as piped output always does.");
 
     /// <summary>Fetches one frame. Jobs are included only if <paramref name="lines"/> gives the screen height.</summary>
     private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
@@ -107,7 +118,7 @@ internal static class StatusVerbs
         }
         else
         {
-            Terminal.Open(parsed.Out).Write(StatusText.Render(frame.Status, frame.Jobs, frame.Clients));
+            Terminal.Open(parsed.Out).Write(frame.Render(parsed));
         }
 
         return frame.Status.Leader is null ? ExitCode.NoLeader : 0;
@@ -125,7 +136,7 @@ internal static class StatusVerbs
             return await PollAsync(
                 (header, frame) => parsed.Out.WriteLine(
                     parsed.AsJson ? frame.Json : $"{header}  {frame.Status.Verdict}"),
-                (error, _) => parsed.Error.WriteLine(error));
+                parsed.Error.WriteLine);
         }
 
         using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -136,12 +147,14 @@ internal static class StatusVerbs
             {
                 // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
                 console.Cursor.Show();
-                void Draw(string header, Frame frame) =>
-                    live.UpdateTarget(new Rows(new Text(header), StatusText.Render(frame.Status, frame.Jobs, frame.Clients)));
-                return PollAsync(Draw, Draw);
+
+                // An error replaces the last frame, whose "All is well" may no longer be true.
+                return PollAsync(
+                    (header, frame) => live.UpdateTarget(new Rows(new Text(header), frame.Render(parsed))),
+                    error => live.UpdateTarget(new Text(error, new Style(Color.Red))));
             });
 
-        async Task<int> PollAsync(Action<string, Frame> show, Action<string, Frame> showError)
+        async Task<int> PollAsync(Action<string, Frame> show, Action<string> showError)
         {
             Frame? last = null;
             while (!cancellation.IsCancellationRequested)
@@ -160,7 +173,7 @@ internal static class StatusVerbs
                 }
                 catch (CliException failure) when (last is not null && failure.Code != ExitCode.Failed)
                 {
-                    showError($"{now}  no answer from {node}, trying {client.Node} next", last);
+                    showError($"{now}  {node} is unreachable, trying {(client.Node == node ? "again" : $"{client.Node} next")}");
                 }
                 catch (OperationCanceledException)
                 {

@@ -30,7 +30,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
 
         if (status.Node.State == "disconnected")
         {
-            return new("concern", "Cut off from the leader", "The other nodes may be healthy.", status.Node.Warnings);
+            return new("concern", "The leader is unreachable", "The other nodes may be healthy.", status.Node.Warnings);
         }
 
         string[] findings = [.. GetFindings(status)];
@@ -52,7 +52,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
                     "down",
                     "Stopped",
                     $"Only {spare + quorum} of {voters.Length} voters are reachable, and {quorum} are needed. Accepted "
-                    + "jobs are safe, but no job can be accepted or finished now.",
+                    + "jobs are safe, but no job can be accepted or completed now.",
                     findings);
         }
 
@@ -176,11 +176,10 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
         string paused = status.Queue.Paused > 0 ? $", {HumanFormat.Count(status.Queue.Paused, "job")} paused" : "";
         return (status.Queue.Pending + status.Queue.Running - status.Queue.Paused) switch
         {
-            0 => $"No jobs to do{paused}",
-
-            // Round up to ten seconds, because an estimate that changes every second is distracting.
-            _ when status.EtaSeconds is { } seconds =>
-                $"About {HumanFormat.Duration(Math.Ceiling(seconds / 10) * 10)} left{paused}",
+            <= 0 when status.Queue.Paused > 0 => $"{HumanFormat.Count(status.Queue.Paused, "job")} paused",
+            <= 0 => "No jobs to do",
+            _ when status.EtaSeconds is { } seconds && HumanFormat.Estimate(seconds) is var estimate =>
+                $"{char.ToUpperInvariant(estimate[0])}{estimate[1..]} left{paused}",
             long jobs => $"{HumanFormat.Count(jobs, "job")} to do{paused}",
         };
     }

@@ -1,0 +1,61 @@
+using JobNode.Api;
+using JobNode.Cli;
+using Spectre.Console;
+using static JobNode.Tests.Api.TestStatus;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class StatusTextTests
+{
+    private static readonly ClusterStatus Busy =
+        StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")) with { Queue = new(40, 2, 7, 0, 0), EtaSeconds = 11_111 };
+
+    [Fact]
+    public void The_summary_says_whether_the_cluster_is_healthy_and_when_it_is_done() => Assert.Equal(
+        """
+        Needs attention. About 3 h left.
+        One more loss stops the cluster.
+        - c is unreachable. Restart jobnode there.
+        Jobs: 2 running, 40 pending, 7 completed.
+
+        NODE  ROLE    STATE        ITERATIONS/S
+        a     leader  alive              500.0k
+        b     voter   alive              500.0k
+        c     voter   unreachable
+        """,
+        Summarize(Busy));
+
+    [Fact]
+    public void The_summary_of_a_large_cluster_is_short_and_lists_the_nodes_in_trouble()
+    {
+        IEnumerable<MemberStatus> workers = Enumerable.Range(0, 99).Select(i => Node($"w{i}", "worker") with { Alive = i < 98 });
+        string text = Summarize(StatusOf([Node("a", "leader"), .. workers]));
+        Assert.InRange(text.Split('\n').Length, 1, 15);
+        Assert.Matches("w98 +worker +unreachable\na +leader", text);
+        Assert.EndsWith("and 93 more alive; --verbose lists all nodes", text);
+    }
+
+    [Fact]
+    public void The_summary_says_when_each_client_is_done_or_that_it_is_paused() => Assert.Matches(
+        "ana +30 +7 +about 3 h\nbob +12 +0 +paused", Summarize(Busy, new("ana", 30, 7, 11_111), new("bob", 12, 0, null, 12)));
+
+    [Theory]
+    [InlineData("status")]
+    [InlineData("status --verbose")]
+    public async Task Piped_output_has_the_term_the_log_index_and_the_kernels(string line)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
+        string output = (await node.RunAsync(line)).Output;
+        Assert.Contains("\nleader  a, term 1, log index 1\n", output);
+        Assert.Matches("NODE +ROLE +STATE +KERNEL +LANES +JOBS +NOW/S +FULL/S\n", output);
+    }
+
+    private static string Summarize(ClusterStatus status, params ClientView[] clients)
+    {
+        using var text = new StringWriter();
+        IAnsiConsole console = Terminal.Open(text);
+        console.Profile.Width = 80;
+        console.Write(StatusText.RenderSummary(status, [], clients));
+        return text.ToString().TrimEnd();
+    }
+}
