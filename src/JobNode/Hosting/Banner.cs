@@ -7,13 +7,19 @@ using JobNode.Transport;
 namespace JobNode.Hosting;
 
 /// <summary>What a node prints when it starts.</summary>
-internal static class Banner
+internal static partial class Banner
 {
     public static void Write(IServiceProvider node, ChainKernel kernel)
     {
         var options = node.GetRequiredService<NodeOptions>();
+        string? exposure = DescribeExposure(options);
         if (options.LogJson)
         {
+            if (exposure is not null)
+            {
+                LogInsecure(node.GetRequiredService<ILogger<NodeLifetime>>(), exposure);
+            }
+
             return;
         }
 
@@ -32,11 +38,35 @@ internal static class Banner
             """;
         try
         {
-            Console.WriteLine(text);
+            Console.WriteLine(exposure is null ? text : $"{text}\n{exposure.Replace(". ", ".\n", StringComparison.Ordinal)}\n");
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             // Standard output is closed or its disk is full. The banner is not essential.
         }
     }
+
+    /// <summary>Says what <c>--insecure</c> leaves unprotected, or returns null if it is not set or has no effect.</summary>
+    internal static string? DescribeExposure(NodeOptions options)
+    {
+        HostPort[] api = options.ApiTokenFile is null ? [options.Listen] : [];
+        HostPort[] cluster = options.ClusterTls is null ? [options.ClusterListen] : [];
+        HostPort[] exposed = [.. api, .. cluster];
+        if (!options.Insecure || exposed.Length == 0)
+        {
+            return null;
+        }
+
+        HostPort[] open = options.JoinTokenFile is null ? exposed : api;
+        string[] wildcards = [.. exposed.Where(port => port.IsWildcard).Select(port => port.Host).Distinct()];
+        return "Running with --insecure."
+            + (open.Length > 0 ? $" This node is open to anybody who can connect to {string.Join(" or ", open)}." : "")
+            + (cluster.Length > 0 ? " Traffic between nodes is not encrypted." : "")
+            + string.Concat(wildcards.Select(host => host == "::"
+                ? " [::] means every interface, and includes IPv4."
+                : $" {host} means every interface, and includes IPv6."));
+    }
+
+    [LoggerMessage(4, LogLevel.Warning, "{Exposure}", EventName = "LogInsecure")]
+    private static partial void LogInsecure(ILogger logger, string exposure);
 }
