@@ -22,7 +22,8 @@ def xor(text: bytes, key: bytes) -> bytes:
 
 def read(path: str) -> tuple[dict[str, Any], bytes]:
     """Returns the lock, and the digest of its public fields, to which the secret's key stream and tag are bound."""
-    with open(path, encoding="utf-8") as file:
+    # Given bytes, json detects UTF-16 and a byte order mark, which editors and shells may add.
+    with open(path, "rb") as file:
         lock = json.load(file)
     if lock.get("format") != "jobnode-lock 1" or lock.get("function") != "sha512":
         sys.exit("This file is not a lock, or its format is unsupported.")

@@ -9,25 +9,33 @@ import sys
 from multiprocessing import Pool
 from typing import NoReturn
 
-LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128})\n")
+LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128})")
 
 
 def reject(line: int, reason: str) -> NoReturn:
     sys.exit(f"WRONG: line {line} of the proof: {reason}")
 
 
+def read_lines(path: str) -> list[str]:
+    """Accepts what editors and shells make of a text: UTF-16, a byte order mark, other line ends and surrounding white space."""
+    with open(path, "rb") as file:
+        raw = file.read()
+    encoding = "utf-16-le" if raw[:1] == b"\xff" or raw[1:2] == b"\0" else "utf-16-be" if raw[:1] in (b"\xfe", b"\0") else "utf-8"
+    return [line.strip() for line in raw.decode(encoding, "replace").lstrip("\ufeff").strip().splitlines()]
+
+
 def read(path: str) -> list[tuple[int, bytes]]:
-    with open(path, encoding="latin-1") as file:
-        if file.readline() != "jobnode-proof 1 sha512\n":
-            reject(1, "not a proof of SHA-512, or of another version")
-        found: list[tuple[int, bytes]] = []
-        for number, line in enumerate(file, 2):
-            parts = LINE.fullmatch(line)
-            if not parts:
-                reject(number, "not a position and a digest" if line.endswith("\n") else "the last line is cut off")
-            if found and int(parts[1]) <= found[-1][0]:
-                reject(number, "the positions must rise")
-            found.append((int(parts[1]), bytes.fromhex(parts[2])))
+    lines = read_lines(path)
+    if lines[:1] != ["jobnode-proof 1 sha512"]:
+        reject(1, "not a proof of SHA-512, or of another version")
+    found: list[tuple[int, bytes]] = []
+    for number, line in enumerate(lines[1:], 2):
+        parts = LINE.fullmatch(line)
+        if not parts:
+            reject(number, "not a position and a digest" + (", or cut off" if number == len(lines) else ""))
+        if found and int(parts[1]) <= found[-1][0]:
+            reject(number, "the positions must rise")
+        found.append((int(parts[1]), bytes.fromhex(parts[2])))
     return found
 
 

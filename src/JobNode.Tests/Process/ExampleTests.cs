@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 
@@ -24,6 +25,31 @@ public sealed class ExampleTests
         File.Delete(file);
         Assert.Equal(error is null ? (await File.ReadAllTextAsync(path))[^129..] : "", output);
         Assert.Contains(error ?? "are right", errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("utf-8", "\n", "")]
+    [InlineData("utf-8", " \r\n", "\r\n\r\n")]
+    [InlineData("utf-16", "\r\n", "\r\n")]
+    [InlineData("utf-16BE", "\r", " ")]
+    public async Task Proofs_and_locks_may_be_saved_by_an_editor_or_a_shell(string encoding, string lineEnd, string end)
+    {
+        DirectoryInfo directory = Directory.CreateTempSubdirectory();
+        string Save(string vector)
+        {
+            string path = Path.Combine(directory.FullName, Path.GetFileName(vector));
+            string text = Vectors.Read(vector).TrimEnd().ReplaceLineEndings(lineEnd) + end;
+            File.WriteAllText(path, text, Encoding.GetEncoding(encoding));
+            return path;
+        }
+
+        string data = Path.Combine(directory.FullName, "data");
+        await File.WriteAllTextAsync(data, "a chain for everybody to check\n");
+        (string result, _) = await RunAsync("examples/verify.py", data, "50000", Save("proofs/good.txt"));
+        (string secret, _) = await RunAsync("examples/unlock.py", Save("locks/good.json"));
+        directory.Delete(recursive: true);
+        Assert.Equal(Vectors.Read("proofs/good.txt")[^129..], result);
+        Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
     }
 
     [Fact]
