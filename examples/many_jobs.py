@@ -2,14 +2,21 @@
 
 import hashlib
 import sys
+import uuid
 
 from jobnode import Cluster
 
 cluster = Cluster(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1:5000")
 texts = [f"job {number}" for number in range(1000)]
-jobs = cluster.enqueue_many(((text, text) for text in texts), iterations=2, batch="many jobs")
+# A new name keeps the results of an interrupted run out of this one.
+batch = f"many jobs {uuid.uuid4().hex[:8]}"
+try:
+    jobs = cluster.enqueue_many(((text, text) for text in texts), iterations=2, batch=batch)
+    completed = cluster.wait_batch(batch).completed
+except KeyboardInterrupt:
+    sys.exit(cluster.cancel_jobs(batch=batch).detail)
 expected = {job: hashlib.sha512(hashlib.sha512(text.encode()).digest()).hexdigest() for job, text in zip(jobs, texts)}
 
-for result in cluster.results(len(expected), batch="many jobs"):
+for result in cluster.results(completed, batch=batch):
     assert expected.pop(result.id) == result.result, f"{result.name} is wrong"
-print("1000 jobs, 1000 correct results")
+print(f"{len(jobs)} jobs, {completed} correct results")

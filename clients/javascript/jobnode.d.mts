@@ -26,6 +26,66 @@ export interface Job {
   result: string | null;
   name: string | null;
   batch: string | null;
+  /** The token name or address of the client that enqueued it. */
+  client?: string | null;
+  /** A paused job is pending. */
+  paused?: boolean;
+}
+
+/** A batch, or one client's part of it. */
+export interface Batch {
+  name: string;
+  state: "running" | "paused" | "done" | "cancelled";
+  owners: string[];
+  total: number;
+  /** All unfinished jobs, including the paused ones. */
+  pending: number;
+  paused: number;
+  completed: number;
+  pulled: number;
+  cancelled: number;
+  /** Results that nobody pulled in time. */
+  expired: number;
+  /** From 0 to 1. */
+  progress: number;
+  etaSeconds: number | null;
+}
+
+/** Without either, a caller that has jobs selects only its own. */
+export interface OwnerFilter {
+  client?: string;
+  allClients?: boolean;
+}
+
+/** A filter that is present must not be empty or undefined. */
+export interface JobFilter extends OwnerFilter {
+  batch?: string;
+  /** Part of the name. */
+  search?: string;
+  /** "pending" selects all unfinished jobs. */
+  state?: Job["state"] | "paused";
+}
+
+export interface Selection extends JobFilter {
+  ids?: string | Iterable<string>;
+  /** Only count the jobs. */
+  dryRun?: boolean;
+  /** Change only jobs that this dry run counted. */
+  dryRunId?: string;
+}
+
+export interface WaitBatchOptions extends OwnerFilter {
+  /** In seconds. */
+  timeout?: number;
+  onProgress?: (batch: Batch) => unknown;
+}
+
+/** The outcome of a bulk action. */
+export interface Change {
+  /** How many jobs were changed, or would be. If none, `detail` says why. */
+  jobs: number;
+  detail: string;
+  dryRunId?: string;
 }
 
 export interface Status {
@@ -56,21 +116,37 @@ export class Cluster {
   enqueue(
     data: Data,
     iterations: number | string,
-    options?: { name?: string | null; batch?: string | null; priority?: number; key?: string },
+    options?: { name?: string | null; batch?: string | null; priority?: number; key?: string; proof?: boolean },
   ): Promise<string>;
   /** Returns the job IDs in input order. The first failure throws an EnqueueError. */
   enqueueMany(
     jobs: Iterable<Data | readonly [name: string, data: Data]> | AsyncIterable<Data | readonly [name: string, data: Data]>,
     iterations: number | string,
-    options?: { batch?: string | null; priority?: number; key?: string },
+    options?: { batch?: string | null; priority?: number; key?: string; proof?: boolean },
   ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
-  pull(top?: number, options?: { batch?: string; lease?: number; wait?: number; key?: string }): Promise<Result[]>;
+  pull(
+    top?: number,
+    options?: { batch?: string; client?: string; lease?: number; wait?: number; key?: string },
+  ): Promise<Result[]>;
   ack(ids: string | string[]): Promise<string[]>;
-  results(count: number, options?: { batch?: string; lease?: number }): AsyncGenerator<Result>;
+  results(count: number, options?: { batch?: string; client?: string; lease?: number }): AsyncGenerator<Result>;
   read(job: string): Promise<Job>;
   /** Throws a DOMException named TimeoutError after `timeout` seconds. */
   wait(job: string, options?: { timeout?: number }): Promise<Job>;
+  proof(job: string): Promise<string>;
+  jobs(filters?: JobFilter): AsyncGenerator<Job>;
+  batches(owner?: OwnerFilter): Promise<Batch[]>;
+  batch(name: string, owner?: OwnerFilter): Promise<Batch>;
+  /** Warns if the batch is paused. Throws a DOMException named TimeoutError after `timeout` seconds. */
+  waitBatch(name: string, options?: WaitBatchOptions): Promise<Batch>;
   cancel(job: string): Promise<void>;
+  cancelJobs(selection: Selection): Promise<Change>;
+  pauseJobs(selection: Selection): Promise<Change>;
+  resumeJobs(selection: Selection): Promise<Change>;
+  /** `priority` is from 0 to 9; higher runs first. */
+  prioritizeJobs(priority: number, selection: Selection): Promise<Change>;
+  /** The caller's token name, or else its address. */
+  clientName(): Promise<string>;
   status(): Promise<Status>;
 }

@@ -41,6 +41,81 @@ const SMALL_BYTES = 1 << 20;
 const FORM_BYTES = 8 << 20;
 const FORM_JOBS = 500;
 
+/** A request selects at most this many jobs by ID. */
+const MAX_IDS = 100;
+
+const OWNER_FILTERS = ["client", "allClients"];
+const JOB_FILTERS = [...OWNER_FILTERS, "batch", "search", "state"];
+const SELECTION = [...JOB_FILTERS, "ids", "dryRun", "dryRunId"];
+
+/** @param {string} name @param {unknown} value @returns {string} */
+function required(name, value) {
+  if (!`${value ?? ""}`.trim()) throw new TypeError(`${name} is empty. An empty value never means all jobs.`);
+  return `${value}`;
+}
+
+/** @param {string} method @param {unknown} options @param {string[]} known @returns {string | undefined} */
+function findOptionError(method, options, known) {
+  const names = known.join(", ");
+  if (typeof options !== "object" || !options || Array.isArray(options)) return `${method} takes its options as { ${names} }.`;
+  const unknown = Object.keys(options).find(name => !known.includes(name));
+  return unknown && `${method} has no option "${unknown}". Its options are: ${names}.`;
+}
+
+/** @type {Set<string>} */
+const reportedOptionErrors = new Set();
+
+/**
+ * Warns once of an unknown option. The methods that predate 0.12 do not throw, because working programs may pass one.
+ * @template T @param {string} method @param {T} options @param {string[]} known @returns {T}
+ */
+function checked(method, options, known) {
+  const error = findOptionError(method, options, known);
+  if (error && !reportedOptionErrors.has(error)) {
+    reportedOptionErrors.add(error);
+    console.warn(`jobnode: ${error}`);
+  }
+  return options;
+}
+
+/**
+ * Validates options, and returns the query parameters for their filters, except allClients. A filter that is present must have
+ * a value: `{ client: process.env.UNSET }` must not select everybody.
+ * @param {string} method @param {import("./jobnode.mjs").Selection} options @param {string[]} known
+ * @returns {Record<string, string>}
+ */
+function queryOf(method, options, known) {
+  const error = findOptionError(method, options, known);
+  if (error) throw new TypeError(error);
+  const filters = ["client", "batch", "search", "state", "dryRunId"].filter(name => name in options);
+  const query = Object.fromEntries(filters.map(name => [name, required(name, options[name])]));
+  if ("ids" in options) {
+    const ids = typeof options.ids === "string" ? [options.ids] : Array.from(options.ids ?? []);
+    query.id = required("ids", [...new Set(ids.map(id => required("An ID", id)))].join());
+  }
+  return options.dryRun ? { ...query, dryRun: "true" } : query;
+}
+
+/**
+ * The query parameters that say which results a pull takes.
+ * @param {{ batch?: string, client?: string }} options @returns {{ batch: string, client?: string }}
+ */
+function sourceOf(options) {
+  const { batch = "", client } = options;
+  return Object.hasOwn(options, "client") ? { batch, client: required("client", client) } : { batch };
+}
+
+/** Nodes before 0.12 report no state, owners or total. @returns {import("./jobnode.mjs").Batch} */
+function toBatch(found) {
+  const { pending, completed, pulled, cancelled, paused = 0, expired = 0, client } = found;
+  const total = pending + completed + pulled + cancelled + expired;
+  const state = pending > 0 ? (paused === pending ? "paused" : "running") : cancelled === total ? "cancelled" : "done";
+  return { ...found, paused, expired, total, state: found.state ?? state, owners: found.owners ?? (client ? [client] : []) };
+}
+
+/** @param {string} subject */
+const warnOfPause = subject => console.warn(`jobnode: ${subject} is paused. Waiting until it is resumed.`);
+
 /** host[:port][/path] */
 const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(\/.*)?$/i;
 
@@ -138,7 +213,7 @@ const requestSlots = new Semaphore(100);
 const longPollSlots = new Semaphore(300);
 
 /** Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail. */
-async function send(url, timeoutMs, { blocks, ...options }) {
+async function send(url, timeoutMs, { blocks, isText, ...options }) {
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   async function* read() {
@@ -151,7 +226,8 @@ async function send(url, timeoutMs, { blocks, ...options }) {
   const upload = blocks && { body: read(), duplex: "half", redirect: "error", window: null };
   try {
     const response = await fetch(url, { ...options, ...upload, signal: stop.signal });
-    return { response, json: await (response.ok ? response.json() : response.json().catch(() => {})) };
+    const content = !response.ok ? response.json().catch(() => {}) : isText ? response.text() : response.json();
+    return { response, json: await content };
   } finally {
     clearTimeout(timer);
   }
@@ -248,14 +324,15 @@ export class Cluster {
   #retryTimeoutMs;
   #discoverAt = 0;
   #hasWarned = false;
-  /** Failed pulls that may have removed results. @type {{ batch: string, key: string }[]} */
+  /** Failed pulls that may have removed results. @type {{ batch: string, client?: string, key: string }[]} */
   #unresolvedPulls = [];
 
   /**
    * `nodes`: one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
    * `patience`: the retry timeout, in seconds.
    */
-  constructor(nodes = "127.0.0.1:5000", { token, patience = 60 } = {}) {
+  constructor(nodes = "127.0.0.1:5000", options = {}) {
+    const { token, patience = 60 } = checked("Cluster", options, ["token", "patience"]);
     const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
     if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
     const urls = names.map(node => urlOf(node, "http:"));
@@ -269,9 +346,12 @@ export class Cluster {
    * Enqueues a job and returns its ID. For FormData, the file in the form is hashed. Repeating the call with the same `key`,
    * even after a restart, creates no duplicate.
    *
-   * A file of any size can be sent as a file: URL, an open file or a stream.
+   * A file of any size can be sent as a file: URL, an open file or a stream. With `proof`, the cluster keeps the job's
+   * checkpoints, which the `proof` method returns.
    */
-  async enqueue(data, iterations, { name, batch, priority = 0, key = newKey() } = {}) {
+  async enqueue(data, iterations, options = {}) {
+    const { name, batch, priority = 0, key = newKey(), proof } =
+      checked("enqueue", options, ["name", "batch", "priority", "key", "proof"]);
     let type = "application/octet-stream";
     if (data instanceof FormData) {
       const form = new Response(data);
@@ -279,7 +359,7 @@ export class Cluster {
       data = form.body;
     }
     const call = async body => {
-      const query = { iterations, name: name ?? "", batch: batch ?? "", priority };
+      const query = { iterations, name: name ?? "", batch: batch ?? "", priority, ...proof && { proof } };
       return (await this.#call("PUT", "/enqueue", query, { key, type, ...body })).id;
     };
     const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
@@ -310,7 +390,8 @@ export class Cluster {
    * Each job is data as for `enqueue`, or a [name, data] pair. For a File or file: URL, the name defaults to the file name.
    * The first failure throws an EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
    */
-  async enqueueMany(jobs, iterations, { batch, priority = 0, key } = {}) {
+  async enqueueMany(jobs, iterations, options = {}) {
+    const { batch, priority = 0, key, proof } = checked("enqueueMany", options, ["batch", "priority", "key", "proof"]);
     if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
       throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
     }
@@ -323,7 +404,7 @@ export class Cluster {
     let form = [];
     let formBytes = 0;
     const sendOne = async (index, name, data) => {
-      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, key: `${prefix}-${index}` });
+      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, proof, key: `${prefix}-${index}` });
     };
     // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
     const findRejection = entries => {
@@ -334,7 +415,7 @@ export class Cluster {
     const flush = async () => {
       const boundary = await newKey();
       try {
-        await this.#call("POST", "/jobs", { iterations, batch: batch ?? "", priority }, {
+        await this.#call("POST", "/jobs", { iterations, batch: batch ?? "", priority, ...proof && { proof } }, {
           key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRejection,
           ...formOf(form, boundary),
         });
@@ -366,7 +447,8 @@ export class Cluster {
   }
 
   /**
-   * Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
+   * Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds. Takes the results of any
+   * client, unless `client` names one.
    *
    * With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull again
    * with the same `key`, which returns the results still held.
@@ -374,14 +456,16 @@ export class Cluster {
    * A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does a
    * pull from any process with the error's `key` property.
    */
-  async pull(top = 100, { batch = "", lease, wait = 0, key } = {}) {
-    if (key || lease != null) return this.#pull(top, batch, lease, wait, key || await newPullKey());
+  async pull(top = 100, options = {}) {
+    const { lease, wait = 0, key } = checked("pull", options, ["batch", "client", "lease", "wait", "key"]);
+    const source = sourceOf(options);
+    if (key || lease != null) return this.#pull(top, source, lease, wait, key || await newPullKey());
     for (;;) {
-      const index = this.#unresolvedPulls.findIndex(pull => pull.batch === batch);
+      const index = this.#unresolvedPulls.findIndex(pull => pull.batch === source.batch && pull.client === source.client);
       const isRetry = index >= 0;
-      const pull = isRetry ? this.#unresolvedPulls.splice(index, 1)[0] : { batch, key: await newPullKey() };
+      const pull = isRetry ? this.#unresolvedPulls.splice(index, 1)[0] : { ...source, key: await newPullKey() };
       try {
-        const found = await this.#pull(top, batch, null, isRetry ? 0 : wait, pull.key);
+        const found = await this.#pull(top, source, null, isRetry ? 0 : wait, pull.key);
         if (found.length > 0 || !isRetry) return found;
       } catch (error) {
         this.#unresolvedPulls.push(pull);
@@ -390,8 +474,8 @@ export class Cluster {
     }
   }
 
-  #pull(top, batch, lease, wait, key) {
-    const query = { top, batch, ...lease != null && { lease: time(lease) }, ...wait > 0 && { wait: time(wait) } };
+  #pull(top, source, lease, wait, key) {
+    const query = { top, ...source, ...lease != null && { lease: time(lease) }, ...wait > 0 && { wait: time(wait) } };
     return this.#call("POST", "/pullCompleted", query, { key, wait });
   }
 
@@ -414,10 +498,12 @@ export class Cluster {
    *
    * A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
    * before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
-   * result before a `break`.
+   * result before a `break`. Warns if the `batch` is paused.
    */
-  async * results(count, { batch = "", lease = 60 } = {}) {
-    const held = new LeasedResults(this, batch, lease, () => ({ nodes: this.#nodes, headers: [...this.#headers] }));
+  async * results(count, options = {}) {
+    const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
+    const source = sourceOf(options);
+    const held = new LeasedResults(this, source, lease, () => ({ nodes: this.#nodes, headers: [...this.#headers] }));
     try {
       for (; count > 0; count--) {
         const result = await held.next(count);
@@ -439,20 +525,183 @@ export class Cluster {
     return this.#call("GET", `/jobs/${encodeURIComponent(job)}`, {});
   }
 
-  /** Waits until the job is finished. If that takes longer than `timeout` seconds, throws a TimeoutError. */
-  async wait(job, { timeout = Infinity } = {}) {
-    for (const end = performance.now() + 1000 * timeout; ;) {
+  /** Waits until the job is finished, and warns if it is paused. After `timeout` seconds, throws a TimeoutError. */
+  async wait(job, options = {}) {
+    const { timeout = Infinity } = checked("wait", options, ["timeout"]);
+    const end = performance.now() + 1000 * timeout;
+    // The first poll is short, so that a pause is reported early.
+    for (let poll = 2, wasPaused = false; ; poll = 20) {
       const left = Math.max(0, end - performance.now());
-      const wait = time(Math.min(longPollSlots.isFull ? 1 : 20, left / 1000));
+      const wait = time(Math.min(longPollSlots.isFull ? 1 : poll, left / 1000));
       const found = await this.#call("GET", `/jobs/${encodeURIComponent(job)}`, { wait }, { limit: end + 1000 });
       if (found.state !== "pending" && found.state !== "running") return found;
+      if (found.paused && !wasPaused) warnOfPause(`job ${job}`);
+      wasPaused = found.paused;
       if (left === 0) throw new DOMException(`The job is still ${found.state} after ${timeout} s.`, "TimeoutError");
     }
   }
 
+  /**
+   * Returns the proof of a completed job that was enqueued with `proof: true`, as `jobnode verify --proof-file` reads it.
+   * @param {string} job @returns {Promise<string>}
+   */
+  proof(job) {
+    return this.#call("GET", `/jobs/${encodeURIComponent(job)}/proof`, {}, { isText: true });
+  }
+
+  /**
+   * Lists the caller's jobs, or those of `client` or `allClients`. The other filters are those of `cancelJobs`.
+   * @param {import("./jobnode.mjs").JobFilter} filters
+   */
+  async * jobs(filters = {}) {
+    const query = { ...queryOf("jobs", filters, JOB_FILTERS), limit: 1000 };
+    do {
+      const page = await this.#call("GET", "/jobs", query, { ownJobs: !filters.allClients });
+      yield* page.jobs;
+      query.cursor = page.nextCursor;
+    } while (query.cursor);
+  }
+
+  /**
+   * Lists the caller's batches, or those of `client` or `allClients`.
+   * @param {import("./jobnode.mjs").OwnerFilter} owner
+   */
+  async batches(owner = {}) {
+    const query = queryOf("batches", owner, OWNER_FILTERS);
+    return (await this.#call("GET", "/batches", query, { ownJobs: !owner.allClients })).map(toBatch);
+  }
+
+  /**
+   * Returns the caller's part of a batch, or that of `client` or `allClients`. An unknown batch throws Refused.
+   * @param {string} name @param {import("./jobnode.mjs").OwnerFilter} owner
+   */
+  async batch(name, owner = {}) {
+    return this.#batch(name, queryOf("batch", owner, OWNER_FILTERS), { ownJobs: !owner.allClients });
+  }
+
+  /**
+   * Waits until `batch(name)` has no unfinished jobs, and returns it. Check `cancelled`: those jobs have no result.
+   *
+   * Warns if the batch is paused, and throws a TimeoutError after `timeout` seconds. `onProgress` is called with the batch at
+   * least every two seconds; an error from it ends the wait.
+   * @param {string} name @param {import("./jobnode.mjs").WaitBatchOptions} options
+   */
+  async waitBatch(name, options = {}) {
+    const query = queryOf("waitBatch", options, [...OWNER_FILTERS, "timeout", "onProgress"]);
+    const { timeout = Infinity, onProgress, allClients } = options;
+    const end = performance.now() + 1000 * timeout;
+    for (let delayMs = 50, wasPaused = false; ; delayMs = Math.min(2000, 1.5 * delayMs)) {
+      const found = await this.#batch(name, query, { ownJobs: !allClients, limit: end + 1000 });
+      await onProgress?.(found);
+      if (found.pending === 0) return found;
+      if (found.state === "paused" && !wasPaused) warnOfPause(`batch ${name}`);
+      wasPaused = found.state === "paused";
+      const left = end - performance.now();
+      if (left <= 0) throw new DOMException(`Batch ${name} is still ${found.state} after ${timeout} s.`, "TimeoutError");
+      await sleep(Math.min(delayMs, left));
+    }
+  }
+
+  /** @param {string} name @param {Record<string, string>} query @param {{ ownJobs: boolean, limit?: number }} settings */
+  async #batch(name, query, settings) {
+    // Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
+    if (![".", ".."].includes(required("name", name))) {
+      try {
+        return toBatch(await this.#call("GET", `/batches/${encodeURIComponent(name)}`, query, settings));
+      } catch (error) {
+        if (error.status !== 405) throw error;
+      }
+    }
+    const all = await this.#call("GET", "/batches", query, settings);
+    const found = all.find(batch => batch.name.normalize() === `${name}`.normalize());
+    if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
+    return toBatch(found);
+  }
+
   /** Cancels an unfinished job. */
-  async cancel(job) {
+  async cancel(job, options) {
+    if (options?.dryRun) throw new TypeError("cancel has no dry run: use cancelJobs({ ids, dryRun: true }).");
     await this.#call("DELETE", `/jobs/${encodeURIComponent(job)}`, {});
+  }
+
+  /**
+   * Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
+   *
+   * At least one of these is required, and none may be empty or undefined. Without `ids`, `client` or `allClients`, a caller
+   * that has jobs selects only its own. `dryRun` only counts the jobs; repeat the call with its `dryRunId` to change no others.
+   * @param {import("./jobnode.mjs").Selection} selection
+   */
+  cancelJobs(selection) {
+    return this.#change("cancelJobs", "/jobs/cancel", selection);
+  }
+
+  /**
+   * Pauses jobs, selected as for `cancelJobs`. Selecting only by batch or client also pauses jobs enqueued later.
+   * @param {import("./jobnode.mjs").Selection} selection
+   */
+  pauseJobs(selection) {
+    return this.#change("pauseJobs", "/jobs/pause", selection);
+  }
+
+  /**
+   * Resumes paused jobs, selected as for `cancelJobs`.
+   * @param {import("./jobnode.mjs").Selection} selection
+   */
+  resumeJobs(selection) {
+    return this.#change("resumeJobs", "/jobs/resume", selection);
+  }
+
+  /**
+   * Sets the priority of jobs, selected as for `cancelJobs`: from 0 to 9, and higher runs first.
+   * @param {number} priority @param {import("./jobnode.mjs").Selection} selection
+   */
+  async prioritizeJobs(priority, selection) {
+    return this.#change("prioritizeJobs", "/jobs/priority", selection, { priority: required("priority", priority) });
+  }
+
+  /**
+   * @param {string} method @param {string} path @param {import("./jobnode.mjs").Selection} selection
+   * @param {Record<string, string>} [settings] @returns {Promise<import("./jobnode.mjs").Change>}
+   */
+  async #change(method, path, selection, settings) {
+    const query = { ...queryOf(method, selection, SELECTION), ...settings };
+    if (!["id", "batch", "client", "search", "state"].some(name => name in query)) {
+      throw new TypeError(`Select jobs with ids, batch, client, search or state. state: "pending" is all unfinished jobs.`);
+    }
+    if (!query.id) return this.#sendChange(path, query, selection.allClients);
+    const ids = query.id.split(",");
+    // Each request had its own dry run.
+    const dryRuns = query.dryRunId?.split(" ");
+    if (dryRuns && dryRuns.length !== Math.ceil(ids.length / MAX_IDS)) {
+      throw new TypeError("dryRunId belongs to a dry run with other ids.");
+    }
+    const changes = [];
+    while (ids.length > 0) {
+      const part = { ...query, id: ids.splice(0, MAX_IDS).join(), ...dryRuns && { dryRunId: dryRuns.shift() } };
+      changes.push(await this.#sendChange(path, part, selection.allClients));
+    }
+    return {
+      jobs: changes.reduce((sum, change) => sum + change.jobs, 0),
+      detail: changes.map(change => change.detail).join(" "),
+      ...changes[0].dryRunId && { dryRunId: changes.map(change => change.dryRunId).join(" ") },
+    };
+  }
+
+  /** @param {string} path @param {Record<string, string>} query @param {boolean} [allClients] */
+  async #sendChange(path, query, allClients) {
+    const post = more => this.#call("POST", path, { ...query, ...more }, { key: newKey(), ownJobs: true });
+    try {
+      // Nodes before 0.12 would ignore the Prefer header and change everybody's jobs, but they reject this parameter.
+      return await post({ allClients: allClients ?? false });
+    } catch (error) {
+      if (error.kind !== "parameter-invalid" || !error.message.includes("allClients")) throw error;
+      return post(allClients === true || query.client ? {} : { client: await this.clientName() });
+    }
+  }
+
+  /** Returns the name by which the cluster knows this caller: its token's name, or else its address. */
+  async clientName() {
+    return (await this.#call("GET", "/caller", {})).name;
   }
 
   /** Returns the response of GET /status. Its `verdict` is a human-readable health summary. */
@@ -472,7 +721,7 @@ export class Cluster {
    * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
    * successful response; a Refused that it returns is handled like an error response.
    */
-  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, findRejection, ...body } = {}) {
+  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, ...body } = {}) {
     if (performance.now() >= this.#discoverAt) {
       // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
       this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
@@ -480,6 +729,7 @@ export class Cluster {
     }
     const headers = new Headers(this.#headers);
     headers.set("Accept", "application/json");
+    if (ownJobs) headers.set("Prefer", "own-jobs");
     if (type) headers.set("Content-Type", type);
     // fetch accepts only Latin-1 header values, but nodes decode them as UTF-8.
     if (key) headers.set("Idempotency-Key", String.fromCharCode(...utf8(await key)));
@@ -528,7 +778,8 @@ export class Cluster {
  */
 class LeasedResults {
   #cluster;
-  #batch;
+  #source;
+  #wasPaused = false;
   #lease;
   #timer;
   #renewer;
@@ -544,9 +795,9 @@ class LeasedResults {
   #started = new Set();
 
   /** `getTarget` returns the current nodes and headers, for the renewal thread. */
-  constructor(cluster, batch, lease, getTarget) {
+  constructor(cluster, source, lease, getTarget) {
     this.#cluster = cluster;
-    this.#batch = batch;
+    this.#source = source;
     this.#lease = lease;
     this.#getTarget = getTarget;
     this.#timer = setInterval(() => this.#renew(), 1000 * lease / 3);
@@ -556,7 +807,11 @@ class LeasedResults {
 
   /** Returns the next result. `count` is how many the loop still needs. */
   async next(count) {
-    while (this.#ready.length === 0) {
+    for (let checkAt = performance.now() + 10000; this.#ready.length === 0;) {
+      if (this.#source.batch && performance.now() > checkAt) {
+        await this.#checkForPause();
+        checkAt = performance.now() + 10000;
+      }
       await this.#acknowledge();
       await this.#pull(count);
     }
@@ -576,13 +831,21 @@ class LeasedResults {
     clearInterval(this.#timer);
     this.#renewer?.terminate();
     await this.#acknowledge();
-    if (this.#key) await this.#cluster.pull(this.#top, { batch: this.#batch, lease: 1, key: this.#key });
+    if (this.#key) await this.#cluster.pull(this.#top, { ...this.#source, lease: 1, key: this.#key });
+  }
+
+  async #checkForPause() {
+    const { batch, client } = this.#source;
+    // The batch may have no jobs yet.
+    const found = await this.#cluster.batch(batch, { ...client && { client }, allClients: true }).catch(() => null);
+    if (found?.state === "paused" && !this.#wasPaused) warnOfPause(`batch ${batch}`);
+    this.#wasPaused = found?.state === "paused";
   }
 
   #hold(key) {
     this.#key = key;
     const { nodes, headers } = this.#getTarget();
-    const query = new URLSearchParams({ top: this.#top, batch: this.#batch, lease: time(this.#lease) });
+    const query = new URLSearchParams({ top: this.#top, ...this.#source, lease: time(this.#lease) });
     this.#renewer?.postMessage({
       urls: key ? nodes.map(node => `${node}/pullCompleted?${query}`) : [],
       headers: [...headers, ["Idempotency-Key", key]],
@@ -606,13 +869,13 @@ class LeasedResults {
     const key = await newPullKey();
     let found = [];
     if (performance.now() < this.#noLeasesUntil) {
-      found = await this.#cluster.pull(Math.min(count, 1000), { batch: this.#batch });
+      found = await this.#cluster.pull(Math.min(count, 1000), this.#source);
     } else {
       // Prefetch about one second of work, so that slow work is spread across consumers.
       const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
       this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
       try {
-        found = await this.#cluster.pull(this.#top, { batch: this.#batch, lease: this.#lease, wait: 20, key });
+        found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait: 20, key });
       } catch (error) {
         this.#suspendLeases(error);
       }
@@ -635,7 +898,7 @@ class LeasedResults {
     const key = this.#key;
     if (!key) return;
     try {
-      const held = await this.#cluster.pull(this.#top, { batch: this.#batch, lease: this.#lease, key });
+      const held = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, key });
       if (key === this.#key) this.#hold(key);
       // If the lease had already expired, another consumer may hold some of the results now.
       if (key === this.#key) this.#ready = held.filter(result => !this.#started.has(result.id));

@@ -29,6 +29,7 @@ import ssl
 import tempfile
 import threading
 import time
+import unicodedata
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -38,7 +39,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Union
 
-__all__ = ["Cluster", "Data", "EnqueueError", "Job", "Refused", "Result"]
+__all__ = ["Batch", "Change", "Cluster", "Data", "EnqueueError", "Job", "Refused", "Result"]
 
 Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
 
@@ -47,6 +48,12 @@ Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Itera
 _SMALL_BYTES = 1 << 20
 _FORM_BYTES = 8 << 20
 _FORM_JOBS = 500
+
+# A request selects at most this many jobs by ID.
+_MAX_IDS = 100
+
+# The default of a filter. It is not None, so that client=os.environ.get("UNSET") is an error rather than "everybody".
+_UNSET: Any = ...
 
 _log = logging.getLogger("jobnode")
 
@@ -113,6 +120,38 @@ class Job:
     batch: str | None
     eta_seconds: float | None = None
     starts_in_seconds: float | None = None
+    paused: bool = False
+    client: str | None = None
+
+
+@dataclass(frozen=True)
+class Batch:
+    """A batch, or one client's part of it. `state` is running, paused, done or cancelled. `progress` goes from 0 to 1.
+
+    `pending` counts all unfinished jobs, including the `paused` ones. `expired` counts results that nobody pulled in time.
+    """
+
+    name: str
+    state: str
+    owners: tuple[str, ...]
+    total: int
+    pending: int
+    paused: int
+    completed: int
+    pulled: int
+    cancelled: int
+    expired: int
+    progress: float
+    eta_seconds: float | None
+
+
+@dataclass(frozen=True)
+class Change:
+    """The outcome of a bulk action: how many `jobs` it changed, or would change. If none, `detail` says why."""
+
+    jobs: int
+    detail: str
+    dry_run_id: str | None = None
 
 
 class Cluster:
@@ -142,8 +181,8 @@ class Cluster:
         self._retry_timeout = patience
         self._ask_for_others_at = 0.0
         self._has_warned = False
-        # Keys of failed pulls that may have removed results, by process ID and batch.
-        self._unresolved_pulls: dict[tuple[int, str], list[str]] = {}
+        # Keys of failed pulls that may have removed results, by process ID, batch and client.
+        self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
 
     def __getstate__(self) -> dict[str, Any]:
         """Drops per-process state when pickling: monotonic time is not comparable across machines."""
@@ -151,20 +190,23 @@ class Cluster:
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
-        key: str | None = None,
+        key: str | None = None, proof: bool = False,
     ) -> str:
         """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
 
         `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
+        With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns.
         """
         query = {"iterations": iterations, "name": name or "", "batch": batch or "", "priority": priority}
+        if proof:
+            query["proof"] = "true"
         with contextlib.ExitStack() as files:
             response = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
         return str(response["id"])
 
     def enqueue_many(
         self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
-        batch: str | None = "", priority: int = 0, key: str | None = None,
+        batch: str | None = "", priority: int = 0, key: str | None = None, proof: bool = False,
     ) -> list[str]:
         """Enqueues many jobs and returns their IDs in input order. Much faster than calling `enqueue` in a loop.
 
@@ -173,7 +215,8 @@ class Cluster:
         """
         if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
             raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
-        upload = _BulkUpload(self, {"iterations": iterations, "batch": batch or "", "priority": priority}, key)
+        settings = {"iterations": iterations, "batch": batch or "", "priority": priority}
+        upload = _BulkUpload(self, {**settings, "proof": "true"} if proof else settings, key)
         try:
             for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
                 upload.add(*(job if isinstance(job, tuple) else (_name_of(job), job)))
@@ -183,9 +226,12 @@ class Cluster:
         return [job for job in upload.ids if job]
 
     def pull(
-        self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None
+        self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None,
+        client: str = _UNSET,
     ) -> list[Result]:
         """Pulls completed results, oldest first. If there are none, long-polls for up to `wait` seconds.
+
+        Takes the results of any client, unless `client` names one.
 
         With a `lease`, results that are not acknowledged within that many seconds are redelivered. To renew the lease, pull
         again with the same `key`, which returns the results still held.
@@ -193,18 +239,19 @@ class Cluster:
         A failed pull without a lease may already have removed results. The next pull of the same batch returns them, as does
         a pull from any process with the exception's `key` attribute.
         """
+        source = {"batch": batch, **_to_query(client=client)}
         if key or lease is not None:
-            return self._pull(top, batch, lease, wait, key or _new_pull_key())
-        owner = os.getpid(), batch
+            return self._pull(top, source, lease, wait, key or _new_pull_key())
+        slot = os.getpid(), batch, source.get("client")
         while True:
             try:
-                key, is_retry = self._unresolved_pulls[owner].pop(), True
+                key, is_retry = self._unresolved_pulls[slot].pop(), True
             except LookupError:
                 key, is_retry = _new_pull_key(), False
             try:
-                found = self._pull(top, batch, None, 0 if is_retry else wait, key)
+                found = self._pull(top, source, None, 0 if is_retry else wait, key)
             except BaseException as error:
-                self._unresolved_pulls.setdefault(owner, []).append(key)
+                self._unresolved_pulls.setdefault(slot, []).append(key)
                 vars(error)["key"] = key
                 raise
             if found or not is_retry:
@@ -222,19 +269,19 @@ class Cluster:
             done += self._call("POST", "/ack", {}, body, str(uuid.uuid4()), media_type="application/json")
         return done
 
-    def results(self, count: int, *, batch: str = "", lease: float = 60) -> Iterator[Result]:
-        """Waits for `count` results, and yields them as they complete.
+    def results(self, count: int, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
+        """Waits for `count` results, and yields them as they complete. Logs a warning if the `batch` is paused.
 
         A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
         before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
         result before a `break`.
         """
-        process, held = os.getpid(), _LeasedResults(self, batch, lease)
+        process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
         try:
             while count > 0:
                 if os.getpid() != process:
                     # Results pulled before a fork belong to the parent.
-                    process, held = os.getpid(), _LeasedResults(self, batch, lease)
+                    process, held = os.getpid(), _LeasedResults(self, batch, client, lease)
                 result = held.next(count)
                 # Acknowledge the last result even if the generator is never resumed, as in next(cluster.results(1)).
                 is_finished = count == 1
@@ -254,26 +301,159 @@ class Cluster:
         return self._job(job, 0)
 
     def wait(self, job: str, timeout: float | None = None) -> Job:
-        """Waits until the job is finished. If that takes longer than `timeout` seconds, raises TimeoutError."""
+        """Waits until the job is finished. If that takes longer than `timeout` seconds, raises TimeoutError.
+
+        Logs a warning if the job is paused.
+        """
         end = time.monotonic() + (math.inf if timeout is None else timeout)
+        # The first poll is short, so that a pause is reported early.
+        poll, was_paused = 2, False
         while True:
             left = max(0, end - time.monotonic())
-            found = self._job(job, min(20, left), end + 1)
+            found = self._job(job, min(poll, left), end + 1)
             if found.state not in ("pending", "running"):
                 return found
+            if found.paused and not was_paused:
+                _warn_of_pause(f"job {job}")
             if left == 0:
                 raise TimeoutError(f"The job is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
+            poll, was_paused = 20, found.paused
+
+    def proof(self, job: str) -> str:
+        """Returns the proof of a completed job that was enqueued with `proof=True`, as `jobnode verify --proof-file` reads it."""
+        return str(self._call("GET", f"/jobs/{urllib.parse.quote(job)}/proof", {}, parse=lambda body: body.read().decode()))
+
+    def jobs(
+        self, *, batch: str = _UNSET, search: str = _UNSET, state: str = _UNSET, client: str = _UNSET, all_clients: bool = False,
+    ) -> Iterator[Job]:
+        """Lists the caller's jobs, or those of `client` or `all_clients`. The other filters are those of `cancel_jobs`."""
+        query = _to_query(batch=batch, search=search, state=state, client=client, limit=1000)
+        while True:
+            page = self._call("GET", "/jobs", query, own_jobs=not all_clients)
+            yield from map(_to_job, page["jobs"])
+            if not page["nextCursor"]:
+                return
+            query["cursor"] = page["nextCursor"]
+
+    def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
+        """Lists the caller's batches, or those of `client` or `all_clients`."""
+        return [_to_batch(found) for found in self._call("GET", "/batches", _to_query(client=client), own_jobs=not all_clients)]
+
+    def batch(self, name: str, *, client: str = _UNSET, all_clients: bool = False) -> Batch:
+        """Returns the caller's part of a batch, or that of `client` or `all_clients`. An unknown batch raises Refused."""
+        return self._batch(name, client, all_clients, math.inf)
+
+    def wait_batch(
+        self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
+        client: str = _UNSET, all_clients: bool = False,
+    ) -> Batch:
+        """Waits until `batch(name)` has no unfinished jobs, and returns it. Check `cancelled`: those jobs have no result.
+
+        Logs a warning if the batch is paused, and raises TimeoutError after `timeout` seconds. `on_progress` is called with the
+        batch at least every two seconds; an exception from it ends the wait.
+        """
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        delay, was_paused = 0.05, False
+        while True:
+            found = self._batch(name, client, all_clients, end + 1)
+            if on_progress:
+                on_progress(found)
+            if found.pending == 0:
+                return found
+            if found.state == "paused" and not was_paused:
+                _warn_of_pause(f"batch {name}")
+            left = end - time.monotonic()
+            if left <= 0:
+                raise TimeoutError(f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
+            time.sleep(min(delay, left))
+            delay, was_paused = min(2, 1.5 * delay), found.state == "paused"
 
     def cancel(self, job: str) -> None:
         """Cancels an unfinished job."""
         self._call("DELETE", f"/jobs/{urllib.parse.quote(job)}", {})
 
+    def cancel_jobs(self, **selection: Any) -> Change:
+        """Cancels the unfinished jobs that match all of `ids`, `batch`, `client`, `search` (in the name) and `state`.
+
+        At least one of these is required, and none may be empty or None. Without `ids`, `client` or `all_clients`, a caller that
+        has jobs selects only its own. `dry_run` only counts the jobs; repeat the call with its `dry_run_id` to change no others.
+        """
+        return self._change("cancel", {}, **selection)
+
+    def pause_jobs(self, **selection: Any) -> Change:
+        """Pauses jobs, selected as for `cancel_jobs`. Selecting only by batch or client also pauses jobs enqueued later."""
+        return self._change("pause", {}, **selection)
+
+    def resume_jobs(self, **selection: Any) -> Change:
+        """Resumes paused jobs, selected as for `cancel_jobs`."""
+        return self._change("resume", {}, **selection)
+
+    def prioritize_jobs(self, priority: int, **selection: Any) -> Change:
+        """Sets the priority of jobs, selected as for `cancel_jobs`: from 0 to 9, and higher runs first."""
+        return self._change("priority", _to_query(priority=priority), **selection)
+
+    def client_name(self) -> str:
+        """Returns the name by which the cluster knows this caller: its token's name, or else its address."""
+        return str(self._call("GET", "/caller", {})["name"])
+
     def status(self) -> dict[str, Any]:
         """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
         return self._status(math.inf)
 
-    def _pull(self, top: int, batch: str, lease: float | None, wait: float, key: str) -> list[Result]:
-        query: dict[str, Any] = {"top": top, "batch": batch}
+    def _batch(self, name: str, client: str, all_clients: bool, limit: float) -> Batch:
+        get = functools.partial(self._call, "GET", query=_to_query(client=client), limit=limit, own_jobs=not all_clients)
+        # Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
+        if _require("name", name) not in (".", ".."):
+            try:
+                return _to_batch(get(f"/batches/{urllib.parse.quote(name, safe='')}"))
+            except Refused as rejection:
+                if rejection.status != 405:
+                    raise
+        for found in get("/batches"):
+            if found["name"] in (name, unicodedata.normalize("NFC", name)):
+                return _to_batch(found)
+        raise Refused(404, "batch-unknown", f"There is no batch {name}.")
+
+    def _change(
+        self, action: str, settings: dict[str, str], *, ids: str | Iterable[str] = _UNSET, batch: str = _UNSET,
+        client: str = _UNSET, search: str = _UNSET, state: str = _UNSET, all_clients: bool = False, dry_run: bool = False,
+        dry_run_id: str = _UNSET,
+    ) -> Change:
+        query = _to_query(batch=batch, client=client, search=search, state=state)
+        if not query and ids is _UNSET:
+            raise ValueError('Select jobs with ids, batch, client, search or state. state="pending" is all unfinished jobs.')
+        query.update(settings, **_to_query(dryRun="true" if dry_run else _UNSET, dryRunId=dry_run_id))
+        if ids is _UNSET:
+            return self._send_change(action, query, all_clients)
+        ids = list(dict.fromkeys(_require("An ID", job) for job in ([ids] if isinstance(ids, str) else ids or [])))
+        _require("ids", ids or None)
+        parts = [{**query, "id": ",".join(ids[begin:begin + _MAX_IDS])} for begin in range(0, len(ids), _MAX_IDS)]
+        if "dryRunId" in query:
+            # Each request had its own dry run.
+            dry_runs = query["dryRunId"].split(" ")
+            if len(dry_runs) != len(parts):
+                raise ValueError("dry_run_id belongs to a dry run with other ids.")
+            parts = [{**part, "dryRunId": each} for part, each in zip(parts, dry_runs)]
+        changes = [self._send_change(action, part, all_clients) for part in parts]
+        return Change(
+            sum(change.jobs for change in changes), " ".join(change.detail for change in changes),
+            " ".join(change.dry_run_id for change in changes if change.dry_run_id) or None)
+
+    def _send_change(self, action: str, query: dict[str, str], all_clients: bool) -> Change:
+        def send(more: dict[str, str]) -> Any:
+            return self._call("POST", f"/jobs/{action}", {**query, **more}, io.BytesIO(), str(uuid.uuid4()), own_jobs=True)
+
+        try:
+            # Nodes before 0.12 would ignore the Prefer header and change everybody's jobs, but they reject this parameter.
+            found = send({"allClients": "true" if all_clients else "false"})
+        except Refused as rejection:
+            if rejection.kind != "parameter-invalid" or "allClients" not in str(rejection):
+                raise
+            found = send({} if all_clients or "client" in query else {"client": self.client_name()})
+        return Change(found["jobs"], found["detail"], found.get("dryRunId"))
+
+    def _pull(self, top: int, source: dict[str, str], lease: float | None, wait: float, key: str) -> list[Result]:
+        query: dict[str, Any] = {"top": top, **source}
         if lease is not None:
             query["lease"] = f"{round(1000 * lease)}ms"
         if wait > 0:
@@ -290,14 +470,12 @@ class Cluster:
 
     def _job(self, job: str, wait: float, limit: float = math.inf) -> Job:
         query = {"wait": f"{round(1000 * wait)}ms"}
-        found = self._call("GET", f"/jobs/{urllib.parse.quote(job)}", query, limit=limit)
-        fields = ("id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds")
-        return Job(*(found.get(field) for field in fields))
+        return _to_job(self._call("GET", f"/jobs/{urllib.parse.quote(job)}", query, limit=limit))
 
     def _call(
         self, method: str, path: str, query: dict[str, Any], body: IO[bytes] | None = None, key: str | None = None, *,
-        media_type: str = "application/octet-stream", wait: float = 0, limit: float = math.inf,
-        read: Callable[[Any], Any] = lambda response: response,
+        media_type: str = "application/octet-stream", wait: float = 0, limit: float = math.inf, own_jobs: bool = False,
+        parse: Callable[[Any], Any] = json.load, read: Callable[[Any], Any] = lambda response: response,
     ) -> Any:
         """Retries a request until the retry timeout expires or the deadline `limit` (monotonic time) passes.
 
@@ -319,6 +497,8 @@ class Cluster:
         if key:
             # http.client encodes headers as Latin-1, but nodes decode them as UTF-8.
             headers["Idempotency-Key"] = key.encode().decode("latin-1")
+        if own_jobs:
+            headers["Prefer"] = "own-jobs"
         if self._token:
             headers["Authorization"] = f"Bearer {self._token}"
         while True:
@@ -335,7 +515,7 @@ class Cluster:
                 # The timeout applies per socket operation, so a slow upload does not fail.
                 timeout = min(30 + wait, max(0.1, limit - time.monotonic()))
                 with _opener(self._ca, _bypasses_proxy(node)).open(request, timeout=timeout) as response:
-                    return read(json.load(response))
+                    return read(parse(response))
             except (urllib.error.HTTPError, Refused) as rejection:
                 error = rejection if isinstance(rejection, Refused) else _parse_error(rejection)
                 # 501 means that the cluster has an older node, so retrying does not help.
@@ -439,9 +619,11 @@ class _LeasedResults:
     Clusters with older nodes do not support leases; there, a pull removes results permanently.
     """
 
-    def __init__(self, cluster: Cluster, batch: str, lease: float) -> None:
+    def __init__(self, cluster: Cluster, batch: str, client: str, lease: float) -> None:
         self._cluster = cluster
         self._batch = batch
+        self._client = client
+        self._was_paused = False
         self._lease = lease
         self._no_leases_until = 0.0
         self._finished: list[str] = []
@@ -457,11 +639,15 @@ class _LeasedResults:
 
     def next(self, count: int) -> Result:
         """Returns the next result. `count` is how many the loop still needs."""
+        check_at = time.monotonic() + 10
         while True:
             with self._lock:
                 if self._ready:
                     self._started.add(self._ready[0].id)
                     return self._ready.pop(0)
+            if self._batch and time.monotonic() > check_at:
+                self._check_for_pause()
+                check_at = time.monotonic() + 10
             self._acknowledge()
             self._pull(count)
 
@@ -479,7 +665,15 @@ class _LeasedResults:
         self._closed.set()
         self._acknowledge()
         if self._key:
-            self._cluster.pull(self._top, batch=self._batch, lease=1, key=self._key)
+            self._cluster.pull(self._top, batch=self._batch, lease=1, key=self._key, client=self._client)
+
+    def _check_for_pause(self) -> None:
+        # The batch may have no jobs yet.
+        with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
+            is_paused = self._cluster.batch(self._batch, all_clients=True, client=self._client).state == "paused"
+            if is_paused and not self._was_paused:
+                _warn_of_pause(f"batch {self._batch}")
+            self._was_paused = is_paused
 
     def _acknowledge(self) -> None:
         ids, self._finished = self._finished, []
@@ -495,13 +689,13 @@ class _LeasedResults:
         key = _new_pull_key()
         found: list[Result] = []
         if time.monotonic() < self._no_leases_until:
-            found = self._cluster.pull(min(count, 1000), batch=self._batch)
+            found = self._cluster.pull(min(count, 1000), batch=self._batch, client=self._client)
         else:
             # Prefetch about one second of work, so that slow work is spread across consumers.
             speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
             self._top = min(count, 1000, max(1, int(speed)))
             try:
-                found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=20, key=key)
+                found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=20, key=key, client=self._client)
             except Refused as rejection:
                 self._suspend_leases(rejection)
         with self._lock:
@@ -523,7 +717,7 @@ class _LeasedResults:
             key = self._key
             if key:
                 try:
-                    held = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, key=key)
+                    held = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, key=key, client=self._client)
                 except (Refused, *_TRANSPORT_ERRORS) as error:
                     _log.warning("jobnode: could not renew the lease: %s", error)
                     continue
@@ -531,6 +725,35 @@ class _LeasedResults:
                     # If the lease had already expired, another consumer may hold some of the results now.
                     if key == self._key:
                         self._ready = [result for result in held if result.id not in self._started]
+
+
+def _require(name: str, value: object) -> str:
+    if value is None or not str(value).strip():
+        raise ValueError(f"{name} is empty. An empty value never means all jobs.")
+    return str(value)
+
+
+def _to_query(**filters: object) -> dict[str, str]:
+    return {name: _require(name, value) for name, value in filters.items() if value is not _UNSET}
+
+
+def _to_job(found: Any) -> Job:
+    fields = ("id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds")
+    return Job(*[*map(found.get, fields), found.get("paused", False), found.get("client")])
+
+
+def _to_batch(found: dict[str, Any]) -> Batch:
+    """Nodes before 0.12 report no state, owners or total."""
+    counts = {field: found.get(field, 0) for field in ("pending", "completed", "pulled", "cancelled", "expired")}
+    pending, paused, total = counts["pending"], found.get("paused", 0), sum(counts.values())
+    state = ("paused" if paused == pending else "running") if pending else "cancelled" if counts["cancelled"] == total else "done"
+    return Batch(
+        found["name"], found.get("state") or state, tuple(found.get("owners") or filter(None, [found.get("client")])), total,
+        paused=paused, progress=found["progress"], eta_seconds=found.get("etaSeconds"), **counts)
+
+
+def _warn_of_pause(subject: str) -> None:
+    _log.warning("jobnode: %s is paused. Waiting until it is resumed.", subject)
 
 
 def _new_pull_key() -> str:

@@ -7,32 +7,13 @@ using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
+using static JobNode.Tests.Processes.ClientProgram;
 
 namespace JobNode.Tests.Processes;
 
 /// <summary>Tests the client libraries beyond sequential requests: addresses, data types, concurrency and forking.</summary>
 public sealed class ClientUseTests
 {
-    /// <summary>{0} is the node, and {1} the program.</summary>
-    private const string Python = """
-        PYTHONPATH=clients/python python3 -c '
-        import copy, io, jobnode, multiprocessing, os, pathlib, pickle, subprocess, sys, tempfile, time
-        cluster = jobnode.Cluster("{0}", patience=240)
-        {1}'
-        """;
-
-    private const string JavaScript = """
-        node --input-type=module -e '
-        import fs from "node:fs";
-        import { Readable } from "node:stream";
-        import { pathToFileURL } from "node:url";
-        // Node.js 18 has no global crypto.
-        delete globalThis.crypto;
-        const { Cluster } = await import("./clients/javascript/jobnode.mjs");
-        const cluster = new Cluster("{0}", { patience: 240 });
-        {1}'
-        """;
-
     private const string PythonAddress = "PYTHONPATH=clients/python python3 -c '"
         + "import jobnode, sys; print(jobnode.Cluster(sys.argv[1])._nodes[0])' ";
 
@@ -257,12 +238,6 @@ public sealed class ClientUseTests
         await using var server = new EarlyResponseServer(bytes: 1 << 20, "400 Bad Request", FakeNode.ProblemOf("a", 400));
         Assert.Equal("Detail.\n", await RunAsync(program, server.Address, code));
     }
-
-    private static Task<string> RunAsync(string program, string node, string code) => Shell.RunAsync(Fill(program, node, code));
-
-    private static string Fill(string program, string node, string code) => program
-        .Replace("{0}", node, StringComparison.Ordinal)
-        .Replace("{1}", code, StringComparison.Ordinal);
 
     /// <summary>Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.</summary>
     private sealed class EarlyResponseServer : IAsyncDisposable

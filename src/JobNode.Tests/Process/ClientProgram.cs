@@ -1,0 +1,33 @@
+using JobNode.Tests.Deploy;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>Runs Python or JavaScript code in which <c>cluster</c> is a connected client.</summary>
+internal static class ClientProgram
+{
+    /// <summary>{0} is the node, and {1} the program.</summary>
+    public const string Python = """
+        PYTHONPATH=clients/python python3 -c '
+        import copy, io, jobnode, multiprocessing, os, pathlib, pickle, subprocess, sys, tempfile, time
+        cluster = jobnode.Cluster("{0}", patience=240)
+        {1}'
+        """;
+
+    public const string JavaScript = """
+        node --input-type=module -e '
+        import fs from "node:fs";
+        import { Readable } from "node:stream";
+        import { pathToFileURL } from "node:url";
+        // Node.js 18 has no global crypto.
+        delete globalThis.crypto;
+        const { Cluster } = await import("./clients/javascript/jobnode.mjs");
+        const cluster = new Cluster("{0}", { patience: 240 });
+        {1}'
+        """;
+
+    public static Task<string> RunAsync(string program, string node, string code) => Shell.RunAsync(Fill(program, node, code));
+
+    public static string Fill(string program, string node, string code) => program
+        .Replace("{0}", node, StringComparison.Ordinal)
+        .Replace("{1}", code, StringComparison.Ordinal);
+}

@@ -1,0 +1,195 @@
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Deploy;
+using static JobNode.Tests.Processes.ClientProgram;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>Tests how the client libraries select jobs: batches, clients and bulk actions. Also their proofs.</summary>
+public sealed class ClientSelectionTests
+{
+    [Theory]
+    [InlineData(Python, """
+        ana, bob = (jobnode.Cluster("NODE", token=name * 8) for name in ("ana", "bob"))
+        mine = ana.enqueue_many(["x"] * 150, "1e12", batch="a/ü")
+        bob.enqueue("x", "1e12", batch="a/ü")
+        print(ana.batch("a/ü").total, ana.batch("a/ü", all_clients=True).total, *ana.batches()[0].owners)
+        print(len(list(bob.jobs())), ana.prioritize_jobs(9, ids=mine).jobs, ana.pause_jobs(batch="a/ü").jobs)
+        print(ana.batch("a/ü").state, bob.batch("a/ü").state, ana.resume_jobs(batch="a/ü").jobs)
+        plan = ana.cancel_jobs(ids=mine[:120], dry_run=True)
+        print(plan.jobs, ana.cancel_jobs(ids=mine[:120], dry_run_id=plan.dry_run_id).jobs)
+        plan = ana.cancel_jobs(batch="a/ü", dry_run=True)
+        ana.enqueue("late", "1e12", batch="a/ü")
+        print(plan.jobs, ana.cancel_jobs(batch="a/ü", dry_run_id=plan.dry_run_id).jobs)
+        print(ana.cancel_jobs(batch="a/ü", all_clients=True).jobs, bob.wait_batch("a/ü").state)
+        for client in (ana, bob):
+            client.enqueue_many([(client.client_name(), "x")], 1, batch=".", proof=True)
+            client.wait_batch(".")
+        print(ana.pull(batch=".", client="bob")[0].name, [result.name for result in bob.results(1, client="ana")][0])
+        for job in (next(ana.jobs(batch=".")).id, ana.enqueue("x", 1, proof=True)):
+            print(ana.proof(ana.wait(job).id).split("\n")[0])
+        """)]
+    [InlineData(JavaScript, """
+        const [ana, bob] = ["ana", "bob"].map(name => new Cluster("NODE", { token: name.repeat(8) }));
+        const log = async (...values) => console.log(values.join(" "));
+        const all = async items => { const found = []; for await (const item of items) found.push(item); return found; };
+        const batch = "a/ü";
+        const mine = await ana.enqueueMany(Array(150).fill("x"), "1e12", { batch });
+        await bob.enqueue("x", "1e12", { batch });
+        log((await ana.batch(batch)).total, (await ana.batch(batch, { allClients: true })).total,
+            ...(await ana.batches())[0].owners);
+        log((await all(bob.jobs())).length, (await ana.prioritizeJobs(9, { ids: mine })).jobs,
+            (await ana.pauseJobs({ batch })).jobs);
+        log((await ana.batch(batch)).state, (await bob.batch(batch)).state, (await ana.resumeJobs({ batch })).jobs);
+        const ids = mine.slice(0, 120);
+        let plan = await ana.cancelJobs({ ids, dryRun: true });
+        log(plan.jobs, (await ana.cancelJobs({ ids, dryRunId: plan.dryRunId })).jobs);
+        plan = await ana.cancelJobs({ batch, dryRun: true });
+        await ana.enqueue("late", "1e12", { batch });
+        log(plan.jobs, (await ana.cancelJobs({ batch, dryRunId: plan.dryRunId })).jobs);
+        log((await ana.cancelJobs({ batch, allClients: true })).jobs, (await bob.waitBatch(batch)).state);
+        for (const client of [ana, bob]) {
+            await client.enqueueMany([[await client.clientName(), "x"]], 1, { batch: ".", proof: true });
+            await client.waitBatch(".");
+        }
+        log((await ana.pull(9, { batch: ".", client: "bob" }))[0].name, (await all(bob.results(1, { client: "ana" })))[0].name);
+        for (const job of [(await all(ana.jobs({ batch: "." })))[0].id, await ana.enqueue("x", 1, { proof: true })]) {
+            log((await ana.proof((await ana.wait(job)).id)).split("\n")[0]);
+        }
+        """)]
+    public async Task Two_clients_share_a_batch_and_each_acts_on_its_own_jobs(string program, string code)
+    {
+        string tokens = Path.GetTempFileName();
+        await File.WriteAllTextAsync(tokens, "anaanaanaanaanaanaanaana enqueue,pull ana\nbobbobbobbobbobbobbobbob enqueue,pull bob");
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
+        await cluster.StartAsync();
+        string node = $"{cluster.OptionsOf(0).Listen}";
+        string output = await RunAsync(program, node, code.Replace("NODE", node, StringComparison.Ordinal));
+        File.Delete(tokens);
+        Assert.Equal(
+            """
+            150 151 ana bob
+            1 150 150
+            paused running 150
+            120 120
+            30 30
+            2 cancelled
+            bob ana
+            jobnode-proof 1 sha512
+            jobnode-proof 1 sha512
+            """,
+            output.TrimEnd());
+    }
+
+    [Theory]
+    [InlineData(Python, """
+        calls = [lambda: cluster.cancel_jobs(), lambda: cluster.cancel_jobs(all_clients=True),
+                 lambda: cluster.cancel_jobs(batch="a", dryrun=True), lambda: cluster.batches(batch="a")]
+        for empty in ("", " ", None):
+            calls += [lambda name=name, empty=empty: cluster.cancel_jobs(**{"state": "pending", name: empty})
+                      for name in ("ids", "batch", "client", "search", "state", "dry_run_id")]
+            calls += [lambda empty=empty: cluster.pull(client=empty), lambda empty=empty: cluster.wait_batch(empty)]
+        calls += [lambda: cluster.pause_jobs(ids=[], batch="a"), lambda: cluster.prioritize_jobs(None, batch="a")]
+        for call in calls:
+            try: print("accepted:", call())
+            except (TypeError, ValueError): pass
+        """)]
+    [InlineData(JavaScript, """
+        const calls = [cluster.cancelJobs(), cluster.cancelJobs({ allClients: true }), cluster.cancelJobs("a"),
+            cluster.cancelJobs({ batch: "a", dryrun: true }), cluster.batches({ batch: "a" }), cluster.waitBatch("a", 5),
+            cluster.cancel("1", { dryRun: true }), cluster.pauseJobs({ ids: [], batch: "a" }),
+            cluster.prioritizeJobs(null, { batch: "a" })];
+        for (const empty of ["", " ", null, undefined]) {
+            calls.push(cluster.pull(1, { client: empty }), cluster.waitBatch(empty));
+            for (const name of ["ids", "batch", "client", "search", "state", "dryRunId"]) {
+                calls.push(cluster.cancelJobs({ state: "pending", [name]: empty }));
+            }
+        }
+        for (const call of await Promise.allSettled(calls)) if (!(call.reason instanceof TypeError)) console.log(call);
+        """)]
+    public async Task An_empty_filter_or_an_unknown_option_is_rejected_before_any_request(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{\"jobs\":1,\"detail\":\"\"}");
+        Assert.Equal("", await RunAsync(program, node.Address, code));
+        Assert.Empty(node.Calls);
+    }
+
+    [Fact]
+    public async Task An_unknown_option_of_an_older_javascript_method_is_reported_once_and_breaks_no_program()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"1\"}");
+        string output = await RunAsync(
+            JavaScript, node.Address, """for (const x of "xy") await cluster.enqueue(x, 1, { prof: 1 });""");
+        Assert.Equal("jobnode: enqueue has no option \"prof\". Its options are: name, batch, priority, key, proof.\n", output);
+        Assert.Equal(2, node.Calls.Count);
+    }
+
+    [Theory]
+    [InlineData(Python, """cluster.wait_batch("b")""", "batch b")]
+    [InlineData(Python, """cluster.wait("1")""", "job 1")]
+    [InlineData(JavaScript, """await cluster.waitBatch("b");""", "batch b")]
+    [InlineData(JavaScript, """await cluster.wait("1");""", "job 1")]
+    public async Task A_wait_says_once_that_the_work_is_paused(string program, string code, string subject)
+    {
+        int polls = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http => (http.Request.Path == "/jobs/1", ++polls < 3) switch
+        {
+            (true, true) => """{"state":"pending","paused":true}""",
+            (true, false) => """{"state":"completed"}""",
+            (false, bool isPaused) => BatchOf(pending: isPaused ? 1 : 0),
+        });
+        string output = await RunAsync(program, node.Address, code);
+        Assert.Equal($"jobnode: {subject} is paused. Waiting until it is resumed.\n", output);
+    }
+
+    [Theory]
+    [InlineData(Python, """
+        print(cluster.cancel_jobs(batch="b").jobs)
+        try: cluster.wait_batch("b", timeout=0)
+        except TimeoutError as error: print(error)
+        """)]
+    [InlineData(JavaScript, """
+        console.log(`${(await cluster.cancelJobs({ batch: "b" })).jobs}`);
+        await cluster.waitBatch("b", { timeout: 0 }).catch(error => console.log(error.message));
+        """)]
+    public async Task With_an_older_node_a_bulk_action_still_selects_own_jobs_and_a_batch_can_be_read(string program, string code)
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            (http.Response.StatusCode, string json) = http.Request.Path.Value switch
+            {
+                _ when http.Request.Query.ContainsKey("allClients") =>
+                    (400, """{"type":"/problems/parameter-invalid","detail":"There is no parameter allClients."}"""),
+                "/caller" => (200, """{"name":"ana"}"""),
+                "/batches/b" => (405, FakeNode.ProblemOf("method-not-allowed", 405)),
+                "/batches" => (200, $"[{BatchOf(pending: 1)}]"),
+                _ => (200, """{"jobs":7,"detail":""}"""),
+            };
+            return json;
+        });
+        string[] lines = (await RunAsync(program, node.Address, code)).Split('\n');
+        Assert.Contains("7", lines);
+        Assert.Contains(lines, line => line.StartsWith("Batch b is still paused after 0 s.", StringComparison.Ordinal));
+        Assert.Contains(node.Calls, call => call.StartsWith("POST /jobs/cancel?batch=b&client=ana ", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task The_examples_fetch_a_proof_and_cancel_a_batch()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        string node = $"{cluster.OptionsOf(0).Listen}";
+        await RunAsync(Python, node, """cluster.enqueue_many(["x", "y"], "1e12", batch="b")""");
+        string output = await Shell.RunAsync($"""
+            echo y | PYTHONPATH=clients/python python3 examples/cancel_batch.py {node} b
+            PYTHONPATH=clients/python python3 examples/cancel_batch.py {node}
+            node examples/prove.mjs text 1 {node} | python3 examples/verify.py <(printf text) 1 /dev/stdin
+            """);
+        Assert.Contains("b: cancelled, 0 of 2 jobs unfinished", output);
+    }
+
+    /// <summary>A batch of one job, as nodes before 0.12 report it. If the job is pending, it is paused.</summary>
+    private static string BatchOf(int pending) => $$"""
+        {"name":"b","pending":{{pending}},"paused":{{pending}},"completed":{{1 - pending}},"pulled":0,"cancelled":0,"progress":0}
+        """;
+}
