@@ -13,7 +13,12 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
     public static Task<CliRun> OfAsync(string[] words, params (string Name, string Value)[] variables) =>
         OfAsync(new LenientClock(), words, variables);
 
-    public static async Task<CliRun> OfAsync(TimeProvider time, string[] words, params (string Name, string Value)[] variables)
+    public static Task<CliRun> OfAsync(TimeProvider time, string[] words, params (string Name, string Value)[] variables) =>
+        OfAsync(time, answers: null, words, variables);
+
+    /// <summary>With answers, the session is interactive.</summary>
+    public static async Task<CliRun> OfAsync(
+        TimeProvider time, TextReader? answers, string[] words, params (string Name, string Value)[] variables)
     {
         using var output = new StringWriter();
         using var errors = new StringWriter();
@@ -29,6 +34,7 @@ internal sealed record CliRun(int Code, string Output, string Errors, NodeOption
             Error = TextWriter.Synchronized(errors),
             Variables = new Variables(variables),
             Time = time,
+            Answers = answers,
         };
         int code = await cli.RunAsync(words);
         return new CliRun(code, output.ToString(), errors.ToString(), served);

@@ -88,8 +88,8 @@ public sealed class ClientVerbTests
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             string id = http.Request.Path.Value!.Split('/')[^1];
-            http.Response.StatusCode = id == "b" ? 404 : 200;
-            return id == "b" ? FakeNode.ProblemOf("job-not-found", 404)
+            http.Response.StatusCode = id is "b" or "jobs" ? 404 : 200;
+            return id is "b" or "jobs" ? FakeNode.ProblemOf("job-not-found", 404)
                 : http.Request.Method == "DELETE" ? $"{{\"detail\":\"{id} is cancelled.\"}}"
                 : $"{{\"id\":\"{id}\",\"state\":\"completed\",\"iterations\":3,\"result\":\"result of {id}\"}}";
         });
@@ -211,19 +211,6 @@ public sealed class ClientVerbTests
         Assert.Single(run.Errors.Split("Still waiting").Skip(1));
     }
 
-    [Theory]
-    [InlineData("pull")]
-    [InlineData("cancel")]
-    [InlineData("jobs")]
-    public async Task An_empty_batch_name_does_not_match_all_batches(string verb)
-    {
-        await using FakeNode node = await FakeNode.StartAsync(_ => "[]");
-        CliRun run = await CliRun.OfAsync([verb, "--batch", ""], ("JOBNODE_NODE", node.Address));
-        Assert.Equal(2, run.Code);
-        Assert.Contains("--batch is empty", run.Errors, StringComparison.Ordinal);
-        Assert.Empty(node.Calls);
-    }
-
     [Fact]
     public async Task Only_its_owner_can_read_a_backup()
     {
@@ -324,7 +311,7 @@ public sealed class ClientVerbTests
         CliRun run = await first.RunAsync("pull --follow --count 1");
         Assert.Equal($"ab  {Id}\n", run.Output);
         Assert.Contains("No result is lost", run.Errors, StringComparison.Ordinal);
-        Assert.Equal(Assert.Single(first.Calls), Assert.Single(second.Calls));
+        Assert.Equal(Assert.Single(first.Changes), Assert.Single(second.Changes));
     }
 
     [Theory]

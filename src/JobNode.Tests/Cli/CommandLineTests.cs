@@ -31,12 +31,40 @@ public sealed class CommandLineTests
     [InlineData("wait x --timeout soon", "'soon' for --timeout: expected a time such as")]
     [InlineData("members demote x", "demote")]
     [InlineData("restore a.backup", "--data-dir")]
+    [InlineData("wait", "job IDs or --batch")]
+    [InlineData("wait x --batch b", "not both")]
+    [InlineData("pull --all --top 3", "--all and --top")]
+    [InlineData("pull --all --follow", "choose one")]
+    [InlineData("pull --all --idempotency-key mine", "--all chooses its own keys")]
+    [InlineData("cancel --all-clients", "job IDs or a filter")]
+    [InlineData("cancel --client ana --all-clients", "cannot be used together")]
     public async Task A_wrong_command_line_exits_with_2_and_says_what_is_wrong(string line, string hint)
     {
         // Nothing listens on port 1.
         CliRun run = await CliRun.OfAsync(line, ("JOBNODE_NODE", "127.0.0.1:1"));
         Assert.Equal(2, run.Code);
         Assert.Contains(hint, run.Errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("list", "'jobnode jobs' or 'jobnode batches'")]
+    [InlineData("LS", "'jobnode jobs' or 'jobnode batches'")]
+    [InlineData("result", "'jobnode pull' or 'jobnode wait'")]
+    [InlineData("logs", "'jobnode events'")]
+    [InlineData("statsu", "'jobnode status'")]
+    [InlineData("enq file", "'jobnode enqueue'")]
+    [InlineData("batch", "'jobnode batches'")]
+    [InlineData("members remoev x", "'jobnode members remove'")]
+    [InlineData("jobs --bacth b", "--batch")]
+    [InlineData("pull --folow", "--follow")]
+    [InlineData("banana", null)]
+    [InlineData("x", null)]
+    [InlineData("status -q", null)]
+    public async Task Only_a_plausible_command_or_flag_is_suggested(string line, string? meant)
+    {
+        CliRun run = await CliRun.OfAsync(line);
+        Assert.Equal(2, run.Code);
+        Assert.Equal(meant, run.Errors.Split("Did you mean ").ElementAtOrDefault(1)?.Split('?')[0]);
     }
 
     [Fact]

@@ -21,8 +21,8 @@ public sealed class EnqueueTests : IDisposable
                 .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("file").GetString()!),
         ];
         Assert.Equal([PathOf("a/deep/y"), PathOf("a/z"), PathOf("b")], files);
-        Assert.Equal(3, node.Calls.Count);
-        Assert.All(node.Calls, call => Assert.Matches("^PUT /enqueue.iterations=3&priority=2&name=.*&batch= cli-3-2-", call));
+        Assert.Equal(3, node.Changes.Count);
+        Assert.All(node.Changes, call => Assert.Matches("^PUT /enqueue.iterations=3&priority=2&name=.*&batch= cli-3-2-", call));
     }
 
     [Fact]
@@ -35,7 +35,7 @@ public sealed class EnqueueTests : IDisposable
             Assert.Equal(0, (await node.RunAsync($"enqueue {PathOf("a")} --iterations {flags}")).Code);
         }
 
-        string[] keys = [.. node.Calls.Select(call => call.Split(' ')[^1])];
+        string[] keys = [.. node.Changes.Select(call => call.Split(' ')[^1])];
         Assert.Equal(keys[0], keys[1]);
         Assert.Equal(5, keys.Distinct().Count());
         Assert.Equal("mine", keys[^1]);
@@ -50,7 +50,8 @@ public sealed class EnqueueTests : IDisposable
         CliRun run = await node.RunAsync($"enqueue {PathOf("a")} --iterations 3");
         Assert.Equal("known\n", run.Output);
         Assert.Contains("already had 1 of 1 file", run.Errors, StringComparison.Ordinal);
-        Assert.StartsWith("GET /jobs/key:cli-3-0-", Assert.Single(node.Calls), StringComparison.Ordinal);
+        Assert.StartsWith("GET /jobs/key:cli-3-0-", node.Calls[0], StringComparison.Ordinal);
+        Assert.Empty(node.Changes);
     }
 
     [Theory]
@@ -67,8 +68,8 @@ public sealed class EnqueueTests : IDisposable
         });
         CliRun run = await node.RunAsync($"enqueue {PathOf("a")} --iterations 3");
         Assert.Equal(0, run.Code);
-        Assert.Equal(2, node.Calls.Count);
-        Assert.Single(node.Calls.Distinct());
+        Assert.Equal(2, node.Changes.Count);
+        Assert.Single(node.Changes.Distinct());
     }
 
     [Fact]
@@ -116,7 +117,7 @@ public sealed class EnqueueTests : IDisposable
     }
 
     [Fact]
-    public async Task With_wait_each_file_gets_its_own_result_whether_that_is_ready_or_not()
+    public async Task With_wait_each_file_gets_its_own_result_even_from_a_node_that_cannot_list_jobs_by_ID()
     {
         for (int i = 10; i < 50; i++)
         {
@@ -125,6 +126,12 @@ public sealed class EnqueueTests : IDisposable
 
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
+            if (http.Request.Path == "/jobs")
+            {
+                http.Response.StatusCode = 400;
+                return FakeNode.ProblemOf("parameter-invalid", 400);
+            }
+
             string id = http.Request.Method == "PUT" ? $"{http.Request.ContentLength}" : http.Request.Path.Value![^2..];
             string result = id != "30" || http.Request.Query.ContainsKey("wait") ? $"\"r{id}\"" : "null";
             return $"{{\"id\":\"{id}\",\"state\":\"pending\",\"iterations\":3,\"result\":{result}}}";
@@ -193,7 +200,7 @@ public sealed class EnqueueTests : IDisposable
         await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
         await node.RunAsync($"enqueue {_directory} --iterations 3");
         await node.RunAsync($"enqueue {_directory} --iterations 3");
-        Assert.Equal([2, 2], node.Calls.CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
+        Assert.Equal([2, 2], node.Changes.CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
     }
 
     [Theory]
@@ -230,7 +237,7 @@ public sealed class EnqueueTests : IDisposable
         long? sent = null;
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
-            sent = http.Request.ContentLength;
+            sent ??= http.Request.ContentLength;
             return Accept(http);
         });
         Assert.Equal(0, new FileInfo(File).Length);
@@ -246,7 +253,7 @@ public sealed class EnqueueTests : IDisposable
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             File.AppendAllText(PathOf("log"), "more");
-            sent = http.Request.ContentLength;
+            sent ??= http.Request.ContentLength;
             bool isLookup = http.Request.Method == "GET";
             http.Response.StatusCode = isLookup ? 404 : 200;
             return isLookup ? FakeNode.ProblemOf("job-not-found", 404) : Accept(http);

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using JobNode.Api;
 using JobNode.Cli;
 using JobNode.Tests.Api;
@@ -8,8 +9,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>A loopback API with scripted responses. Its status is healthy by default.</summary>
-internal sealed class FakeNode : IAsyncDisposable
+/// <summary>A loopback API with scripted responses. By default it is healthy, and no older CLI has used it.</summary>
+internal sealed partial class FakeNode : IAsyncDisposable
 {
     /// <summary>Scripted response: abort the connection mid-body.</summary>
     public const string BreaksOff = "breaks off";
@@ -20,8 +21,11 @@ internal sealed class FakeNode : IAsyncDisposable
 
     public ClusterStatus Status { get; set; } = TestStatus.StatusOf(TestStatus.Node("a", "leader"));
 
-    /// <summary>Every request except <c>/status</c>, as <c>METHOD PATH key</c>.</summary>
+    /// <summary>Every scripted request, as <c>METHOD PATH key</c>.</summary>
     public List<string> Calls { get; } = [];
+
+    /// <summary>The calls that change something.</summary>
+    public List<string> Changes => Calls.FindAll(call => !call.StartsWith("GET ", StringComparison.Ordinal));
 
     /// <param name="respond">Returns the JSON response to a request, or null for "no leader".</param>
     public static async Task<FakeNode> StartAsync(Func<HttpContext, string?> respond)
@@ -35,6 +39,19 @@ internal sealed class FakeNode : IAsyncDisposable
             if (http.Request.Path == "/status")
             {
                 await http.Response.WriteAsync(JsonSerializer.Serialize(node.Status, ApiJson.Default.ClusterStatus));
+                return;
+            }
+
+            if (http.Request.Path == "/caller")
+            {
+                await http.Response.WriteAsync("{\"name\":\"ana\",\"may\":[]}");
+                return;
+            }
+
+            if (UnscopedKeyLookup().IsMatch(http.Request.Path.Value!))
+            {
+                http.Response.StatusCode = 404;
+                await http.Response.WriteAsync(ProblemOf("job-unknown", 404));
                 return;
             }
 
@@ -67,4 +84,7 @@ internal sealed class FakeNode : IAsyncDisposable
     public Task<CliRun> RunAsync(string line) => CliRun.OfAsync(line, ("JOBNODE_NODE", Address));
 
     public ValueTask DisposeAsync() => _app.DisposeAsync();
+
+    [GeneratedRegex(@"^/jobs/key:cli-\d+-\d(-proof)?-[0-9a-f]{128}")]
+    private static partial Regex UnscopedKeyLookup();
 }

@@ -34,6 +34,34 @@ public sealed partial class PullTests
     }
 
     [Fact]
+    public async Task Pulling_everything_takes_page_after_page_and_outlasts_an_election()
+    {
+        var results = new FakeResults(5000);
+        int pulls = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            string json = http.Request.Method == "GET" ? "[]" : results.Answer(http);
+            return ++pulls == 2 ? null : json;
+        });
+        CliRun run = await node.RunAsync("pull --all");
+        Assert.Equal((0, ""), (run.Code, run.Errors));
+        Assert.Equal(5000, SharedNode.LinesOf(run).Distinct().Count());
+    }
+
+    [Fact]
+    public async Task Following_says_once_that_its_jobs_are_paused()
+    {
+        int pulls = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Method == "GET"
+            ? "{\"name\":\"b\",\"pending\":2,\"paused\":2}"
+            : ++pulls < 3 ? "[]" : Response);
+        node.Status = node.Status with { Queue = new(2, 0, 1, 0, 0, Paused: 2) };
+        Assert.Equal(
+            "jobnode: 2 jobs are paused. To resume them, run: jobnode resume --batch b\n",
+            (await node.RunAsync("pull --follow --count 1 --batch b")).Errors);
+    }
+
+    [Fact]
     public void Standard_output_detects_a_broken_pipe()
     {
         using var reader = new AnonymousPipeServerStream(PipeDirection.In);

@@ -24,7 +24,7 @@ public sealed class TableTests
     public void Tables_fit_the_terminal_and_break_no_word(int width)
     {
         string top = Draw(StatusText.Render(Status, [Job, Job with { Name = null }]), width);
-        string jobs = Draw(JobVerbs.BuildTable([Job]), width);
+        string jobs = Draw(JobsVerb.BuildTable([Job]), width);
 
         Assert.All($"{top}\n{jobs}".Split('\n'), line => Assert.InRange(line.TrimEnd().Length, 0, width));
         Assert.Superset(new HashSet<string>(["PROGRESS", "LEFT", "32.5", "h", "holiday", "photos.tar", Id]), WordsOf(top));
@@ -32,11 +32,27 @@ public sealed class TableTests
     }
 
     [Fact]
+    public void In_80_columns_a_job_has_its_time_left_and_the_end_of_its_path()
+    {
+        JobView job = Job with { Name = "holidays/2026/summer/IMG_1.jpg", EtaSeconds = 11_000 };
+        string[] lines = Draw(JobsVerb.BuildTable([job, Job with { State = "completed", Name = "a" }]), 80).Split('\n');
+        Assert.Matches(@"running +50.0% +~3 h  …\S*IMG_1.jpg$", lines[1]);
+        Assert.All(lines, line => Assert.InRange(line.Length, 0, 80));
+    }
+
+    [Fact]
+    public void In_80_columns_a_batch_has_its_state_time_left_and_owners()
+    {
+        var batch = new BatchView("photos", 4000, 900, 100, 0, 0.2, 0, "bob", 11_000, "running", ["ana", "bob"]);
+        Assert.Matches("photos +running +20.0% +1000/5000 +~3 h +900 +ana, bob", Draw(BatchesVerb.BuildTable([batch]), 80));
+    }
+
+    [Fact]
     public void On_a_narrow_terminal_columns_are_missing_but_no_heading_breaks()
     {
         for (int width = 40; width < 80; width++)
         {
-            string jobs = Draw(JobVerbs.BuildTable([Job]), width);
+            string jobs = Draw(JobsVerb.BuildTable([Job]), width);
             string heads = jobs.Split('\n')[0];
             Assert.Subset(new HashSet<string>(["", "ID", "STATE", "DONE", "OF", "LEFT", "NAME"]), WordsOf(heads));
             Assert.StartsWith(Id, jobs.Split('\n')[1], StringComparison.Ordinal);
@@ -60,13 +76,13 @@ public sealed class TableTests
     {
         Assert.DoesNotContain("eu-central-1a", Draw(StatusText.Render(Status, []), 80), StringComparison.Ordinal);
         Assert.Contains("eu-central-1a", Draw(StatusText.Render(Status, []), 200), StringComparison.Ordinal);
-        Assert.DoesNotContain(" photos ", Draw(JobVerbs.BuildTable([Job]), 80), StringComparison.Ordinal);
-        Assert.Contains(" photos ", Draw(JobVerbs.BuildTable([Job]), 200), StringComparison.Ordinal);
+        Assert.DoesNotContain(" photos ", Draw(JobsVerb.BuildTable([Job]), 80), StringComparison.Ordinal);
+        Assert.Contains(" photos ", Draw(JobsVerb.BuildTable([Job]), 200), StringComparison.Ordinal);
     }
 
     [Fact]
     public void No_line_ends_with_spaces() => Assert.All(
-        Draw(JobVerbs.BuildTable([Job, Job with { Name = "a" }]), 1000).Split('\n'), line => Assert.Equal(line.TrimEnd(), line));
+        Draw(JobsVerb.BuildTable([Job, Job with { Name = "a" }]), 1000).Split('\n'), line => Assert.Equal(line.TrimEnd(), line));
 
     [Fact]
     public void If_several_clients_have_work_the_status_says_when_each_is_done()

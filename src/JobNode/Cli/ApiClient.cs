@@ -29,17 +29,18 @@ internal sealed class ApiClient : IDisposable
 
     private readonly Uri _seedNode;
     private readonly HttpClient _http;
-    private readonly TextWriter _errors;
+    private readonly Action<string> _remark;
     private int _hasWarned;
 
     /// <summary>The first entry receives the next request. Copy-on-write, because uploads run concurrently.</summary>
     private IReadOnlyList<Uri> _nodes;
 
-    private ApiClient(Uri node, string? token, X509Certificate2Collection? caCertificates, TextWriter errors, TimeProvider time)
+    private ApiClient(
+        Uri node, string? token, X509Certificate2Collection? caCertificates, Action<string> remark, TimeProvider time)
     {
         Time = time;
         _seedNode = node;
-        _errors = errors;
+        _remark = remark;
         _nodes = [node];
         var handler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(5), UseProxy = false };
         if (caCertificates is not null)
@@ -100,7 +101,7 @@ internal sealed class ApiClient : IDisposable
                 $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
                 + "--token-file.")
             : null;
-        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Error, parsed.Time);
+        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Remark, parsed.Time);
     }
 
     /// <summary>Fetches the status and refreshes the list of failover nodes.</summary>
@@ -127,19 +128,24 @@ internal sealed class ApiClient : IDisposable
     /// <summary>Directs the next request to another node, if one is known.</summary>
     public void FailOver() => FailOver(_nodes[0]);
 
-    public async Task<T> GetAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation) =>
-        Deserialize(await SendAsync(HttpMethod.Get, path, cancellation), type);
+    public async Task<T> GetAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation, bool ownJobs = false) =>
+        Deserialize(await SendAsync(HttpMethod.Get, path, cancellation, ownJobs: ownJobs), type);
 
-    /// <summary>Returns the raw JSON of the response.</summary>
+    /// <summary>Returns the raw JSON of the response. <paramref name="ownJobs"/> adds <c>Prefer: own-jobs</c>.</summary>
     public async Task<string> SendAsync(
-        HttpMethod method, string path, CancellationToken cancellation, string? key = null, HttpContent? body = null)
+        HttpMethod method,
+        string path,
+        CancellationToken cancellation,
+        string? key = null,
+        HttpContent? body = null,
+        bool ownJobs = false)
     {
         using var timeout = new TimeoutTokenSource(RequestTimeout, Time, cancellation);
         Uri target = _nodes[0];
         try
         {
             string json = await SendCoreAsync(
-                method, path, response => ReadAsync(target, response, timeout.Token), timeout.Token, body, key);
+                method, path, response => ReadAsync(target, response, timeout.Token), timeout.Token, body, key, ownJobs);
             return json.TrimEnd();
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
@@ -153,16 +159,21 @@ internal sealed class ApiClient : IDisposable
     /// <summary>Sends a mutating request and prints the response's message.</summary>
     /// <remarks>With a key, an unanswered request is retried once, which also fences off a delayed duplicate.</remarks>
     public async Task ChangeAsync(
-        ParseResult parsed, HttpMethod method, string path, CancellationToken cancellation, string? key = null)
+        ParseResult parsed,
+        HttpMethod method,
+        string path,
+        CancellationToken cancellation,
+        string? key = null,
+        bool ownJobs = false)
     {
         string json;
         try
         {
-            json = await SendAsync(method, path, cancellation, key);
+            json = await SendAsync(method, path, cancellation, key, ownJobs: ownJobs);
         }
         catch (CliException failure) when (key is not null && failure.Code == ExitCode.Unreachable)
         {
-            json = await SendAsync(method, path, cancellation, key);
+            json = await SendAsync(method, path, cancellation, key, ownJobs: ownJobs);
         }
 
         await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Deserialize(json, ApiJson.Default.Done).Detail);
@@ -273,7 +284,8 @@ internal sealed class ApiClient : IDisposable
         Func<HttpResponseMessage, Task<T>> read,
         CancellationToken cancellation,
         HttpContent? body = null,
-        string? key = null)
+        string? key = null,
+        bool ownJobs = false)
     {
         Uri target = _nodes[0];
         using var request = new HttpRequestMessage(method, new Uri(target, path.TrimStart('/'))) { Content = body };
@@ -283,6 +295,11 @@ internal sealed class ApiClient : IDisposable
         if (key is not null)
         {
             request.Headers.Add(JobEndpoints.KeyHeader, key);
+        }
+
+        if (ownJobs)
+        {
+            request.Headers.Add("Prefer", "own-jobs");
         }
 
         try
@@ -361,7 +378,7 @@ internal sealed class ApiClient : IDisposable
             string json = await _http.GetStringAsync(new Uri(target, StatusPath[1..]), timeout.Token);
             if (Deserialize(json, ApiJson.Default.ClusterStatus) is { Leader: null } status && !sending.IsCompleted)
             {
-                await _errors.WriteLineAsync($"jobnode: waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
+                _remark($"waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
             }
         }
         catch (Exception error) when (error is HttpRequestException or CliException
@@ -403,6 +420,9 @@ internal sealed class ApiClient : IDisposable
                     + $"({problem.Detail})"
                 : problem?.Detail is null
                 ? $"{NameOf(node)} returned {(int)status} without details. Is it running jobnode?"
-                : $"{problem.Title}: {problem.Detail}");
+                : $"{problem.Title}: {problem.Detail}")
+        {
+            Problem = problem,
+        };
     }
 }

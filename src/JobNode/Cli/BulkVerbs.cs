@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Jobs;
-using Spectre.Console;
 
 namespace JobNode.Cli;
 
@@ -15,7 +14,8 @@ internal static class BulkVerbs
         "cancel",
         "Cancel unfinished jobs, by ID or by filter.",
         "jobnode cancel 0198c0de-0000-7000-8000-000000000000",
-        "jobnode cancel --batch photos",
+        "jobnode cancel --batch photos                # your jobs in it",
+        "jobnode cancel --batch photos --all-clients  # everybody's",
         "jobnode cancel --client ana --search draft");
 
     public static Verb CreatePause() => Create(
@@ -28,7 +28,7 @@ internal static class BulkVerbs
         "resume",
         "Resume paused jobs.",
         "jobnode resume --batch photos",
-        "jobnode resume --state paused            # all of them");
+        "jobnode resume --state paused            # all of yours");
 
     public static Verb CreatePrioritize()
     {
@@ -42,63 +42,105 @@ internal static class BulkVerbs
 
     private static Verb Create(string name, string summary, params string[] examples) => new Verb(name, summary, examples)
     {
-        JobVerbs.IdsArgument(ArgumentArity.ZeroOrMore),
-        JobVerbs.BatchFlag("Select jobs in this batch."),
-        Flags.Text("--client", "NAME", "Select jobs from this client (its token name or address)."),
-        Flags.Text("--search", "TEXT", "Select jobs whose name contains this text."),
+        JobSelection.IdsArgument(),
+        JobSelection.BatchFlag("Select jobs in this batch."),
+        JobSelection.ClientFlag("Select jobs"),
+        JobSelection.AllClientsFlag(),
+        JobSelection.SearchFlag("Select jobs whose name contains this text."),
         Flags.Choice("--state", "Select jobs in this state; pending means all unfinished ones.", "pending", "running", "paused"),
         Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."),
         Flags.Switch("--json", "Print the node's responses, a line of JSON each."),
     }
     .WithApiAction((parsed, client, cancellation) => RunAsync(name, parsed, client, cancellation));
 
-    private static Task<int> RunAsync(string verb, ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private static async Task<int> RunAsync(string verb, ParseResult parsed, ApiClient client, CancellationToken cancellation)
     {
-        string[] ids = parsed.GetValue<string[]>("ID") ?? [];
-        string[] selection = [.. ((string[])["batch", "client", "search", "state"])
-            .Where(flag => parsed.GetValue<string>($"--{flag}") is not null)
-            .Select(flag => $"{flag}={Uri.EscapeDataString(parsed.GetValue<string>($"--{flag}")!)}")];
-        if (ids.Length == 0 == (selection.Length == 0))
+        var selection = JobSelection.Of(parsed);
+        string route = verb == "prioritize" ? $"/jobs/priority?priority={parsed.GetRequiredValue<int?>("--priority")}"
+            : $"/jobs/{verb}";
+        if (selection.Ids.Count > 0)
+        {
+            // Cancelling a single job is idempotent, so it needs no key.
+            return await (selection with { Ids = [.. selection.Ids.Distinct()] }).ForEachIdAsync(parsed, (id, _) =>
+                verb == "cancel"
+                    ? client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation)
+                    : client.ChangeAsync(
+                        parsed,
+                        HttpMethod.Post,
+                        $"{route}{(route.Contains('?') ? '&' : '?')}id={JobSelection.ParseId(id)}",
+                        cancellation,
+                        ApiClient.NewKey()));
+        }
+
+        if (!selection.HasFilter)
         {
             throw new CliException(
                 ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
-        string priority = verb == "prioritize" ? $"&priority={parsed.GetRequiredValue<int?>("--priority")}" : "";
-        string path = $"/jobs/{(verb == "prioritize" ? "priority" : verb)}?{string.Join('&', selection)}{priority}";
-        return JobVerbs.ForEachAsync(parsed, ids.Length > 0 ? [.. ids.Distinct()] : [""], async id =>
+        string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
+        TextReader? answers = parsed.GetValue<bool>("--yes") ? null : parsed.Answers;
+        if (answers is not null)
         {
-            if (id.Length == 0 && !await ConfirmAsync(parsed, client, path, cancellation))
-            {
-                await parsed.Error.WriteLineAsync("jobnode: nothing was changed.");
-                return;
-            }
-
-            // Prefer the two DELETE routes where they fit: older nodes support them too.
-            (HttpMethod method, string url) = verb != "cancel"
-                    ? (HttpMethod.Post, $"{path}{(id.Length > 0 ? $"&search={Uri.EscapeDataString(id)}" : "")}")
-                : id.Length > 0 ? (HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}")
-                : selection is [var only] && only.StartsWith("batch=", StringComparison.Ordinal)
-                    ? (HttpMethod.Delete, $"/batches/{only["batch=".Length..]}")
-                : (HttpMethod.Post, path);
-
-            // Cancelling a single job is idempotent, so it needs no key.
-            string? key = verb == "cancel" && id.Length > 0 ? null : ApiClient.NewKey();
-            await client.ChangeAsync(parsed, method, url, cancellation, key);
-        });
-    }
-
-    /// <summary>In an interactive session, shows the result of a dry run and asks for confirmation.</summary>
-    private static async Task<bool> ConfirmAsync(
-        ParseResult parsed, ApiClient client, string path, CancellationToken cancellation)
-    {
-        if (parsed.GetValue<bool>("--yes") || Console.IsInputRedirected || !new AnsiConsoleOutput(parsed.Error).IsTerminal)
-        {
-            return true;
+            await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, client, cancellation);
+            return 0;
         }
 
-        string dryRun = await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation);
-        await parsed.Error.WriteAsync($"{ApiClient.Deserialize(dryRun, ApiJson.Default.ChangedJobs).Detail} Continue? (y/n) ");
-        return Console.ReadLine()?.Trim().StartsWith('y') == true;
+        try
+        {
+            await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
+        }
+        catch (CliException failure) when (failure.IsUnsupported && verb == "cancel"
+            && selection is { IsAllClients: true, Batch: { } batch, Search: null, State: null })
+        {
+            // Nodes before 0.12 cancel a whole batch only by this route.
+            await client.ChangeAsync(
+                parsed, HttpMethod.Delete, $"/batches/{Uri.EscapeDataString(batch)}", cancellation, ApiClient.NewKey());
+        }
+
+        return 0;
+    }
+
+    /// <summary>Shows a dry run, asks for confirmation, and changes only the jobs that the dry run counted.</summary>
+    private static async Task ConfirmAndChangeAsync(
+        string verb,
+        string path,
+        bool ownJobs,
+        TextReader answers,
+        ParseResult parsed,
+        ApiClient client,
+        CancellationToken cancellation)
+    {
+        while (true)
+        {
+            ChangedJobs dryRun = ApiClient.Deserialize(
+                await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs),
+                ApiJson.Default.ChangedJobs);
+
+            // A pause also holds future jobs, so it is worth a question even if it matches none now.
+            if (dryRun is not { Jobs: 0, DryRunId: not null } || verb == "pause")
+            {
+                await parsed.Error.WriteAsync($"{dryRun.Detail} Continue? (y/n) ");
+
+                // Reading from a terminal is not cancellable.
+                string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);
+                if (answer?.Trim() is not ['y' or 'Y', ..])
+                {
+                    parsed.Remark("nothing was changed.");
+                    return;
+                }
+            }
+
+            try
+            {
+                string counted = dryRun.DryRunId is { } id ? $"&dryRunId={Uri.EscapeDataString(id)}" : "";
+                await client.ChangeAsync(parsed, HttpMethod.Post, path + counted, cancellation, ApiClient.NewKey(), ownJobs);
+                return;
+            }
+            catch (CliException failure) when (failure.Problem?.Type == "/problems/dry-run-expired" && dryRun.Jobs > 0)
+            {
+                parsed.Remark("that count has expired, so the jobs are counted again.");
+            }
+        }
     }
 }

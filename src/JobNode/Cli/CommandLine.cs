@@ -4,6 +4,7 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Runtime.InteropServices;
+using JobNode.Api;
 using JobNode.Cli.Legacy;
 using JobNode.Settings;
 
@@ -30,6 +31,13 @@ internal sealed class CliException(int code, string message) : Exception(message
     }
 
     public int Code => code;
+
+    /// <summary>The node's response, if it rejected a request.</summary>
+    public ProblemView? Problem { get; init; }
+
+    /// <summary>Whether the node is too old to know the route or one of the parameters.</summary>
+    public bool IsUnsupported => Problem?.Type
+        is "/problems/parameter-invalid" or "/problems/method-not-allowed" or "/problems/path-unknown";
 }
 
 /// <summary>A command with examples in its help.</summary>
@@ -69,10 +77,19 @@ internal sealed class Verb(string name, string description, params string[] exam
     }
 }
 
-/// <summary>Adds a clock to the output and error writers that a command receives.</summary>
+/// <summary>What a command receives from its environment, besides the output and error writers.</summary>
 internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguration
 {
     public TimeProvider Time => time;
+
+    /// <inheritdoc cref="CommandLine.Answers"/>
+    public TextReader? Answers { get; init; }
+
+    /// <summary>The names of the environment variables that supplied a flag.</summary>
+    public IReadOnlyList<string> UsedVariables { get; init; } = [];
+
+    /// <summary>While a progress bar is shown, the control codes that erase it; otherwise empty.</summary>
+    public string EraseBar { get; set; } = "";
 }
 
 /// <summary>Parses arguments and environment variables, runs the command, and maps failures to exit codes.</summary>
@@ -88,6 +105,9 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     public TextWriter Output { get; init; } = Console.Out;
 
     public TextWriter Error { get; init; } = Console.Error;
+
+    /// <summary>Answers to confirmation prompts. By default, standard input if the session is interactive.</summary>
+    public TextReader? Answers { get; init; }
 
     public Variables Variables { get; init; } = Variables.FromEnvironment();
 
@@ -170,9 +190,10 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             EventsVerb.Create(),
             HealthVerb.Create(),
             EnqueueVerb.Create(),
-            JobVerbs.CreateJobs(),
+            JobsVerb.Create(),
+            BatchesVerb.Create(),
             PullVerb.Create(),
-            JobVerbs.CreateWait(),
+            WaitVerb.Create(),
             BulkVerbs.CreateCancel(),
             BulkVerbs.CreatePause(),
             BulkVerbs.CreateResume(),
@@ -207,6 +228,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     private async Task<int> RunVerbAsync(string[] arguments, CancellationToken cancellation)
     {
         RootCommand root = BuildTree();
+        arguments = SplitEmptyValues(arguments, root.Parse(arguments, NoResponseFiles).CommandResult.Command);
         (string[] all, List<(string Name, string Value)> variables) =
             AddVariables(arguments, root.Parse(arguments, NoResponseFiles));
         ParseResult parsed = root.Parse(all, NoResponseFiles);
@@ -222,6 +244,8 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             {
                 Output = Output,
                 Error = Error,
+                Answers = Answers,
+                UsedVariables = [.. variables.Select(used => used.Name)],
                 EnableDefaultExceptionHandler = false,
                 ProcessTerminationTimeout = null,
             };
@@ -239,8 +263,22 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             }
         }
 
+        Command command = parsed.CommandResult.Command;
+        if (command.Subcommands.Count > 0 && parsed.UnmatchedTokens is [[not '-', ..] word, ..])
+        {
+            throw new CliException(
+                ExitCode.Usage,
+                $"Unknown command '{word}'.{Suggestions.ForCommand(word, command)} Run '{PathOf(command)} --help' for usage.");
+        }
+
         errors.ShowHelp = arguments.Length == 0;
+        errors.ShowTypoCorrections = false;
         await parsed.InvokeAsync(new InvocationConfiguration { Output = Error, Error = Error }, cancellation);
+        foreach (string flag in parsed.UnmatchedTokens.Where(token => token.StartsWith('-')))
+        {
+            await Error.WriteAsync(Suggestions.ForFlag(flag, command) is { Length: > 0 } hint ? $"{hint.TrimStart()}\n" : "");
+        }
+
         if (variables.Count > 0)
         {
             await Error.WriteLineAsync($"Set by environment variables: {string.Join(", ", variables.Select(used => used.Name))}");
@@ -248,7 +286,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
 
         if (!errors.ShowHelp)
         {
-            await Error.WriteLineAsync($"Run '{PathOf(parsed.CommandResult.Command)} --help' for usage.");
+            await Error.WriteLineAsync($"Run '{PathOf(command)} --help' for usage.");
         }
 
         return ExitCode.Usage;
@@ -293,11 +331,22 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             .FirstOrDefault(word => word.Length > 1 && word[0] == '-' && maybeFlags.Contains(word));
         if (unknown is not null)
         {
-            throw new CliException(
-                ExitCode.Usage,
-                $"Unknown flag {unknown}. For a file of that name, write ./{unknown}. Run "
-                + $"'{PathOf(parsed.CommandResult.Command)} --help' for usage.");
+            Command command = parsed.CommandResult.Command;
+            string hint = Suggestions.ForFlag(unknown, command) is { Length: > 0 } nearest ? nearest
+                : command.Arguments.All(argument => argument.Name == "ID") ? ""
+                : $" For a file of that name, write ./{unknown}.";
+            throw new CliException(ExitCode.Usage, $"Unknown flag {unknown}.{hint} Run '{PathOf(command)} --help' for usage.");
         }
+    }
+
+    /// <summary>System.CommandLine would take the argument after <c>--client=</c> as its value.</summary>
+    private static string[] SplitEmptyValues(string[] arguments, Command command)
+    {
+        HashSet<string> empty = [.. command.Options.Where(option => option.ValueType == typeof(string))
+            .SelectMany(option => option.Aliases.Append(option.Name)).Select(name => $"{name}=")];
+        int count = arguments.TakeWhile(argument => argument != EndOfFlags).Count();
+        return [.. arguments.SelectMany<string, string>(
+            (word, i) => i < count && empty.Contains(word) ? [word[..^1], ""] : [word])];
     }
 
     /// <summary>
@@ -328,6 +377,7 @@ internal sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLine
     [
         "jobnode serve                                   # start a single-node cluster",
         "jobnode enqueue file.bin --iterations 3 --wait  # run a job, print its result",
+        "jobnode enqueue photos/ -i 1000 --wait >sums    # the same for a directory",
         "jobnode status                                  # show the cluster's health",
         "jobnode top                                     # the same, live",
     ];

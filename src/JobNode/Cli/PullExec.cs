@@ -12,7 +12,7 @@ namespace JobNode.Cli;
 /// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
 /// result is redelivered.
 /// </remarks>
-internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiClient client)
+internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, ParseResult parsed, ApiClient client)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
@@ -140,9 +140,15 @@ internal sealed partial class PullExec(PullVerb pull, ParseResult parsed, ApiCli
     private async Task<List<PulledJob>> PullAsync(string key, string wait, CancellationToken cancellation)
     {
         // Refresh the list of failover nodes.
-        await client.GetStatusAsync(cancellation);
+        (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
         string json = await pull.PullAsync(1, key, cancellation, $"&lease={_lease.TotalSeconds}s&wait={wait}");
-        return ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
+        List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
+        if (jobs.Count == 0)
+        {
+            await remarks.WhileIdleAsync(status, cancellation);
+        }
+
+        return jobs;
     }
 
     private Task<string> AcknowledgeAsync(string id, string key) => client.SendAsync(

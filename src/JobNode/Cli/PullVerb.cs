@@ -3,11 +3,10 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Jobs;
-using JobNode.Settings;
 
 namespace JobNode.Cli;
 
-/// <summary><c>jobnode pull</c>: pulls results, once or continuously.</summary>
+/// <summary><c>jobnode pull</c>: pulls results once, until none is left, or continuously.</summary>
 /// <remarks>
 /// A pull removes results from the queue. Any node replays the response for the same idempotency key, so the key is kept until
 /// the results are written, and printed if they cannot be.
@@ -18,6 +17,9 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     private const int DefaultFollowTop = 1000;
     private const int MaxLeaseSeconds = 12 * 60 * 60;
 
+    /// <summary>Together with <see cref="PollInterval"/>, enough for <c>--all</c> to outlast an election.</summary>
+    private const int MaxAttempts = 12;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
@@ -26,10 +28,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     /// <summary>Null if the command does not write to the process's standard output.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
 
+    private readonly JobSelection _selection = JobSelection.Of(parsed);
+
     public static Verb Create() => new Verb(
         "pull",
         "Pull results and print them in sha512sum format.",
         "jobnode pull --top 100",
+        "jobnode pull --batch photos --all >sums         # every result that is ready",
         "jobnode pull --top 10 --order newest --json",
         "jobnode pull --follow                           # continuously, until Ctrl-C",
         "jobnode pull --follow --count 1000 --json >results.ndjson",
@@ -37,8 +42,11 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     {
         Flags.Number(
             "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue),
+        Flags.Switch("--all", "Pull every result that is ready."),
         Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"),
-        JobVerbs.BatchFlag("Only results in this batch."),
+        JobSelection.BatchFlag("Only results in this batch."),
+        JobSelection.ClientFlag("Only results"),
+        JobSelection.AllClientsFlag(),
         Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
             + "key with once: to make an empty response final too."),
         Flags.Switch("--follow", "Keep pulling results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
@@ -51,7 +59,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             + "result is redelivered."),
         Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
             + "(default 60).", MaxLeaseSeconds),
-        Flags.Switch("--json", "Print the response of POST /pullCompleted, a line of JSON; with --follow, a line "
+        Flags.Switch("--json", "Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
             + "per result."),
     }
     .WithApiAction((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
@@ -61,8 +69,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         string? key = parsed.GetValue<string>("--idempotency-key");
         string? command = parsed.GetValue<string>("--exec");
         bool isFollowing = parsed.GetValue<bool>("--follow");
+        bool isAll = parsed.GetValue<bool>("--all");
         string? usageError =
-            isFollowing && key is not null ? "--follow chooses its own keys: remove --idempotency-key."
+            isAll && isFollowing ? "--all ends when no result is ready, and --follow waits for more: choose one."
+            : isAll && parsed.GetValue<int?>("--top") is not null ? "--all and --top cannot be used together."
+            : (isFollowing || isAll) && key is not null
+                ? $"{(isAll ? "--all" : "--follow")} chooses its own keys: remove --idempotency-key."
             : !isFollowing && parsed.GetValue<long?>("--count") is not null
                 ? "--count needs --follow. To limit a single pull, use --top."
             : command is null && parsed.GetValue<int?>("--lease") is not null
@@ -79,37 +91,63 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
         // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
-        await (command is not null ? new PullExec(this, parsed, client).RunAsync(cancellation)
-            : isFollowing ? FollowAsync(cancellation)
-            : PullOnceAsync(key ?? NewKey(), cancellation));
-    }
+        var remarks = new PullRemarks(parsed, client, _selection);
+        if (isFollowing)
+        {
+            await (command is null ? FollowAsync(remarks, cancellation)
+                : new PullExec(this, remarks, parsed, client).RunAsync(cancellation));
+            return;
+        }
 
-    private async Task PullOnceAsync(string key, CancellationToken cancellation)
-    {
         if (!HasReader())
         {
             throw new CliException("the output cannot be written, so no results were pulled.");
         }
 
-        string json;
-        try
+        int top = isAll ? Limits.MaxJobsPerCommand : parsed.GetValue<int?>("--top") ?? DefaultTop;
+        int count;
+        bool isEmpty = true;
+        do
         {
-            json = await PullAsync(parsed.GetValue<int?>("--top") ?? DefaultTop, key, cancellation);
+            cancellation.ThrowIfCancellationRequested();
+            string pullKey = key ?? NewKey();
+            string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
+            count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
+            isEmpty &= count == 0;
+            if (!HasReader(count, pullKey, ReaderExitTimeout))
+            {
+                return;
+            }
         }
-        catch (CliException failure) when (failure.Code != ExitCode.Failed)
-        {
-            throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
-        }
-        catch (OperationCanceledException)
-        {
-            throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
-        }
-
-        int count = Print(json, key, raw: parsed.AsJson);
-        HasReader(count, key, ReaderExitTimeout);
+        while (isAll && count == top);
+        await remarks.AfterPullAsync(isEmpty, isAll, cancellation);
     }
 
-    private async Task FollowAsync(CancellationToken cancellation)
+    /// <summary>Pulls with retries. A failure says how to get the results that the pull may have taken.</summary>
+    private async Task<string> PullOrAdviseAsync(int top, string key, int maxAttempts, CancellationToken cancellation)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await Task.Delay(attempt == 1 ? TimeSpan.Zero : PollInterval, client.Time, cancellation);
+                return await PullAsync(top, key, cancellation);
+            }
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
+            {
+                if (attempt == maxAttempts)
+                {
+                    throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
+                }
+            }
+            catch (OperationCanceledException)
+            {
+                throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
+            }
+        }
+    }
+
+    private async Task FollowAsync(PullRemarks remarks, CancellationToken cancellation)
     {
         string? key = null;
         string lastKey = "";
@@ -148,6 +186,11 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                     key = null;
                 }
 
+                if (count == 0 && status.Leader is not null)
+                {
+                    await remarks.WhileIdleAsync(status, cancellation);
+                }
+
                 hasWarned = false;
             }
             catch (CliException failure) when (failure.Code != ExitCode.Failed)
@@ -181,10 +224,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     public Task<string> PullAsync(
         int top, string key, CancellationToken cancellation, string extraQuery = "") => client.SendAsync(
         HttpMethod.Post,
-        $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
-            + $"&batch={Uri.EscapeDataString(parsed.GetValue<string>("--batch") ?? "")}{extraQuery}",
+        _selection.AppendTo(
+            $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
+            + extraQuery),
         cancellation,
-        key);
+        key,
+        ownJobs: _selection.PrefersOwnJobs);
 
     /// <summary>Creates a key whose first response is final, so that a delayed duplicate request consumes nothing.</summary>
     public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
@@ -230,6 +275,5 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     }
 
     public string RetryHint(string key) =>
-        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}"
-        + (parsed.GetValue<string>("--batch") is { } batch ? $" --batch {InputParser.ShellQuote(batch)}" : "");
+        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}{_selection.AsFlags}";
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 
@@ -5,8 +6,9 @@ namespace JobNode.Cli;
 
 /// <summary>A borderless table that adapts to the terminal's width. Only text columns wrap, at word boundaries.</summary>
 /// <param name="headers">
-/// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, ? drops the column when space is short (rightmost
-/// first), and + shows it only on a terminal, because scripts rely on the piped columns.
+/// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, / keeps the end of a path that is too long, ?
+/// drops the column when space is short (rightmost first), and + shows it only on a terminal, because scripts rely on the piped
+/// columns.
 /// </param>
 internal sealed class ResponsiveTable(params string[] headers) : Renderable
 {
@@ -47,9 +49,14 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
             });
         }
 
+        int spare = maxWidth + ColumnGap - visible.Sum(WidthOf);
         foreach ((Style style, string[] cells) in _rows)
         {
-            table.AddRow(visible.Select(i => new Text(cells[i], style) { Overflow = Overflow.Ellipsis }));
+            table.AddRow(visible.Select(i => new Text(
+                headers[i].Contains('/') ? KeepEnds(cells[i], WidthOf(i) - ColumnGap + spare) : cells[i], style)
+            {
+                Overflow = Overflow.Ellipsis,
+            }));
         }
 
         // Spectre pads the last column; trim the trailing spaces.
@@ -66,7 +73,19 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
         }
     }
 
-    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '?', '+');
+    /// <summary>Cuts the start off each word that is too wide, because paths in one directory differ at the end.</summary>
+    private static string KeepEnds(string text, int width) => string.Join(' ', text.Split(' ').Select(word =>
+    {
+        string end = word;
+        while (new Segment(end).CellCount() > (end == word ? width : width - 1) && end.Length > 0)
+        {
+            end = end[StringInfo.GetNextTextElementLength(end)..];
+        }
+
+        return end == word ? word : $"…{end}";
+    }));
+
+    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '/', '?', '+');
 
     private int WidthOf(int column)
     {

@@ -4,7 +4,9 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Settings;
 using Spectre.Console;
+using Spectre.Console.Rendering;
 
 namespace JobNode.Cli;
 
@@ -14,15 +16,33 @@ internal static class Terminal
     /// <summary>Wide enough that no table row wraps.</summary>
     public const int RedirectedWidth = 1000;
 
+    /// <summary>The key of a flag in a <see cref="ProgressTask.State"/>.</summary>
+    private const string HasOwnEta = "hasOwnEta";
+
     extension(ParseResult parsed)
     {
         public TextWriter Out => parsed.InvocationConfiguration.Output;
 
         public TextWriter Error => parsed.InvocationConfiguration.Error;
 
-        public TimeProvider Time => ((VerbInvocation)parsed.InvocationConfiguration).Time;
+        public TimeProvider Time => parsed.Invocation.Time;
+
+        /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>
+        public TextReader? Answers => parsed.Invocation.Answers
+            ?? (!Console.IsInputRedirected && IsTerminal(parsed.Error) ? Console.In : null);
 
         public bool AsJson => parsed.GetValue<bool>("--json");
+
+        private VerbInvocation Invocation => (VerbInvocation)parsed.InvocationConfiguration;
+
+        public bool IsFromVariable(string flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
+
+        /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
+        public void Remark(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
+
+        /// <summary>Prints a line on standard output, above the progress bar if both are on the terminal.</summary>
+        public void PrintLine(string line) =>
+            parsed.Out.WriteLine((IsTerminal(parsed.Out) ? parsed.Invocation.EraseBar : "") + line);
 
         /// <summary>Writes to standard output, throwing on a broken pipe or a full disk.</summary>
         public void WriteOrThrow(byte[] bytes)
@@ -61,16 +81,38 @@ internal static class Terminal
                     new TaskDescriptionColumn(),
                     new ProgressBarColumn(),
                     new PercentageColumn(),
-                    .. showEta ? [new RemainingTimeColumn()] : Array.Empty<ProgressColumn>(),
+                    .. showEta ? [new TimeLeftColumn()] : Array.Empty<ProgressColumn>(),
                 ])
-                .StartAsync(progress =>
+                .StartAsync(async progress =>
                 {
                     // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
                     console.Cursor.Show();
-                    return action(progress.AddTask(Markup.Escape(description), maxValue: total));
+                    parsed.Invocation.EraseBar = console.Profile.Capabilities.Ansi ? "\r\e[2K" : "";
+                    try
+                    {
+                        return await action(progress.AddTask(Markup.Escape(description), maxValue: total));
+                    }
+                    finally
+                    {
+                        parsed.Invocation.EraseBar = "";
+                    }
                 });
         }
     }
+
+    public static bool IsTerminal(TextWriter writer) => new AnsiConsoleOutput(writer).IsTerminal;
+
+    /// <summary>Updates a progress bar with the cluster's estimate, which replaces the one extrapolated from the bar.</summary>
+    public static void Show(this ProgressTask bar, string description, double fraction, double? etaSeconds)
+    {
+        bar.State.Update<bool>(HasOwnEta, _ => true);
+        bar.Description = Markup.Escape(description + (etaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : ""));
+        bar.Value = fraction * bar.MaxValue;
+    }
+
+    /// <summary>Formats an estimate for a narrow column, such as ~3 h; empty if there is none.</summary>
+    public static string ShortEstimate(double? seconds) =>
+        seconds is null ? "" : HumanFormat.Estimate(seconds.Value).Replace("about ", "~", StringComparison.Ordinal);
 
     /// <summary>Respects NO_COLOR. Redirected output is neither colored nor wrapped.</summary>
     public static IAnsiConsole Open(TextWriter writer)
@@ -96,4 +138,14 @@ internal static class Terminal
     /// <summary>Formats an API timestamp in the local time zone.</summary>
     public static string ToLocalTime(string time, string format) =>
         DateTimeOffset.Parse(time, CultureInfo.InvariantCulture).ToLocalTime().ToString(format, CultureInfo.InvariantCulture);
+
+    private sealed class TimeLeftColumn : ProgressColumn
+    {
+        protected override bool NoWrap => true;
+
+        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) => new Text(
+            !task.State.Get<bool>(HasOwnEta) && task.RemainingTime is { TotalSeconds: > 0 and var left }
+                ? $"{HumanFormat.Estimate(left)} left"
+                : "");
+    }
 }

@@ -1,0 +1,122 @@
+using System.Security.Cryptography;
+using static JobNode.Tests.Cli.SharedNode;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>A directory goes in and its results come out, on a node that several clients share.</summary>
+public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNode>
+{
+    [Fact]
+    public async Task Waiting_prints_the_results_of_this_run_only_and_can_be_repeated()
+    {
+        await node.EnqueueAsync("ana", "sums", 2, iterations: 1);
+        string directory = node.MakeFiles(3);
+        string sums = string.Concat(Directory.GetFiles(directory).Order(StringComparer.Ordinal)
+            .Select(file => $"{Convert.ToHexStringLower(SHA512.HashData(File.ReadAllBytes(file)))}  {file}\n"));
+        string line = $"enqueue {directory} -i 1 --batch sums --wait";
+        Assert.Equal(new CliRun(0, sums, "", null), await node.RunAsync("ana", line));
+        Assert.Equal(sums, (await node.RunAsync("ana", line)).Output);
+        Assert.Equal(5, await node.CountAsync("sums", "completed"));
+    }
+
+    [Fact]
+    public async Task The_same_file_is_another_job_for_another_client_or_batch()
+    {
+        string line = $"enqueue {node.MakeFiles(1)} -i 9";
+        async Task<string> IdAsync(string client, string flags) => (await node.RunAsync(client, line + flags)).Output;
+
+        string first = await IdAsync("ana", " -b caf\u00e9");
+        Assert.Equal(first, await IdAsync("ana", " -b cafe\u0301"));
+        Assert.Distinct(
+            [first, await IdAsync("ana", " -b other"), await IdAsync("ana", ""), await IdAsync("bob", " -b caf\u00e9")]);
+    }
+
+    [Fact]
+    public async Task A_run_that_an_earlier_version_began_is_continued_by_the_same_client_and_batch()
+    {
+        string directory = node.MakeFiles(2);
+        string key = $"cli-9-0-{Convert.ToHexStringLower(SHA512.HashData(await File.ReadAllBytesAsync($"{directory}/0")))}";
+        string id = LinesOf(await node.RunAsync("ana", $"enqueue {directory}/0 -i 9 -b old --idempotency-key {key}"))[0];
+        Assert.Equal(id, LinesOf(await node.RunAsync("ana", $"enqueue {directory} -i 9 -b old"))[0]);
+        Assert.DoesNotContain(id, LinesOf(await node.RunAsync("ana", $"enqueue {directory} -i 9 -b new")));
+        Assert.DoesNotContain(id, LinesOf(await node.RunAsync("bob", $"enqueue {directory} -i 9 -b old")));
+    }
+
+    [Fact]
+    public async Task A_pull_takes_the_callers_results_and_says_what_it_leaves()
+    {
+        await node.EnqueueAsync("bob", "photos", 2, iterations: 1);
+        await node.EnqueueAsync("ana", "photos", 13, iterations: 1);
+        await node.EnqueueAsync("ana", "photos", 1);
+        CliRun run = await node.RunAsync("ana", "pull --batch photos");
+        Assert.Equal(10, LinesOf(run).Length);
+        Assert.Contains("3 more results are left. To get the rest, run: jobnode pull --batch photos --all\n", run.Errors);
+        Assert.Contains("1 more job is not finished yet", run.Errors, StringComparison.Ordinal);
+
+        run = await node.RunAsync("ana", "pull --batch photos --all");
+        Assert.Equal(3, LinesOf(run).Length);
+        Assert.Contains("2 results of other clients are left", run.Errors, StringComparison.Ordinal);
+        Assert.Single(LinesOf(await node.RunAsync("ana", "pull --batch photos --client bob --top 1")));
+        Assert.Single(LinesOf(await node.RunAsync("ana", "pull --batch photos --all-clients")));
+    }
+
+    [Theory]
+    [InlineData("pull", 0)]
+    [InlineData("pull --all", 0)]
+    [InlineData("wait", 1)]
+    [InlineData("jobs", 1)]
+    public async Task A_misspelled_batch_gets_the_nearest_name(string verb, int code)
+    {
+        await node.EnqueueAsync("ana", "holiday", 1);
+        CliRun run = await node.RunAsync("ana", $"{verb} --batch holidya");
+        Assert.Equal((code, ""), (run.Code, run.Output));
+        Assert.Contains("holiday", run.Errors, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("shared/x")]
+    [InlineData(".")]
+    public async Task Waiting_for_a_batch_ends_with_the_callers_part(string batch)
+    {
+        await node.EnqueueAsync("ana", batch, 1, iterations: 1);
+        await node.EnqueueAsync("bob", batch, 1);
+        CliRun run = await node.RunAsync("ana", $"wait --batch {batch}");
+        Assert.Equal((0, ""), (run.Code, run.Output));
+        Assert.Contains("1 of 1 job done", run.Errors, StringComparison.Ordinal);
+
+        run = await node.RunAsync("ana", $"wait --batch {batch} --all-clients --timeout 0");
+        Assert.Equal(1, run.Code);
+        Assert.Contains("1 of 2 jobs done", run.Errors, StringComparison.Ordinal);
+
+        await node.RunAsync("bob", $"cancel --batch {batch}");
+        Assert.Equal(1, (await node.RunAsync("bob", $"wait --batch {batch}")).Code);
+    }
+
+    [Fact]
+    public async Task Every_command_that_meets_a_paused_job_says_so()
+    {
+        await node.RunAsync("ana", "pause --batch night");
+        CliRun enqueued = await node.RunAsync("ana", $"enqueue {node.MakeFiles(1)} -i 9 -b night");
+        string id = enqueued.Output.Trim();
+        Assert.EndsWith($"run: jobnode resume {id}\n", enqueued.Errors);
+        Assert.Contains($"run: jobnode resume {id}\n", (await node.RunAsync("ana", $"wait {id} --timeout 0")).Errors);
+        Assert.Contains("run: jobnode resume --batch night\n", (await node.RunAsync("ana", "wait -b night --timeout 0")).Errors);
+        Assert.Contains("run: jobnode resume --batch night\n", (await node.RunAsync("ana", "pull -b night")).Errors);
+        Assert.Matches($"1 paused\n\n.*\n{id}  paused ", (await node.RunAsync("ana", "jobs -b night")).Output);
+        Assert.Matches("\nnight +paused ", (await node.RunAsync("ana", "batches")).Output);
+        Assert.Matches("\nstate +paused\n(.*\n)*history .* by ana\n", (await node.RunAsync("ana", $"jobs {id}")).Output);
+    }
+
+    [Fact]
+    public async Task Batches_are_the_callers_own_but_a_piped_job_list_has_everybodys()
+    {
+        await node.EnqueueAsync("ana", "of-ana", 1);
+        string id = (await node.EnqueueAsync("bob", "of-bob", 1))[0];
+        CliRun run = await node.RunAsync("ana", "batches");
+        Assert.Contains("of-ana", run.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("of-bob", run.Output, StringComparison.Ordinal);
+        Assert.Contains("--all-clients", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("of-bob", (await node.RunAsync("ana", "batches --all-clients")).Output, StringComparison.Ordinal);
+        Assert.Contains(id, (await node.RunAsync("ana", "jobs --all")).Output, StringComparison.Ordinal);
+    }
+}

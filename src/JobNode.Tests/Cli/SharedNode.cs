@@ -1,0 +1,64 @@
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>
+/// A real node with the clients ana and bob and the operator op. It has no hash threads: a job of one iteration completes when it
+/// is enqueued, and any other stays pending. Tests share it, so each uses its own batch.
+/// </summary>
+public sealed class SharedNode : IAsyncLifetime
+{
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-cli-");
+    private ClusterUnderTest _cluster = null!;
+
+    internal string Address => _cluster.Api(0, "/").Authority;
+
+    public async Task InitializeAsync()
+    {
+        string tokens = Path.Combine(_directory.FullName, "tokens");
+        await File.WriteAllTextAsync(
+            tokens, $"{TokenOf("op")} admin op\n{TokenOf("ana")} enqueue,pull ana\n{TokenOf("bob")} enqueue,pull bob\n");
+        _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
+        _cluster.Http.DefaultRequestHeaders.Authorization = new("Bearer", TokenOf("op"));
+        await _cluster.StartAsync();
+        await _cluster.WaitForLeaderAsync();
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _cluster.DisposeAsync();
+        _directory.Delete(recursive: true);
+    }
+
+    internal static string[] LinesOf(CliRun run) => run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+    internal Task<CliRun> RunAsync(string client, string line, TextReader? answers = null) => CliRun.OfAsync(
+        new LenientClock(), answers, line.Split(' '), ("JOBNODE_NODE", Address), ("JOBNODE_TOKEN", TokenOf(client)));
+
+    /// <summary>Creates a directory whose files are named 0, 1 and so on, and all differ from any other.</summary>
+    internal string MakeFiles(int count)
+    {
+        string directory = _directory.CreateSubdirectory($"{Guid.NewGuid():N}").FullName;
+        for (int i = 0; i < count; i++)
+        {
+            File.WriteAllText($"{directory}/{i}", $"{directory}/{i}");
+        }
+
+        return directory;
+    }
+
+    /// <returns>The IDs of the new jobs.</returns>
+    internal async Task<string[]> EnqueueAsync(string client, string batch, int count, int iterations = 1000)
+    {
+        CliRun run = await RunAsync(client, $"enqueue {MakeFiles(count)} --iterations {iterations} --batch {batch}");
+        Assert.Equal(0, run.Code);
+        return LinesOf(run);
+    }
+
+    /// <summary>Counts the jobs of all clients.</summary>
+    internal async Task<int> CountAsync(string batch, string state) =>
+        LinesOf(await RunAsync("op", $"jobs --all --batch {batch} --state {state}")).Length - 2;
+
+    private static string TokenOf(string client) => $"the-secret-token-of-{client}";
+}

@@ -1,0 +1,73 @@
+using System.Text.Json;
+using JobNode.Api;
+using Microsoft.AspNetCore.Http;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class WaitTests
+{
+    [Fact]
+    public async Task Thousands_of_jobs_take_a_request_per_hundred_and_a_few_per_round()
+    {
+        // Each long poll stands for a second in which 500 jobs finish.
+        int finished = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            finished += http.Request.Query.ContainsKey("wait") ? 500 : 0;
+            return Answer(http, id => JobOf(id, isDone: id < finished));
+        });
+        CliRun run = await node.RunAsync($"wait {string.Join(' ', Enumerable.Range(0, 5000))}");
+        Assert.Equal(Enumerable.Range(0, 5000).Select(id => $"r{id}"), SharedNode.LinesOf(run));
+        Assert.InRange(node.Calls.Count, 50, 50 + (3 * 10));
+    }
+
+    [Fact]
+    public async Task A_timeout_still_prints_every_finished_job()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http => Answer(http, id => JobOf(id, isDone: id == 350)));
+        CliRun run = await node.RunAsync($"wait {string.Join(' ', Enumerable.Range(0, 500))} --timeout 0");
+        Assert.Equal((1, "r350\n"), (run.Code, run.Output));
+    }
+
+    [Fact]
+    public async Task A_paused_job_among_many_is_reported_once()
+    {
+        int rounds = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            rounds += http.Request.Query.ContainsKey("wait") ? 1 : 0;
+            return Answer(http, id => JobOf(id, isDone: rounds > 12) with { Paused = id == 350 && rounds <= 12 });
+        });
+        CliRun run = await node.RunAsync($"wait {string.Join(' ', Enumerable.Range(0, 500))}");
+        Assert.Equal((0, "jobnode: job 350 is paused. To resume it, run: jobnode resume 350\n"), (run.Code, run.Errors));
+    }
+
+    [Fact]
+    public async Task IDs_override_a_batch_from_the_environment()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http => Answer(http, id => JobOf(id, isDone: true)));
+        Assert.Equal("r7\n", (await CliRun.OfAsync($"wait 7 --node {node.Address}", ("JOBNODE_BATCH", "b"))).Output);
+    }
+
+    [Fact]
+    public async Task A_batch_can_be_awaited_on_a_node_that_only_lists_them()
+    {
+        int reads = 0;
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            http.Response.StatusCode = http.Request.Path == "/batches" ? 200 : 405;
+            return http.Request.Path != "/batches" ? FakeNode.ProblemOf("method-not-allowed", 405)
+                : ++reads < 3 ? "[{\"name\":\"b\",\"pending\":1}]" : "[{\"name\":\"b\",\"completed\":1}]";
+        });
+        Assert.Equal((0, 3), ((await node.RunAsync("wait --batch b")).Code, reads));
+    }
+
+    private static JobView JobOf(int id, bool isDone) =>
+        new($"{id}", isDone ? "completed" : "pending", 3, 0, 0, null, 0, "", null, isDone ? $"r{id}" : null);
+
+    private static string Answer(HttpContext http, Func<int, JobView> read) => http.Request.Path == "/jobs"
+        ? JsonSerializer.Serialize(
+            new JobPage([.. http.Request.Query["id"].ToString().Split(',').Select(id => read(int.Parse(id)))], null),
+            ApiJson.Default.JobPage)
+        : JsonSerializer.Serialize(read(int.Parse(http.Request.Path.Value!["/jobs/".Length..])), ApiJson.Default.JobView);
+}

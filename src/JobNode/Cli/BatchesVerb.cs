@@ -1,0 +1,63 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli;
+
+/// <summary><c>jobnode batches</c>.</summary>
+internal static class BatchesVerb
+{
+    public static Verb Create() => new Verb(
+        "batches",
+        "List batches with their progress and time left.",
+        "jobnode batches",
+        "jobnode batches --all-clients")
+    {
+        JobSelection.ClientFlag("Count only jobs"),
+        JobSelection.AllClientsFlag(),
+        Flags.Switch("--json", "Print the response of GET /batches, a line of JSON."),
+    }
+    .WithApiAction(ListAsync);
+
+    internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches)
+    {
+        var table = new ResponsiveTable("~/NAME", "STATE", ">DONE", ">JOBS", ">LEFT", "?>TO PULL", "?OWNERS");
+        foreach (BatchView batch in batches)
+        {
+            IReadOnlyList<string> owners = batch.Owners ?? (batch.Client is null ? [] : [batch.Client]);
+            table.AddRow(
+                Style.Plain,
+                batch.Name,
+                Batches.StateOf(batch),
+                HumanFormat.Percent(batch.Progress),
+                $"{Batches.DoneOf(batch)}/{batch.Total}",
+                Terminal.ShortEstimate(batch.EtaSeconds),
+                $"{batch.Completed}",
+                owners.Count > 2 ? $"{owners[0]} and {owners.Count - 1} others" : string.Join(", ", owners));
+        }
+
+        return table;
+    }
+
+    private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        var selection = JobSelection.Of(parsed);
+        string json = await client.SendAsync(
+            HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(json);
+            return;
+        }
+
+        List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
+        Terminal.Open(parsed.Out).Write(BuildTable(batches));
+        if (selection.PrefersOwnJobs
+            && (batches.Exists(batch => batch.Owners?.Count > 1)
+                || (await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation)).Count > batches.Count))
+        {
+            parsed.Remark("other clients have jobs in batches too; --all-clients counts everybody's.");
+        }
+    }
+}

@@ -1,0 +1,23 @@
+using JobNode.Api;
+
+namespace JobNode.Cli;
+
+/// <summary>How many of the selected jobs are unfinished, paused (and so unfinished too), or ready to pull.</summary>
+internal readonly record struct JobCounts(long Pending, long Paused, long Completed)
+{
+    /// <summary>Counts by batch and client; the other filters do not apply.</summary>
+    /// <exception cref="CliException">The batch does not exist, or the request failed.</exception>
+    public static async Task<JobCounts> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
+        if (selection.Batch is not null)
+        {
+            BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+            return new JobCounts(batch.Pending, batch.Paused, batch.Completed);
+        }
+
+        List<ClientView> rows =
+            await client.GetAsync("/clients", ApiJson.Default.ListClientView, cancellation, selection.PrefersOwnJobs);
+        rows.RemoveAll(row => selection.Client is not null && row.Name != selection.Client);
+        return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed));
+    }
+}

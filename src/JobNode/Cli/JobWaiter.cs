@@ -1,0 +1,170 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli;
+
+/// <summary>Waits for any number of jobs by ID, and shows their combined progress.</summary>
+/// <remarks>
+/// Jobs finish roughly in order. A round therefore reads pages of unfinished jobs from the front for as long as it finds finished
+/// ones, plus one page in rotation for the exceptions. A long poll for the last job paces the rounds, and its estimate is that of
+/// the whole. Waiting costs three requests per second, and one per page of results, however many jobs there are.
+/// </remarks>
+internal sealed class JobWaiter(
+    ParseResult parsed, ApiClient client, IReadOnlyList<string> ids, ProgressTask bar, TimeSpan? timeout)
+{
+    /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
+    private const int PageSize = 100;
+
+    /// <summary>Enough single reads to hide round-trip latency.</summary>
+    private const int MaxConcurrentReads = 16;
+
+    private readonly WaitRetries _retries = new(parsed, client.Time, timeout);
+    private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
+
+    private int _rounds;
+    private bool _readsPages = true;
+    private bool _hasReportedPause;
+    private bool _hasGivenUp;
+
+    /// <summary>The result of the job at this index, if it has been read.</summary>
+    public string? ResultOf(int index) => _jobs[index].View?.Result;
+
+    /// <summary>Waits until the job at this index has its result.</summary>
+    /// <exception cref="CliException">The job is unknown or cancelled, or the wait has timed out.</exception>
+    public async Task<JobView> WaitAsync(int index, CancellationToken cancellation)
+    {
+        Entry job = _jobs[index];
+        while (!job.IsSettled && !_hasGivenUp)
+        {
+            _hasGivenUp = await _retries.RunAsync(() => ReadRoundAsync(cancellation), cancellation);
+            Report();
+        }
+
+        return job.Failure is not null ? throw job.Failure : job.View! switch
+        {
+            { Result: not null } done => done,
+            { State: "cancelled" } => throw new CliException($"job {job.Id} was cancelled."),
+            var view => throw new CliException(
+                $"job {job.Id} is not finished yet: {HumanFormat.Percent(view.Progress)} done{(view.Paused ? ", paused" : "")}."),
+        };
+    }
+
+    /// <returns>Whether the wait has timed out. That round reads every job, so that no finished one is missed.</returns>
+    private async Task<bool> ReadRoundAsync(CancellationToken cancellation)
+    {
+        Entry[] unsettled = Array.FindAll(_jobs, job => !job.IsSettled);
+        await ReadOneAsync(unsettled[^1], "?wait=1s", cancellation);
+        bool hasTimedOut = _retries.HasTimedOut;
+        Entry[][] pages = [.. unsettled[..^1].Chunk(PageSize)];
+        int read = 0;
+        for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut); read++)
+        {
+            await ReadPageAsync(pages[read], cancellation);
+            hasMore = Array.Exists(pages[read], job => job.IsSettled);
+        }
+
+        if (read < pages.Length)
+        {
+            await ReadPageAsync(pages[read + (_rounds % (pages.Length - read))], cancellation);
+        }
+
+        _rounds++;
+        return hasTimedOut;
+    }
+
+    private async Task ReadPageAsync(Entry[] jobs, CancellationToken cancellation)
+    {
+        Dictionary<string, JobView> found = new(StringComparer.OrdinalIgnoreCase);
+        try
+        {
+            if (_readsPages && jobs.Length > 1)
+            {
+                string path = $"/jobs?limit={PageSize}&id={string.Join(',', jobs.Select(job => Uri.EscapeDataString(job.Id)))}";
+                foreach (JobView view in (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation)).Jobs)
+                {
+                    found[view.Id] = view;
+                }
+            }
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            // The node is older than 0.12, or an ID is malformed.
+            _readsPages = false;
+        }
+
+        // A single read says why a job is missing from the page.
+        await Parallel.ForEachAsync(
+            jobs,
+            new ParallelOptions { MaxDegreeOfParallelism = MaxConcurrentReads, CancellationToken = cancellation },
+            async (job, token) =>
+            {
+                if (found.TryGetValue(job.Id, out JobView? view))
+                {
+                    job.Update(view, _rounds);
+                }
+                else
+                {
+                    await ReadOneAsync(job, "", token);
+                }
+            });
+    }
+
+    private async Task ReadOneAsync(Entry job, string query, CancellationToken cancellation)
+    {
+        try
+        {
+            string path = $"/jobs/{Uri.EscapeDataString(job.Id)}{query}";
+            job.Update(await client.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            job.Failure = failure;
+        }
+    }
+
+    /// <summary>Updates the progress bar, and says once per pause how to resume.</summary>
+    private void Report()
+    {
+        Entry[] unsettled = Array.FindAll(_jobs, job => !job.IsSettled);
+        JobView[] paused = [.. unsettled.Select(job => job.View).OfType<JobView>().Where(view => view.Paused)];
+
+        // What was read in earlier rounds is stale: those estimates are too long, and those jobs may have been resumed.
+        JobView[] fresh = [.. unsettled.Where(job => job.Round == _rounds - 1).Select(job => job.View).OfType<JobView>()];
+        bool isPaused = Array.Exists(fresh, view => view.Paused);
+        int settled = _jobs.Length - unsettled.Length;
+        bar.Show(
+            _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs done{(isPaused ? ", paused" : "")}"
+                : isPaused ? "Paused"
+                : _jobs[0].View?.State == "pending" ? "Queued" : "Running",
+            (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
+            fresh.Max(view => view.EtaSeconds));
+        if (isPaused && !_hasReportedPause)
+        {
+            string? batch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch) ? paused[0].Batch : null;
+            parsed.Remark(paused is [var only] ? PausedJobs.Describe(only)
+                : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = batch })}");
+        }
+
+        _hasReportedPause = isPaused || (_hasReportedPause && paused.Length > 0);
+    }
+
+    private sealed class Entry(string id)
+    {
+        public string Id => id;
+
+        /// <summary>The latest that is known; null before the first read.</summary>
+        public JobView? View { get; private set; }
+
+        /// <summary>The round in which <see cref="View"/> was read.</summary>
+        public int Round { get; private set; }
+
+        /// <summary>Why the job cannot be read.</summary>
+        public CliException? Failure { get; set; }
+
+        public bool IsSettled => Failure is not null || View is { Result: not null } or { State: "cancelled" };
+
+        public void Update(JobView view, int round) => (View, Round) = (view, round);
+    }
+}

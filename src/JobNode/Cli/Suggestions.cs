@@ -1,0 +1,64 @@
+using System.CommandLine;
+using JobNode.Settings;
+
+namespace JobNode.Cli;
+
+/// <summary>"Did you mean" for commands and flags. Each hint is a sentence with a leading space, or empty.</summary>
+internal static class Suggestions
+{
+    /// <summary>What other tools call a command. These come first, since "result" is spelled much like "resume".</summary>
+    private static readonly (string Guesses, string Commands)[] Synonyms =
+    [
+        ("list ls ps queue", "jobs,batches"),
+        ("show get describe inspect find search", "jobs"),
+        ("progress eta", "batches,status"),
+        ("result results fetch download receive output", "pull,wait"),
+        ("submit add put push send upload create hash", "enqueue"),
+        ("run", "enqueue,serve"),
+        ("start server daemon up init join", "serve"),
+        ("stop", "cancel,pause,drain"),
+        ("shutdown down quit exit leave", "drain"),
+        ("kill abort delete del remove rm clear purge", "cancel"),
+        ("hold suspend freeze", "pause"),
+        ("continue unpause release", "resume"),
+        ("retry rerun restart", "enqueue --again"),
+        ("priority prio nice", "prioritize"),
+        ("log logs history", "events"),
+        ("info stat stats state cluster", "status"),
+        ("watch monitor", "top"),
+        ("ping ready", "health"),
+        ("node nodes peers workers", "members"),
+        ("snapshot dump export", "backup"),
+        ("import load", "restore"),
+    ];
+
+    public static string ForCommand(string word, Command parent)
+    {
+        string[] names = [.. parent.Subcommands.Where(command => !command.Hidden).Select(command => command.Name)];
+        string[] meant = parent is RootCommand
+            && Array.Find(Synonyms, row => row.Guesses.Split(' ').Contains(word, StringComparer.OrdinalIgnoreCase))
+                is { Commands: { } commands }
+            ? commands.Split(',')
+            : FindSimilar(word, names);
+        return Ask([.. meant.Select(name => $"'{CommandLine.PathOf(parent)} {name}'")]);
+    }
+
+    public static string ForFlag(string flag, Command command) => Ask(
+    [
+        .. FindSimilar(
+            flag.Split('=')[0].TrimStart('-'),
+            [.. command.Options.Where(option => !option.Hidden).Select(option => option.Name.TrimStart('-'))])
+            .Select(name => $"--{name}"),
+    ]);
+
+    /// <summary>Finds the names that the word abbreviates, or else the one that it misspells.</summary>
+    private static string[] FindSimilar(string word, string[] names)
+    {
+        const int MinPrefixLength = 3;
+        string[] longer = word.Length < MinPrefixLength ? []
+            : Array.FindAll(names, name => name.StartsWith(word, StringComparison.OrdinalIgnoreCase));
+        return longer.Length > 0 ? longer : Spelling.FindNearest(word, names) is { } nearest ? [nearest] : [];
+    }
+
+    private static string Ask(string[] choices) => choices.Length == 0 ? "" : $" Did you mean {string.Join(" or ", choices)}?";
+}

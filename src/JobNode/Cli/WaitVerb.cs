@@ -1,0 +1,112 @@
+using System.CommandLine;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli;
+
+/// <summary><c>jobnode wait</c>: waits for jobs by ID, or for a batch.</summary>
+internal static class WaitVerb
+{
+    private const int FirstPollMs = 50;
+    private const int MaxPollMs = 1000;
+
+    public static Verb Create() => new Verb(
+        "wait",
+        "Wait for jobs and print their results, or for a batch.",
+        "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
+        "jobnode wait --batch photos && jobnode pull --batch photos --all >sums")
+    {
+        JobSelection.IdsArgument(),
+        JobSelection.BatchFlag("Wait until this batch has no unfinished jobs, and fail if it is cancelled. Prints no results: "
+            + "'jobnode pull' does."),
+        JobSelection.ClientFlag("With --batch: wait only for jobs"),
+        JobSelection.AllClientsFlag(),
+        Flags.Duration("--timeout", "Give up after this long (default: never)."),
+        Flags.Switch("--json", "Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON."),
+    }
+    .WithApiAction(RunAsync);
+
+    private static async Task<int> RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        var selection = JobSelection.Of(parsed);
+        if (selection is { Ids: [], Batch: null })
+        {
+            throw new CliException(ExitCode.Usage, "specify either job IDs or --batch.");
+        }
+
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
+        await client.GetStatusAsync(cancellation);
+        Func<ParseResult, ApiClient, JobSelection, ProgressTask, CancellationToken, Task<int>> wait =
+            selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
+        try
+        {
+            return await parsed.WithProgressAsync(
+                "Waiting", 1, bar => wait(parsed, client, selection, bar, cancellation), showEta: false);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            parsed.Remark(selection.Ids is [string id]
+                ? $"stopped waiting, but the job continues. To get its result, run: jobnode wait {id}"
+                : "stopped waiting, but the jobs continue. Repeat the command to wait again.");
+            throw;
+        }
+    }
+
+    private static Task<int> WaitForJobsAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    {
+        var waiter = new JobWaiter(parsed, client, selection.Ids, bar, parsed.GetValue<TimeSpan?>("--timeout"));
+        return selection.ForEachIdAsync(parsed, async (_, index) =>
+        {
+            JobView job = await waiter.WaitAsync(index, cancellation);
+            parsed.PrintLine(
+                parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
+        });
+    }
+
+    private static async Task<int> WaitForBatchAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    {
+        var retries = new WaitRetries(parsed, client.Time, parsed.GetValue<TimeSpan?>("--timeout"));
+        Task<BatchView> ReadAsync() => retries.RunAsync(() => Batches.ReadAsync(client, selection, cancellation), cancellation);
+
+        BatchView batch = await ReadAsync();
+        long cancelledBefore = batch.Cancelled;
+        bool isPaused = false;
+        for (int delayMs = FirstPollMs; batch.Pending > 0; delayMs = Math.Min(2 * delayMs, MaxPollMs))
+        {
+            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done";
+            bar.Show(done, batch.Progress, batch.EtaSeconds);
+            if (batch.Paused > 0 && !isPaused)
+            {
+                parsed.Remark(PausedJobs.Describe(batch.Paused, selection));
+            }
+
+            isPaused = batch.Paused > 0;
+            if (retries.HasTimedOut)
+            {
+                throw new CliException($"the batch is not finished yet. {Batches.Describe(batch)}.");
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(delayMs), client.Time, cancellation);
+            batch = await ReadAsync();
+        }
+
+        if (parsed.AsJson)
+        {
+            parsed.PrintLine(JsonSerializer.Serialize(batch, ApiJson.Default.BatchView));
+        }
+
+        // Cancellations from before the wait may belong to an earlier batch of the same name.
+        if (Batches.StateOf(batch) == "cancelled" || batch.Cancelled > cancelledBefore)
+        {
+            throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
+        }
+
+        parsed.Remark($"{Batches.Describe(batch)}."
+            + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode pull{selection.AsFlags} --all"));
+        return 0;
+    }
+}
