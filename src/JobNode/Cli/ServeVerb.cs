@@ -74,7 +74,7 @@ internal static class ServeVerb
         Flags.Size("--min-free-disk", "Reject new jobs while a majority of voters have less free space (default 256MiB)."),
         Flags.Duration("--retention", "Keep pulled and cancelled jobs readable this long (default 1d).", needsUnit: true),
         Flags.Duration("--retention-unpulled", "Expire unpulled results after this long (default 0: never).", needsUnit: true),
-        Flags.Duration("--drain-target", "Target time to empty the queue; 'jobnode status' shows how many nodes that takes "
+        Flags.Duration("--drain-target", "Target time to empty the queue; 'jobnode status --verbose' shows the nodes needed "
             + "(default 10m)."),
     }
     .WithAction((parsed, cancellation) => serve(Validate(ReadOptions(parsed)), cancellation));

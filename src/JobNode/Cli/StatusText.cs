@@ -53,7 +53,7 @@ internal static class StatusText
             new Text($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
             .. DescribeWork(status).Select(line => new Text(line)),
         ];
-        if (NeedsNodes(status))
+        if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
         {
             parts.Add(new Text(
                 $"target  {status.NodesWanted} nodes would finish each job within --drain-target, or give it a lane"));
@@ -81,11 +81,6 @@ internal static class StatusText
         if (queue.PausedWork is not null)
         {
             yield return $"New jobs {queue.PausedWork} will be paused.";
-        }
-
-        if (NeedsNodes(status))
-        {
-            yield return $"Meeting --drain-target would take {status.NodesWanted} nodes.";
         }
     }
 
@@ -115,9 +110,6 @@ internal static class StatusText
             yield return new Text($"and {string.Join(", ", rest)}; --verbose lists all nodes");
         }
     }
-
-    private static bool NeedsNodes(ClusterStatus status) =>
-        !status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count;
 
     private static Style StyleOf(Verdict verdict) => verdict.Health switch
     {

@@ -66,7 +66,7 @@ internal static class StatusVerbs
         : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
 
     private static Option<bool> VerboseFlag() =>
-        Flags.Switch("--verbose", "Also show the raft term, log index, kernels and lanes, as piped output always does.");
+        Flags.Switch("--verbose", "Also show the raft term, log index, kernels, lanes and capacity, as piped output does.");
 
     /// <summary>Fetches one frame. Jobs are included only if <paramref name="lines"/> gives the screen height.</summary>
     private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
