@@ -118,9 +118,17 @@ internal sealed class OpenPage : IAsyncDisposable
     /// <summary>The name column of the job or batch table.</summary>
     public ILocator Names => Page.GetByRole(AriaRole.Rowheader);
 
+    public ILocator Dialog => Page.GetByRole(AriaRole.Dialog);
+
+    /// <summary>The outcome of the last action.</summary>
+    public ILocator Toast => Page.Locator("#toast");
+
+    /// <summary>The tab of a list. Its name may be followed by a count.</summary>
+    public ILocator Tab(string name) =>
+        Page.GetByRole(AriaRole.Navigation, new() { Name = "Lists" }).GetByRole(AriaRole.Button, new() { Name = name });
+
     /// <summary>A batch or unbatched job under "My work".</summary>
-    public ILocator Work(string text) => Page.GetByRole(AriaRole.List, new() { Name = "Batches and jobs" })
-        .GetByRole(AriaRole.Listitem).Filter(new() { HasText = text });
+    public ILocator Work(string text) => Page.Locator("#my-work").GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
     public ILocator Field(string label) => Page.GetByLabel(label, new() { Exact = true });
 
@@ -138,6 +146,8 @@ internal sealed class OpenPage : IAsyncDisposable
     /// <summary>Simulates dragging files or directories onto the page from a file manager.</summary>
     public async Task DropAsync(params string[] paths)
     {
+        // The browser ignores a drag onto a page that it has not drawn yet.
+        await Button("New job").HoverAsync();
         ICDPSession session = await Page.Context.NewCDPSessionAsync(Page);
         foreach (string type in (string[])["dragEnter", "dragOver", "drop"])
         {

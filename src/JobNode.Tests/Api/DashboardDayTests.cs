@@ -35,5 +35,25 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
         open.AssertNoErrors();
     }
 
+    [Fact]
+    public async Task The_chart_opens_with_the_nodes_history_right_after_sign_in()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Authorization = "Bearer the-right-token";
+        DateTime now = DateTime.UtcNow;
+        node.EventsResponse = new(
+            [], [.. Enumerable.Range(-30, 30).Select(i => new MinuteView(Iso(now.AddMinutes(i)), 1, 1, 0, 90e6, 3))]);
+
+        // Without the long timers, only the sign-in itself can bring the history.
+        await using OpenPage open = await browser.OpenAsync(
+            node.Url, script: "{ const set = setTimeout; window.setTimeout = (run, ms) => ms > 2000 ? 0 : set(run, ms); }");
+        await open.Field("Token").FillAsync("the-right-token");
+        await open.Button("Sign in").ClickAsync();
+        await Expect(open.Page.Locator("#chart-caption")).ToHaveTextAsync("peak 90 M/s");
+        Assert.True(await open.Page.Locator("#chart").EvaluateAsync<bool>(
+            "chart => chart.querySelector('.rate').getBBox().width > 0.8 * chart.clientWidth"));
+        open.AssertNoErrors();
+    }
+
     private static string Iso(DateTime time) => time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'");
 }

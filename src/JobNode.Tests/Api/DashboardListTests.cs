@@ -36,7 +36,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 1001 } };
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=name");
         await Expect(open.Page.GetByText("Too many jobs to sort.")).ToBeVisibleAsync();
-        await open.Button("All").ClickAsync();
+        await open.Tab("All jobs").ClickAsync();
         await Expect(open.Names.First).ToHaveTextAsync("job 1001");
         string[] offered = await open.Page.GetByLabel("Order").EvaluateAsync<string[]>(
             "list => [...list.options].filter(option => !option.disabled).map(option => option.text)");
@@ -53,17 +53,22 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("pending", 1, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x", Batch = "night/1" };
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all?batch=night%2F1");
-        await open.Button("Pause all of these").ClickAsync();
+        await open.Button("Pause all that match").ClickAsync();
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("10,000 jobs would be changed.");
         await open.Button("Pause 10,000 jobs").ClickAsync();
-        await Expect(open.Page.Locator("#action-result")).ToHaveTextAsync("10,000 jobs changed.");
-        await open.Button("Change the priority of all of these").ClickAsync();
+        await Expect(open.Toast).ToHaveTextAsync("10,000 jobs changed.");
+        await open.Button("Change the priority of all that match").ClickAsync();
         await Expect(open.Button("Change 10,000 jobs")).ToBeEnabledAsync();
         await open.Page.GetByLabel("Priority, 0 to 9").FillAsync("7");
+        await Expect(open.Button("Change 10,000 jobs")).ToBeEnabledAsync();
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         Assert.Equal(
-            ["pause?state=pending&batch=night%2F1", "priority?state=pending&batch=night%2F1&priority=7"], node.BulkChanges);
+            [
+                "pause?state=pending&batch=night%2F1&client=anna&dryRunId=first",
+                "priority?state=pending&batch=night%2F1&client=anna&priority=7&dryRunId=first",
+            ],
+            node.BulkChanges);
         open.AssertNoErrors();
     }
 

@@ -17,7 +17,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("121 files");
         await open.Field("Iterations").FillAsync("7");
         await open.Button("Send").ClickAsync();
-        await Expect(open.Heading).ToHaveTextAsync("Done in 45 s.");
+        await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Uploads" }).GetByRole(AriaRole.Listitem))
             .ToHaveCountAsync(0);
 

@@ -33,7 +33,8 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         // Downloading leaves results in the queue. Pulling removes them, so closing without saving warns first.
         await open.Link("Cluster").ClickAsync();
-        await open.Button("6 results").ClickAsync();
+        await open.Tab("Completed").ClickAsync();
+        await open.Button("Download").ClickAsync();
         using JsonDocument results = JsonDocument.Parse(await open.DownloadAsync("JSON"));
         Assert.Equal(Digest, results.RootElement[0].GetProperty("result").GetString());
         Assert.Equal("completed", node.Jobs[0].State);
@@ -56,7 +57,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
         node.Jobs[0] = node.Jobs[0] with { Name = "film.mp4", Batch = "night/1", Client = "anna", Node = "10.0.0.2:5000" };
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "film.mp4" }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("film.mp4");
         await open.Button("Copy link").ClickAsync();
@@ -65,7 +66,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         await open.Page.ReloadAsync();
         await Expect(open.Page.GetByRole(AriaRole.Progressbar, new() { Name = "Progress" })).ToHaveJSPropertyAsync("value", 0.5);
-        await Expect(open.Page.GetByText("50% · 30 s left")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("50% · about 30 s left")).ToBeVisibleAsync();
         ILocator facts = open.Page.Locator("#job-facts");
         await Expect(facts).ToContainTextAsync("30,000,000 of 60,000,000");
         await Expect(facts).ToContainTextAsync("10.0.0.2:5000");
@@ -97,7 +98,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, Batch = batch };
         }
 
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
         await Expect(open.Heading).ToContainTextAsync("All is well");
         await open.Page.Keyboard.PressAsync("/");
         await open.Page.Keyboard.TypeAsync("night");
@@ -105,13 +106,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Names).ToHaveTextAsync(["b-1", "a-2", "a-1"]);
         await open.Page.GetByLabel("Search").FillAsync("a-");
         await Expect(open.Names).ToHaveTextAsync(["a-2", "a-1"]);
-        await open.Page.GetByRole(AriaRole.Button, new() { Name = "Ready" }).ClickAsync();
+        await open.Tab("Completed").ClickAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-1"]);
-        await Expect(open.Row("a-1")).ToContainTextAsync("1 iteration");
-        await Expect(open.Row("a-1")).Not.ToContainTextAsync("iterations");
         await open.Page.ReloadAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-1"]);
-        await open.Button("Show all batches").ClickAsync();
+        await open.Button("Remove the batch filter").ClickAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-3", "a-1"]);
         await open.Page.GetByLabel("Order").SelectOptionAsync("By name");
         await Expect(open.Names).ToHaveTextAsync(["a-1", "a-3"]);
@@ -123,7 +122,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJobs("pending", 1100);
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
         foreach (int shown in (int[])[25, 100, 400])
         {
             await Expect(open.Names).ToHaveCountAsync(shown);
@@ -143,7 +142,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     [InlineData(1280, 100)]
     [InlineData(390, 12)]
     [InlineData(390, 100)]
-    public async Task However_many_nodes_there_are_the_jobs_are_on_the_first_screen(int width, int nodes)
+    public async Task However_many_nodes_there_are_the_list_is_on_the_first_screen(int width, int nodes)
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
@@ -164,7 +163,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task A_batch_is_opened_saved_and_cancelled_as_one()
+    public async Task A_batch_is_opened_and_saved_as_one()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         foreach (string name in (string[])["=1+1", "back\\slash, \"quoted\""])
@@ -175,9 +174,6 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         node.AddJob("completed", 3, 1, null, Digest);
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await open.Button("Batches").ClickAsync();
-        await Expect(open.Row("night/1")).ToContainTextAsync("28%");
-        await Expect(open.Row("night/1")).ToContainTextAsync("140 of 500");
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
         await Expect(open.Names).ToHaveCountAsync(2);
         await open.Button("Download").ClickAsync();
@@ -185,15 +181,6 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         string table = await open.DownloadAsync("CSV");
         Assert.Contains(",\"back\\slash, \"\"quoted\"\"\",night/1,", table);
         Assert.Contains(",'=1+1,night/1,", table);
-        await open.Button("Close").ClickAsync();
-
-        await open.Button("Batches").ClickAsync();
-        await open.Button("Cancel: night/1").ClickAsync();
-        await open.Button("Cancel batch").ClickAsync();
-        await Expect(open.Row("night/1")).ToContainTextAsync("360 cancelled");
-        await Expect(open.Button("Cancel: night/1")).ToHaveCountAsync(0);
-        node.Batch = new("night/1", 0, 0, 0, 2, 1);
-        await Expect(open.Row("night/1")).ToContainTextAsync("2 cancelled0 of 2");
         open.AssertNoErrors();
     }
 
@@ -209,7 +196,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("Needs attention.");
         await Expect(open.Page.GetByText("One more loss stops the cluster")).ToBeVisibleAsync();
-        await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 lost");
+        await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 unreachable");
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
         await Expect(open.Page.GetByText("10.0.0.2:5000 and 10.0.0.3:5000 are unreachable.")).ToBeVisibleAsync();
@@ -217,7 +204,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
         await node.DisposeAsync();
-        await Expect(open.Heading).ToHaveTextAsync("Disconnected.");
+        await Expect(open.Heading).ToHaveTextAsync("Node unreachable.");
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Nodes" }).GetByRole(AriaRole.Link)).ToHaveCountAsync(2);
         await using FakeCluster again = await FakeCluster.StartAsync(port);
         await Expect(open.Heading).ToContainTextAsync("All is well");
@@ -226,7 +213,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Events" }).GetByRole(AriaRole.Listitem))
             .ToContainTextAsync(
             [
-                "The cluster has recovered", "This page lost its connection", "The cluster has recovered",
+                "The cluster has recovered", "This node is unreachable", "The cluster has recovered",
                 "10.0.0.2:5000 is back", "The cluster stopped", "10.0.0.2:5000 is unreachable",
             ]);
         open.AssertNoErrors();
@@ -244,7 +231,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.TabToAsync("Iterations");
         await open.Page.Keyboard.TypeAsync("5M");
         await open.Page.Keyboard.PressAsync("Enter");
-        await Expect(open.Work("typed")).ToContainTextAsync("done in 30 s");
+        await Expect(open.Work("typed")).ToContainTextAsync("about 30 s left");
 
         await open.TabToAsync("“typed”");
         await open.Page.Keyboard.PressAsync("Enter");
@@ -296,10 +283,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("running", 60_000_000, 0.5, 30);
         node.AddJob("pending", 60_000_000, 0, null);
         node.Jobs[1] = node.Jobs[1] with { Name = $"folder/{new string('x', 200)}" };
-        await using OpenPage open = await browser.OpenAsync(node.Url, width, scheme);
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active", width, scheme);
         await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
+        await open.Field("Select all jobs").CheckAsync();
         await AuditAsync();
-        foreach (string button in (string[])["New job", "6 results", $"Cancel: {node.Jobs[0].Id}"])
+        foreach (string button in (string[])["New job", "Download", "Pause selected", $"Cancel: {node.Jobs[0].Id}"])
         {
             await open.Button(button).ClickAsync();
             await AuditAsync();
@@ -310,9 +298,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Heading).ToHaveTextAsync(node.Jobs[1].Name!);
         await AuditAsync();
         await open.Page.GoBackAsync();
-        await open.Button("Batches").ClickAsync();
-        await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
-        await Expect(open.Button("Cancel this batch")).ToBeVisibleAsync();
+        await open.Tab("Batches").ClickAsync();
+        await Expect(open.Row("night/1")).ToBeVisibleAsync();
+        await AuditAsync();
+        await open.Link("night/1").ClickAsync();
+        await Expect(open.Button("Cancel all that match")).ToBeVisibleAsync();
         await AuditAsync();
 
         node.Lose(quorum: false);
@@ -323,7 +313,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Events").ClickAsync();
         await AuditAsync();
         await node.DisposeAsync();
-        await Expect(open.Heading).ToHaveTextAsync("Disconnected.");
+        await Expect(open.Heading).ToHaveTextAsync("Node unreachable.");
         await AuditAsync();
         open.AssertNoErrors();
 

@@ -27,9 +27,9 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.Jobs[^1] = node.Jobs[^1] with { Name = "b", Batch = "night/1", Client = "anna" };
 
         await using OpenPage open = await browser.OpenAsync(node.Url, width, scheme);
-        await Expect(open.Heading).ToHaveTextAsync("Done in 45 s.");
-        await Expect(open.Work("night/1")).ToContainTextAsync("140 of 500 done");
-        await Expect(open.Work("night/1")).ToContainTextAsync("done in 45 s");
+        await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
+        await Expect(open.Work("night/1")).ToContainTextAsync("140 of 500");
+        await Expect(open.Work("night/1")).ToContainTextAsync("about 50 s left");
         await Expect(open.Work("mine.txt")).ToBeVisibleAsync();
         await Expect(open.Work("yours.txt")).ToHaveCountAsync(0);
         Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
@@ -37,13 +37,13 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
 
         // The button exports exactly the batch's results.
-        string[] results = (await open.DownloadAsync("Save the results: night/1")).Split("\r\n");
+        string[] results = (await open.DownloadAsync("Download the results: night/1")).Split("\r\n");
         Assert.Equal(3, results.Length);
         Assert.Contains(Digest, results[1]);
 
-        node.ExtraBatchFields["client"] = "bob";
+        node.Batch = node.Batch with { Owners = ["bob"] };
         await Expect(open.Work("night/1")).ToHaveCountAsync(0);
-        await Expect(open.Heading).ToHaveTextAsync("All done.");
+        await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
         open.AssertNoErrors();
     }
 
@@ -55,11 +55,12 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.AddJob("pending", 3, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x" };
         await using OpenPage open = await browser.OpenAsync(node.Url);
+        await Expect(open.Row("night/1")).ToContainTextAsync("running");
+        await open.Tab("Active").ClickAsync();
         await Expect(open.Row("x")).ToContainTextAsync("waiting");
         await Expect(open.Link("My work")).ToHaveCountAsync(0);
-        await Expect(open.Button("Pause all of these")).ToHaveCountAsync(0);
         await Expect(open.Button("New job")).ToBeVisibleAsync();
-        await open.Button("All").ClickAsync();
+        await open.Tab("All jobs").ClickAsync();
         await Expect(open.Row("x")).ToBeVisibleAsync();
         open.AssertNoErrors();
     }
@@ -81,9 +82,9 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await open.Link("My work").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
         await open.Page.GetByLabel("Notify me").CheckAsync();
-        node.Batch = node.Batch with { Pending = 0, Completed = 490 };
-        await Expect(open.Heading).ToHaveTextAsync("All done.");
-        Assert.Equal(["night/1: Done: 500 results"], await open.Page.EvaluateAsync<string[]>("() => news"));
+        node.Batch = node.Batch with { Pending = 0, Completed = 490, State = "done" };
+        await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
+        Assert.Equal(["night/1: Completed: 500 results"], await open.Page.EvaluateAsync<string[]>("() => news"));
         await open.Page.ReloadAsync();
         await Expect(open.Page.GetByLabel("Notify me")).ToBeCheckedAsync();
         open.AssertNoErrors();
@@ -96,10 +97,10 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         node.Caller = ("reader", []);
         node.AddJob("pending", 3, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active?search=x");
         await Expect(open.Row("x")).ToBeVisibleAsync();
         await Expect(open.Button("Download")).ToBeVisibleAsync();
-        foreach (string hidden in (string[])["New job", "Cancel: x", "Pause all of these"])
+        foreach (string hidden in (string[])["New job", "Cancel: x", "Pause all that match"])
         {
             await Expect(open.Button(hidden)).ToHaveCountAsync(0);
         }
@@ -120,6 +121,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await open.Page.GetByLabel("Stay signed in").CheckAsync();
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Heading).ToContainTextAsync("All is well");
+        await open.Tab("Active").ClickAsync();
         await Expect(open.Page.GetByText(
             $"curl -H \"Authorization: Bearer $TOKEN\" -T FILE \"{node.Url}/enqueue?iterations=1000\"")).ToBeVisibleAsync();
 

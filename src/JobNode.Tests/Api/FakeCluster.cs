@@ -17,20 +17,14 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public string Url => _app.Urls.Single();
 
-    /// <summary>The Authorization header that <c>/status</c> requires; null if no token is needed.</summary>
+    /// <summary>The Authorization header that <c>/status</c> and <c>/events</c> require; null if no token is needed.</summary>
     public string? Authorization { get; set; }
 
     /// <summary>The caller's name and permissions; null simulates an older node without <c>/caller</c>.</summary>
     public (string Name, string[] May)? Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
 
-    /// <summary>Job fields that older nodes omit.</summary>
-    public JsonObject ExtraJobFields { get; } = new() { ["paused"] = false };
-
     /// <summary>The history returned for every job.</summary>
     public List<PastStep> History { get; } = [];
-
-    /// <summary>Batch fields that older nodes omit.</summary>
-    public JsonObject ExtraBatchFields { get; } = new() { ["client"] = "anna", ["paused"] = 0, ["etaSeconds"] = 45 };
 
     /// <summary>Awaited before responding to <c>/status</c>.</summary>
     public Func<Task> BeforeStatus { get; set; } = () => Task.CompletedTask;
@@ -41,12 +35,17 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The bulk changes received, excluding dry runs.</summary>
     public List<string> BulkChanges { get; } = [];
 
+    /// <summary>The ID that dry runs return. Any other has expired.</summary>
+    public string DryRunId { get; set; } = "first";
+
     /// <summary>Awaited before rejecting a token.</summary>
     public Func<Task> BeforeTokenRejection { get; set; } = () => Task.CompletedTask;
 
     public List<JobView> Jobs { get; } = [];
 
-    public BatchView Batch { get; set; } = new("night/1", 360, 130, 10, 0, 0.28);
+    public BatchView Batch { get; set; } = new("night/1", 360, 130, 10, 0, 0.28, 0, "anna", 50, "running", ["anna"]);
+
+    public bool HasBatch { get; set; } = true;
 
     public PastDay EventsResponse { get; set; } = new([], []);
 
@@ -116,18 +115,12 @@ internal sealed class FakeCluster : IAsyncDisposable
         host, $"{host}:5001", $"{host}:5000", role, true, false, false, "", "0.2.0", "avx2", 4, 16, busy, busy + 2,
         13.7e6, rate, 0, null, null, []);
 
-    private JsonObject Merge(object view, JsonObject extra)
+    /// <summary>Serializes a job or batch, without the fields that an older node lacks if one is simulated.</summary>
+    private JsonObject ToJson(object view)
     {
         JsonObject all = JsonSerializer.SerializeToNode(view, JsonSerializerOptions.Web)!.AsObject();
-        foreach ((string name, JsonNode? value) in extra)
-        {
-            all[name] = value?.DeepClone();
-            if (Caller is null)
-            {
-                all.Remove(name);
-            }
-        }
-
+        string[] newer = view is BatchView ? ["paused", "client", "etaSeconds", "state", "owners", "expired"] : ["paused"];
+        Array.ForEach(Caller is null ? newer : [], name => all.Remove(name));
         return all;
     }
 
@@ -135,7 +128,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     {
         app.MapDashboard();
         app.MapGet("/caller", () => Caller is { } caller
-            ? Results.Json(new JsonObject { ["name"] = caller.Name, ["may"] = JsonSerializer.SerializeToNode(caller.May) })
+            ? Results.Json(new CallerView(caller.Name, caller.May, MayChangeOthers: caller.May.Contains("admin")))
             : Problems.PathUnknown());
         app.MapGet("/status", async (HttpContext http) =>
         {
@@ -150,37 +143,41 @@ internal sealed class FakeCluster : IAsyncDisposable
         });
         app.MapGet("/jobs", List);
         app.MapGet("/jobs/{id}", (string id) => Jobs.Find(job => job.Id == id) is { } job
-            ? Results.Json(Merge(job, ExtraJobFields))
+            ? Results.Json(ToJson(job))
             : Problems.JobUnknown(id));
         app.MapGet("/jobs/{id}/history", () => new JsonResponse(History));
         app.MapGet("/jobs/{id}/proof", (string id) => Problems.ProofUnknown(id));
-        app.MapPost("/jobs/{action}", (HttpContext http, string action, bool dryRun = false) =>
+        app.MapPost("/jobs/{action}", (HttpContext http, string action, string? dryRunId, bool dryRun = false) =>
         {
-            if (!dryRun)
+            if (dryRun)
             {
-                BulkChanges.Add($"{action}{http.Request.QueryString}");
+                return Results.Json(new ChangedJobs(10_000, "10,000 jobs would be changed.", DryRunId));
             }
 
-            return Results.Json(new ChangedJobs(10_000, $"10,000 jobs {(dryRun ? "would be " : "")}changed."));
+            if (dryRunId != DryRunId)
+            {
+                return Results.Problem(type: "/problems/dry-run-expired", statusCode: 409);
+            }
+
+            BulkChanges.Add($"{action}{http.Request.QueryString}");
+            return Results.Json(new ChangedJobs(10_000, "10,000 jobs changed."));
         });
         app.MapDelete("/jobs/{id}", (string id) =>
         {
             Change(id, "cancelled", result: null);
             return Results.Json(new Done("cancelled"));
         });
-        app.MapGet("/batches", () => Results.Json(new JsonArray(Merge(Batch, ExtraBatchFields))));
-        app.MapDelete("/batches/{name}", (string name) =>
-        {
-            Batch = Batch with { Pending = 0, Cancelled = Batch.Pending };
-            return Results.Json(new Done($"{name} cancelled"));
-        });
-        app.MapGet("/events", () => Results.Json(EventsResponse));
+        app.MapGet("/batches", (string? client) => Results.Json<JsonObject[]>(
+            HasBatch && (client is null || Batch.Owners!.Contains(client)) ? [ToJson(Batch)] : []));
+        app.MapGet("/events", (HttpContext http) => http.Request.Headers.Authorization == Authorization
+            ? Results.Json(EventsResponse)
+            : Problems.TokenNeeded("This node requires a token."));
         app.MapMethods("/enqueue", ["PUT"], EnqueueAsync);
         app.MapPost("/jobs", EnqueueManyAsync);
-        app.MapPost("/pullCompleted", (int top) =>
+        app.MapPost("/pullCompleted", (int top, string? client) =>
         {
-            List<PulledJob> pulled = [.. Jobs.Where(job => job.State == "completed").Take(top)
-                .Select(job => new PulledJob(job.Id, job.Result!, job.Iterations, job.CompletedAt!, job.Name))];
+            List<PulledJob> pulled = [.. Jobs.Where(job => job.State == "completed" && (client is null || job.Client == client))
+                .Take(top).Select(job => new PulledJob(job.Id, job.Result!, job.Iterations, job.CompletedAt!, job.Name))];
             pulled.ForEach(job => Change(job.Id, "pulled", job.Result));
             return Results.Json(pulled);
         });
@@ -214,7 +211,7 @@ internal sealed class FakeCluster : IAsyncDisposable
         return limit > 1000 ? Problems.PageInvalid("The page asks for too many jobs.") : Results.Json(
             new JsonObject
             {
-                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => Merge(job, ExtraJobFields))]),
+                ["jobs"] = new JsonArray([.. found.Skip(cursor).Take(limit).Select(job => ToJson(job))]),
                 ["nextCursor"] = cursor + limit < found.Length ? $"{cursor + limit}" : null,
             });
     }

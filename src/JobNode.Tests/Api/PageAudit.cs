@@ -30,7 +30,7 @@ internal static partial class PageAudit
           while (texts.nextNode()) {
             const element = texts.currentNode.parentElement, words = texts.currentNode.textContent.trim();
             if (!words || !element.checkVisibility() || element.closest(":disabled, .sr-only")) continue;
-            const style = getComputedStyle(element, element.matches("h1") ? "::first-line" : null);
+            const style = getComputedStyle(element);
             const color = element.closest("svg") ? style.fill : style.color;
             const [a, b] = [luminance(parse(color)), luminance(background(element))].sort((x, y) => y - x);
             const ratio = (a + 0.05) / (b + 0.05);
@@ -52,7 +52,7 @@ internal static partial class PageAudit
     }
 
     [GeneratedRegex(
-        @"^\s*- (button|link|textbox|searchbox|spinbutton|combobox|img|region|table|dialog|progressbar)( \[.*\])?:?$",
+        @"^\s*- (button|link|checkbox|textbox|searchbox|spinbutton|combobox|img|region|table|dialog|progressbar)( \[.*\])?:?$",
         RegexOptions.ExplicitCapture,
         1000)]
     private static partial Regex UnnamedRegex();

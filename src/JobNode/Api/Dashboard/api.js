@@ -19,10 +19,11 @@ export const curlExample = () => `curl ${readToken() ? '-H "Authorization: Beare
 export class ApiError extends Error {
   /** @param {number} status 0 if there was no response @param {string} [text] */
   constructor(status, text = "") {
-    let detail = `The node returned HTTP ${status}.`;
-    try { detail = JSON.parse(text).detail ?? detail; } catch { /* not a problem document, e.g. a proxy's error page */ }
+    let detail = `The node returned HTTP ${status}.`, type = "";
+    try { ({ detail = detail, type = "" } = JSON.parse(text)); } catch { /* not a problem document, e.g. a proxy's error page */ }
     super(status === 0 ? "The node is unreachable." : detail);
     this.status = status;
+    this.type = type;
     if (status === 401) askForToken(detail);
   }
 
@@ -35,9 +36,9 @@ export class ApiError extends Error {
  * @param {string} path
  * @param {Record<string, string>} [extra] headers
  * @param {number} [timeoutMs] generous by default, for slow connections
- * @returns {Promise<string>} the body
+ * @returns {Promise<{ text: string, headers: Headers }>}
  */
-export const request = async (method, path, extra, timeoutMs = 60000) => {
+export const exchange = async (method, path, extra, timeoutMs = 60000) => {
   const token = readToken();
   const response = await fetch(path, {
     method, cache: "no-store", headers: headers(extra), signal: AbortSignal.timeout(timeoutMs),
@@ -45,13 +46,31 @@ export const request = async (method, path, extra, timeoutMs = 60000) => {
   const text = await response.text().catch(() => { throw new ApiError(0); });
 
   // The user may have entered another token while the request was in flight.
-  if (response.status === 401 && token !== readToken()) return request(method, path, extra, timeoutMs);
+  if (response.status === 401 && token !== readToken()) return exchange(method, path, extra, timeoutMs);
   if (!response.ok) throw new ApiError(response.status, text);
-  return text;
+  return { text, headers: response.headers };
 };
 
-/** The response of GET /caller; `name` is empty until known. @type {{ name: string, may: string[], token: string | null }} */
+/** Returns only the body. @param {string} method @param {string} path @param {Record<string, string>} [extra] headers */
+export const request = async (method, path, extra) => (await exchange(method, path, extra)).text;
+
+/**
+ * The response of GET /caller. `name` is empty until known, and nodes up to 0.11 omit the optional fields.
+ * @type {{ name: string, may: string[], ownJobsOnly?: boolean, mayChangeOthers?: boolean, token: string | null }}
+ */
 export const caller = { name: "", may: [], token: "" };
+
+export const mayChangeOthers = () => caller.mayChangeOthers ?? (!readToken() || caller.may.includes("admin"));
+
+/**
+ * The clients that a job or batch belongs to. Nodes up to 0.11 name those that they cannot tell apart "a or b".
+ * @param {{ owners?: string[] | null, client?: string | null }} work
+ */
+export const ownersOf = ({ owners, client }) => owners ?? client?.split(" or ") ?? [];
+
+/** Whether the caller may pause or cancel this job, or some of this batch. @param {Parameters<typeof ownersOf>[0]} work */
+export const mayChange = work => caller.name === "" ? caller.token !== ""
+  : caller.may.includes("cancel") && (mayChangeOthers() || ownersOf(work).includes(caller.name));
 
 /** Fetches the caller's permissions once per token. The style sheet hides the controls that they do not allow. */
 export const readCaller = async () => {
@@ -61,6 +80,8 @@ export const readCaller = async () => {
     Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
     document.body.dataset.may = caller.may.join(" ");
     byId("open-work").hidden = false;
+    setText(byId("caller"), token ? caller.name : "");
+    dispatchEvent(new Event("changed"));
   } catch (error) {
     // Older nodes lack this endpoint. All controls then stay visible, and the node rejects what is not allowed.
     if (!(error instanceof ApiError) || error.status !== 404) throw error;

@@ -1,4 +1,5 @@
 // Shared DOM helpers and formatters.
+import { isolate, withoutControls } from "./bidi.js";
 
 /**
  * A job, as returned by GET /jobs.
@@ -46,7 +47,7 @@ export const el = (tag, properties = {}, ...children) => {
     if (name in element) Object.assign(element, { [name]: value });
     else element.setAttribute(name, String(value));
   }
-  element.append(...children);
+  element.append(...children.map(child => typeof child === "string" ? isolate(child) : child));
   return element;
 };
 
@@ -56,7 +57,7 @@ export const el = (tag, properties = {}, ...children) => {
  * @param {string | number} text
  */
 export const setText = (element, text) => {
-  if (element.textContent !== String(text)) element.textContent = String(text);
+  if (element.textContent !== withoutControls(String(text))) element.replaceChildren(isolate(String(text)));
 };
 
 /** @type {WeakMap<Element, (item: any) => void>} */
@@ -114,14 +115,23 @@ export const duration = seconds => seconds < 90 ? `${Math.ceil(seconds)} s`
   : seconds < 1e8 ? `${Math.round(seconds / 86400)} days` : `${compact(seconds / 31557600)} years`;
 
 /** Formats the time of day, with the date unless it is today. @param {string | number} time */
-export const formatTime = time => {
+export const formatTime = (time, withSeconds = true) => {
   const date = new Date(time), isToday = date.toDateString() === new Date().toDateString();
   return (isToday ? "" : `${date.getDate()} ${date.toLocaleString("en", { month: "short" })}, `)
-    + date.toLocaleTimeString("en-GB");
+    + date.toLocaleTimeString("en-GB", { timeStyle: withSeconds ? "medium" : "short" });
 };
 
 /** Announces a message to screen readers. @param {string} message */
 export const announce = message => { byId("announcer").textContent = message; };
+
+let toastTimer = 0;
+
+/** Shows the outcome of an action for a while; an empty message hides it. @param {string} message */
+export const toast = message => {
+  clearTimeout(toastTimer);
+  setText(byId("toast"), message);
+  if (message) toastTimer = setTimeout(() => toast(""), 10000);
+};
 
 /** @param {string} text @param {HTMLButtonElement} button */
 export const copy = async (text, button) => {

@@ -1,40 +1,50 @@
-// The confirmation dialog for actions on a job, a batch, or all jobs that match a filter.
-import { ApiError, request } from "./api.js";
-import { announce, byId, newKey, plural, setText } from "./common.js";
+// The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
+import { ApiError, caller, exchange, mayChangeOthers, ownersOf, request } from "./api.js";
+import { byId, el, newKey, plural, setText, toast } from "./common.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
- * @typedef {object} Confirmation
- * @property {string} title
- * @property {string} message
- * @property {string} button
- * @property {() => Promise<string>} act performs the action and returns the response body
+ * @typedef {"pause" | "resume" | "priority" | "cancel"} Action
+ * @typedef {{ state?: string, batch?: string, client?: string, search?: string, id?: string }} Filter as for GET /jobs
+ * @typedef {object} DryRun
+ * @property {Filter} filter
+ * @property {string} path the request that applies it
+ * @property {number} jobs
+ * @property {string} detail
+ * @property {boolean} isOwnOnly the node restricted it to the caller's jobs
  */
 
 const dialog = byId("confirm-dialog", HTMLDialogElement), confirmButton = byId("confirm-yes", HTMLButtonElement);
-const priority = byId("new-priority", HTMLInputElement);
-let generation = 0; // identifies the current dialog, so that stale responses are ignored
-let key = ""; // Idempotency-Key, shared by all retries of the current action
+const priority = byId("new-priority", HTMLInputElement), others = byId("confirm-others", HTMLInputElement);
+const preferOwn = { Prefer: "own-jobs" };
+let generation = 0; // identifies the current dialog and dry run, so that stale responses are ignored
 
-/** @param {Confirmation} question */
-const showConfirm = ({ title, message, button, act }) => {
+/** @param {...string} lines */
+const showMessage = (...lines) =>
+  byId("confirm-message").replaceChildren(...lines.filter(Boolean).map(line => el("p", {}, line)));
+
+/**
+ * @param {string} title
+ * @param {string} button
+ * @param {() => Promise<string | null>} act returns what was done, or null to keep the dialog open
+ */
+const open = (title, button, act) => {
   generation++;
-  key = newKey();
   setText(byId("confirm-title"), title);
-  setText(byId("confirm-message"), message);
   setText(confirmButton, button);
   setText(byId("confirm-error"), "");
-  confirmButton.disabled = false;
-  confirmButton.className = "bad";
-  byId("confirm-priority").hidden = priority.disabled = true;
+  confirmButton.disabled = others.checked = false;
+  confirmButton.className = "danger";
+  byId("confirm-priority").hidden = byId("confirm-scope").hidden = priority.disabled = true;
   byId("confirm").onsubmit = async event => {
     event.preventDefault();
     confirmButton.disabled = true;
     try {
-      const { detail } = JSON.parse(await act());
+      const outcome = await act();
+      if (outcome === null) return;
       dialog.close();
-      setText(byId("action-result"), detail ?? "");
-      announce(detail ?? "");
+      toast(outcome);
+      dispatchEvent(new Event("confirmed"));
       dispatchEvent(new Event("changed"));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
@@ -45,57 +55,98 @@ const showConfirm = ({ title, message, button, act }) => {
   dialog.showModal();
 };
 
+/** Warns before an action on other clients' jobs. @param {string[]} owners */
+export const warnOfOthers = owners => {
+  const names = [...new Set(owners)].filter(name => name && name !== caller.name);
+  return names.length === 0 || !caller.name ? ""
+    : `This affects the work of ${names.length > 3 ? plural(names.length, "other client") : names.join(" and ")}.`;
+};
+
 /** @param {Job} job */
-export const cancelJob = job => showConfirm({
-  title: "Cancel this job?", message: `The progress of ${job.name ?? job.id} will be lost.`, button: "Cancel job",
-  act: () => request("DELETE", `jobs/${job.id}`),
-});
+export const cancelJob = job => {
+  showMessage(`The progress of ${job.name ?? job.id} will be lost.`, warnOfOthers(ownersOf(job)));
+  open("Cancel this job?", "Cancel job", async () => JSON.parse(await request("DELETE", `jobs/${job.id}`)).detail ?? "");
+};
 
-/** @param {{ name: string, pending: number }} batch */
-export const cancelBatch = ({ name, pending }) => showConfirm({
-  title: "Cancel this batch?", message: `${plural(pending, "job")} of ${name} will be cancelled. Existing results are kept.`,
-  button: "Cancel batch", act: () => sendChange("DELETE", `batches/${encodeURIComponent(name)}`),
-});
+/** The actions of POST /jobs/{action}. @type {Record<Action, { title: string, verb: string, effect: string }>} */
+const actions = {
+  pause: { title: "Pause these jobs?", verb: "Pause", effect: "They will not run until they are resumed." },
+  resume: { title: "Resume these jobs?", verb: "Resume", effect: "They will continue where they left off." },
+  priority: { title: "Change their priority?", verb: "Change", effect: "A client's higher-priority jobs run first." },
+  cancel: { title: "Cancel these jobs?", verb: "Cancel", effect: "Their progress will be lost. Existing results are kept." },
+};
 
-/** The key turns a delayed duplicate into a no-op. @param {string} method @param {string} path */
-const sendChange = (method, path) => request(method, path, { "Idempotency-Key": key });
-
-/** The bulk actions of POST /jobs/{action}. @type {Record<string, { title: string, verb: string, message: string }>} */
-const bulkActions = {
-  pause: { title: "Pause these jobs?", verb: "Pause", message: "They will not run until they are resumed." },
-  resume: { title: "Resume these jobs?", verb: "Resume", message: "They will continue where they left off." },
-  priority: { title: "Change their priority?", verb: "Change", message: "A client's higher-priority jobs run first." },
-  cancel: { title: "Cancel these jobs?", verb: "Cancel", message: "Their progress will be lost. Existing results are kept." },
+/** @param {Action} action @param {Filter} filter @returns {Promise<DryRun>} */
+const dryRun = async (action, filter) => {
+  const query = new URLSearchParams(Object.entries(filter).filter(([, value]) => value));
+  if (action === "priority") query.set("priority", priority.value);
+  if (others.checked && !filter.client) query.set("allClients", "true");
+  const response = await exchange("POST", `jobs/${action}?${query}&dryRun=true`, preferOwn);
+  const { jobs, detail, dryRunId } = JSON.parse(response.text);
+  if (dryRunId) query.set("dryRunId", dryRunId); // older nodes return none
+  return { filter, path: `jobs/${action}?${query}`, jobs, detail, isOwnOnly: response.headers.has("Preference-Applied") };
 };
 
 /**
- * Confirms a bulk action, using a dry run to show how many jobs it affects.
- * @param {string} name a key of bulkActions
- * @param {URLSearchParams} filter as for GET /jobs
+ * Confirms and applies a bulk action. A filter without `client` or `id` selects the caller's own jobs, if there are any.
+ * @param {Action} action
+ * @param {Filter[]} filters each is one request
+ * @param {string} [remark]
  */
-export const confirmBulk = async (name, filter) => {
-  const { title, verb, message } = bulkActions[name], query = new URLSearchParams(filter);
-  const path = () => {
-    if (name === "priority") query.set("priority", priority.value);
-    return `jobs/${name}?${query}`;
+export const confirmBulk = (action, filters, remark = "") => {
+  const { title, verb, effect } = actions[action];
+  /** @type {DryRun[]} */
+  let planned = [];
+  /** @type {string[]} */
+  const outcomes = [];
+  let remaining = filters, key = ""; // the Idempotency-Key turns a delayed duplicate into a no-op
+
+  const count = async (notice = "") => {
+    const current = ++generation;
+    confirmButton.disabled = true;
+    setText(confirmButton, verb);
+    setText(byId("confirm-error"), notice);
+    if (!priority.checkValidity()) return;
+    try {
+      const runs = await Promise.all(remaining.map(filter => dryRun(action, filter)));
+      if (current !== generation) return;
+      [planned, key] = [runs.filter(run => run.jobs > 0), newKey()];
+      const jobs = runs.reduce((sum, run) => sum + run.jobs, 0);
+      const isEverybody = mayChangeOthers() && planned.some(run => !run.isOwnOnly && !run.filter.client && !run.filter.id);
+      showMessage(...runs.map(run => run.detail), jobs > 0 ? effect : "", jobs > 0 ? remark : "",
+        isEverybody ? "This applies to the jobs of all clients." : "");
+      byId("confirm-scope").hidden = !others.checked && !(mayChangeOthers() && runs.some(run => run.isOwnOnly));
+      setText(confirmButton, `${verb} ${plural(jobs, "job")}`);
+      confirmButton.disabled = jobs === 0;
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      if (current !== generation) return;
+      showMessage();
+      setText(byId("confirm-error"), error.status === 405 || error.type === "/problems/path-unknown"
+        ? "A node runs an older version that does not support this. Try again after upgrading all nodes." : error.message);
+    }
   };
-  showConfirm({ title, message: "Counting …", button: verb, act: () => sendChange("POST", path()) });
-  const current = generation;
-  byId("confirm-priority").hidden = priority.disabled = name !== "priority";
-  confirmButton.className = name === "cancel" ? "bad" : "primary";
-  confirmButton.disabled = true;
-  try {
-    /** @type {{ jobs: number, detail: string }} */
-    const { jobs, detail } = JSON.parse(await request("POST", `${path()}&dryRun=true`));
-    if (current !== generation) return;
-    setText(byId("confirm-message"), jobs === 0 ? "No jobs match." : `${detail} ${message}`);
-    setText(confirmButton, `${verb} ${plural(jobs, "job")}`);
-    confirmButton.disabled = jobs === 0;
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (current !== generation) return;
-    setText(byId("confirm-message"), "");
-    setText(byId("confirm-error"), error.status === 404 || error.status === 405
-      ? "A node runs an older version that does not support this. Try again after upgrading all nodes." : error.message);
-  }
+
+  const apply = async () => {
+    const current = generation, confirmed = planned; // a recount may replace `planned` meanwhile
+    try {
+      for (; confirmed.length > 0; confirmed.shift()) {
+        const [{ path, filter }] = confirmed;
+        outcomes.push(JSON.parse(await request("POST", path, { ...preferOwn, "Idempotency-Key": key })).detail);
+        remaining = remaining.filter(each => each !== filter);
+      }
+      return outcomes.join(" ");
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.type !== "/problems/dry-run-expired") throw error;
+      if (current === generation) await count("The count had expired, and was repeated. Please confirm again.");
+      return null;
+    }
+  };
+
+  showMessage("Counting …");
+  open(title, verb, apply);
+  byId("confirm-priority").hidden = priority.disabled = action !== "priority";
+  if (action !== "cancel") confirmButton.className = "primary";
+  priority.oninput = others.onchange = () => count();
+  count();
 };

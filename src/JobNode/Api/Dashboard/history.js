@@ -1,16 +1,15 @@
-// The cluster's 24-hour history (GET /events). Merges the events from before the page was opened into its event list, and adds
-// a 24-hour view to the chart. Clicking an event highlights it there.
+// The cluster's 24-hour history (GET /events). Supplies the events and rates from before the page was opened, and adds a 24-hour
+// view to the chart. Clicking an event highlights it there.
 import { announce, byId, compact, el, formatTime, plural, setText } from "./common.js";
 import { ApiError, request } from "./api.js";
-import { events, shapeAppender } from "./chart.js";
+import { events, setMinutes, shapeAppender } from "./chart.js";
 
 /**
  * @typedef {{ at: number, text: string, tone: string, label: string }} Event
  * @typedef {{ at: number, jobs: number, rate: number, nodes: number }} Minute
  */
 
-const dayMs = 24 * 3600000, refreshMs = 60000;
-const openedAt = Date.now();
+const dayMs = 24 * 3600000, refreshMs = 60000, retryMs = 5000;
 /** @type {Record<string, string>} */
 const tones = { lost: "bad", refusing: "bad", returned: "good", accepting: "good" };
 
@@ -18,7 +17,7 @@ const tones = { lost: "bad", refusing: "bad", returned: "good", accepting: "good
 let minutes = [];
 /** @type {Event | undefined} */
 let highlighted;
-let readAt = 0;
+let openedAt = 0, readAt = 0;
 let pointer = -1; // x coordinate of the pointer over the chart, or -1
 
 const svg = byId("chart", SVGSVGElement), recent = /** @type {SVGGElement} */ (svg.querySelector("g"));
@@ -91,7 +90,9 @@ export const highlight = event => {
   announce(summary.textContent ?? "");
 };
 
-const read = async () => {
+/** Starts polling. Call it once the node accepts the page's token. */
+export const pollHistory = async () => {
+  openedAt ||= Date.now();
   try {
     /** @type {{ events: { time: string, kind: string, text: string }[], minutes: Record<string, any>[] }} */
     const response = JSON.parse(await request("GET", "events"));
@@ -108,11 +109,12 @@ const read = async () => {
       events.splice(0, events.length, ...[...missed, ...observed].sort((one, other) => one.at - other.at));
     }
     readAt = Date.now();
+    setMinutes(minutes);
     draw();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
   }
-  setTimeout(read, refreshMs);
+  setTimeout(pollHistory, readAt > 0 ? refreshMs : retryMs);
 };
 
 svg.append(day);
@@ -121,4 +123,3 @@ svg.addEventListener("pointermove", event => { pointer = event.offsetX; draw(); 
 svg.addEventListener("pointerleave", () => { pointer = -1; draw(); });
 new ResizeObserver(draw).observe(svg);
 show(false);
-read();

@@ -1,9 +1,11 @@
 // The job detail view: fields, history, and actions.
-import { cancelJob, confirmBulk } from "./confirm.js";
+import { withoutControls } from "./bidi.js";
+import { cancelJob, confirmBulk, warnOfOthers } from "./confirm.js";
 import { bind, byId, copy, duration, el, formatTime, reconcile, setText } from "./common.js";
-import { ApiError, request } from "./api.js";
+import { ApiError, mayChange, ownersOf, request } from "./api.js";
+import { about, steady, timeLeft } from "./estimate.js";
 import { hrefOf, route } from "./route.js";
-import { isOpen, percentOf, timeLeft } from "./rows.js";
+import { isOpen, percentOf, showState, stateOf } from "./rows.js";
 import { sendAgain } from "./send.js";
 import { showText } from "./viewer.js";
 import { openVerify } from "./verify.js";
@@ -22,7 +24,7 @@ let shownId = "";
 export const showJob = async id => {
   if (id !== shownId) {
     shownId = id;
-    for (const part of ["job-name", "job-state", "job-error"]) setText(byId(part), "");
+    for (const part of ["job-name", "job-state", "job-outlook", "job-error"]) setText(byId(part), "");
     byId("job-facts").replaceChildren();
     byId("job-history").replaceChildren();
     byId("job-bar").hidden = byId("job-actions").hidden = true;
@@ -52,8 +54,15 @@ const showHistory = async id => {
     if (!(error instanceof ApiError)) throw error;
   }
   if (route().id !== id) return;
-  reconcile(byId("job-history"), steps, step => `${step.time} ${step.text}`, step =>
-    el("li", {}, el("time", {}, formatTime(step.time)), step.text));
+
+  // A long job is assigned again after each preemption, often to a few nodes in turn. Each text gets one line.
+  reconcile(byId("job-history"), [...Map.groupBy(steps, step => step.text)], ([text]) => text, ([text]) => {
+    const time = el("time"), repeats = el("span", { className: "soft" });
+    return bind(el("li", {}, time, el("span", {}, text, repeats)), ([, same]) => {
+      setText(time, formatTime(same[0].time));
+      setText(repeats, same.length > 1 ? ` · ${same.length} times, last at ${formatTime(same.at(-1).time)}` : "");
+    });
+  });
 };
 
 /** @param {Job} job */
@@ -62,24 +71,25 @@ const render = job => {
   const started = Date.parse(job.enqueuedAt);
   setText(byId("job-error"), "");
   setText(byId("job-name"), name);
-  document.title = `${isOpen(job) ? percentOf(job) : job.state} · ${name} · jobnode`;
-  const start = job.startsInSeconds && !job.paused ? `starts in ${duration(job.startsInSeconds)}` : "";
-  setText(byId("job-state"), isOpen(job) ? [percentOf(job), start, timeLeft(job)].filter(Boolean).join(" · ") : job.state);
-  byId("job-state").className = job.state === "cancelled" ? "soft" : isOpen(job) ? "" : "good";
+  document.title = `${isOpen(job) && !job.paused ? percentOf(job) : stateOf(job)} · ${withoutControls(name)} · jobnode`;
+  const start = job.startsInSeconds && !job.paused ? `starts in ${about(steady(`start ${job.id}`, job.startsInSeconds))}` : "";
+  showState(byId("job-state"), stateOf(job));
+  setText(byId("job-outlook"),
+    isOpen(job) ? [percentOf(job), start, timeLeft(job.id, job.etaSeconds)].filter(Boolean).join(" · ") : "");
   byId("job-bar").hidden = !isOpen(job);
   bar.value = job.progress;
-  bar.ariaValueText = byId("job-state").textContent;
+  bar.ariaValueText = byId("job-outlook").textContent;
 
   const finished = job.completedAt === null ? null : Date.parse(job.completedAt);
   reconcile(byId("job-facts"), /** @type {[string, string | null, string?][]} */ ([
     ["Result", job.result],
     ["Iterations", iterationsOf(job)],
     ["Batch", job.batch, hrefOf({ batch: job.batch ?? "" })],
-    ["Sent by", job.client, hrefOf({ client: (job.client ?? "").split(" or ")[0] })],
-    ["Sent", formatTime(started)],
+    ["Owner", job.client, hrefOf({ client: ownersOf(job)[0] })],
+    ["Enqueued", formatTime(started)],
     ["Priority", job.priority > 0 ? `${job.priority} of 9` : null],
     ["Computed by", job.node],
-    [job.state === "cancelled" ? "Cancelled" : "Finished",
+    [job.state === "cancelled" ? "Cancelled" : "Completed",
       finished && `${formatTime(finished)}, after ${duration(Math.max(1, (finished - started) / 1000))}`],
     ["ID", job.id],
   ]).filter(([, value]) => value), ([label]) => label, ([label, , href]) => {
@@ -95,9 +105,9 @@ const render = job => {
   byId("copy-link").onclick = event => copy(location.href, /** @type {HTMLButtonElement} */ (event.currentTarget));
   byId("cancel-job").hidden = !isOpen(job);
   byId("cancel-job").onclick = () => cancelJob(job);
-  byId("pause-job").hidden = !isOpen(job) || job.paused === undefined;
+  byId("pause-job").hidden = !isOpen(job) || job.paused === undefined || !mayChange(job);
   setText(byId("pause-job"), job.paused ? "Resume" : "Pause");
-  byId("pause-job").onclick = () => confirmBulk(job.paused ? "resume" : "pause", new URLSearchParams({ search: job.id }));
+  byId("pause-job").onclick = () => confirmBulk(job.paused ? "resume" : "pause", [{ id: job.id }], warnOfOthers(ownersOf(job)));
   byId("send-again").onclick = () => sendAgain(job);
   byId("check-result").hidden = byId("show-proof").hidden = !job.result;
   byId("check-result").onclick = () => openVerify(job);

@@ -1,26 +1,28 @@
 // The job, batch and event lists. The URL fragment selects the list and its filters.
-import { cancelBatch, confirmBulk } from "./confirm.js";
-import { byId, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
-import { ApiError, curlExample } from "./api.js";
+import { byId, compact, el, formatTime, reconcile, setText } from "./common.js";
+import { ApiError, caller, curlExample } from "./api.js";
+import { byUrgency, keyOf, makeBatchRow, readBatches, sizeOf } from "./batches.js";
 import { events } from "./chart.js";
+import { readClients, showBatch, showChanges, showClients, showFoundBatches } from "./filters.js";
 import { highlight } from "./history.js";
 import { showJob } from "./job.js";
 import { byName, readSorted } from "./sort.js";
-import { maxPageSize, readBatches, statesOf } from "./paging.js";
+import { maxPageSize, statesOf } from "./paging.js";
 import { openResults } from "./results.js";
-import { hrefOf, navigate, onRoute, route } from "./route.js";
-import { doneOf, isOpen, makeBatchRow, makeRow, sizeOf } from "./rows.js";
+import { isDefaultList, navigate, onRoute, route, setDefaultView } from "./route.js";
+import { makeRow } from "./rows.js";
+import { selectable, showSelection } from "./selection.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
- * @typedef {import("./paging.js").Batch} Batch
+ * @typedef {import("./batches.js").Batch} Batch
  * @typedef {import("./route.js").Route} Route
  */
 
-const initialRows = 25, maxRows = 10000, maxBatchLinks = 5;
+const initialRows = 25, maxRows = 10000;
 const tabs = /** @type {HTMLButtonElement[]} */ ([...document.querySelectorAll("#lists nav button")]);
-const search = byId("search", HTMLInputElement), sort = byId("sort", HTMLSelectElement), table = byId("jobs", HTMLTableElement);
-const rows = table.tBodies[0];
+const search = byId("search", HTMLInputElement), sort = byId("sort", HTMLSelectElement);
+const jobRows = byId("jobs", HTMLTableElement).tBodies[0], batchRows = byId("batches", HTMLTableElement).tBodies[0];
 
 let limit = initialRows, generation = 0, shown = "";
 /** @type {Batch[]} */
@@ -35,10 +37,10 @@ const show = () => {
     return;
   }
   if (isList) {
-    if (shown !== now.view) rows.replaceChildren();
+    if (shown !== now.view) for (const rows of [jobRows, batchRows]) rows.replaceChildren();
     shown = now.view;
     limit = initialRows;
-    setText(byId("action-result"), "");
+    byId("changes").hidden = true; // they would act on the previous filter
     showControls(now);
   }
   refresh();
@@ -56,13 +58,10 @@ const showControls = now => {
   if (document.activeElement !== search) search.value = now.search;
   const isBatchList = now.view === "batches", [first, , , size] = sort.options;
   setText(first, isBatchList ? "Unfinished first" : now.view === "active" ? "Running first" : "Newest first");
-  setText(size, isBatchList ? "Largest first" : "Longest first");
+  setText(size, isBatchList ? "Most jobs" : "Most iterations");
   showSortOptions(now, false);
   byId("download").hidden = !(now.view in statesOf);
-  table.hidden = now.view === "events";
   byId("events").hidden = now.view !== "events";
-  table.classList.toggle("of-batches", isBatchList);
-  setText(table.rows[0].cells[4], isBatchList ? "Jobs done" : "Size");
 };
 onRoute(show);
 
@@ -79,16 +78,18 @@ const showSortOptions = (now, isComplete) => {
 for (const tab of tabs) {
   tab.onclick = () => {
     const view = tab.dataset.view ?? "";
-    navigate(view in statesOf ? { view } : { view, batch: "", client: "", search: "", sort: "" });
+    navigate(view in statesOf ? { view } : { view, batch: "", search: "", sort: "", ...view === "events" && { client: "" } });
   };
 }
-let debounce = 0;
+let debounce = 0, viewBeforeSearch = "active";
 search.oninput = () => {
   clearTimeout(debounce);
   debounce = setTimeout(() => {
-    // A new search covers all states; the tabs can then narrow it.
-    const { view, search: before } = route(), text = search.value.trim();
-    navigate({ search: text, view: view === "batches" || (text && before) ? view : text ? "all" : "active" }, true);
+    // A new search covers the jobs in all states; the tabs can then narrow it. The batch list stays while a batch matches.
+    const now = route(), text = search.value.trim();
+    if (!now.search) viewBeforeSearch = now.view;
+    const stays = now.view === "batches" ? findBatches({ ...now, search: text }).length > 0 : text && now.search;
+    navigate({ search: text, view: stays ? now.view : text ? "all" : viewBeforeSearch }, true);
   }, 200);
 };
 sort.onchange = () => navigate({ sort: sort.value }, true);
@@ -100,9 +101,6 @@ byId("download").onclick = () => {
   const now = route();
   openResults({ ...now, view: now.view === "active" ? "unfinished" : now.view });
 };
-byId("open-results").onclick = () => openResults({ view: "completed" });
-byId("all-batches").onclick = () => navigate({ batch: "" });
-byId("all-clients").onclick = () => navigate({ client: "" });
 addEventListener("keydown", event => {
   if (event.key === "/" && !/** @type {Element} */ (event.target).matches("input, textarea, select")) {
     event.preventDefault();
@@ -112,35 +110,37 @@ addEventListener("keydown", event => {
 
 /**
  * A negative count means unknown.
- * @typedef {{ pending: number, running: number, completed: number, pulled: number, cancelled: number }} Counts
+ * @typedef {{ pending: number, running: number, completed: number, pulled: number, cancelled: number, paused?: number }} Counts
  * @param {Counts} queue
  */
 export const showCounts = queue => {
-  const now = route(), batch = batches.find(each => each.name === now.batch);
-  const isFiltered = now.client || now.search || now.batch;
-  counts = batch && !now.client && !now.search
-    ? { all: sizeOf(batch), active: batch.pending, completed: batch.completed, pulled: batch.pulled, cancelled: batch.cancelled }
-    : isFiltered || queue.completed < 0 ? {}
-    : { ...queue, all: sizeOf({ ...queue, pending: queue.pending + queue.running }), active: queue.pending + queue.running };
+  const now = route(), batch = batches.find(each => each.name === now.batch && each.part === now.client);
+  const isFiltered = now.client || now.search || now.batch || caller.ownJobsOnly;
+  const known = batch && !now.search ? batch
+    : isFiltered || queue.completed < 0 ? null : { ...queue, pending: queue.pending + queue.running };
+  counts = known === null ? {} : {
+    all: sizeOf(known), active: known.pending, paused: known.paused ?? 0, completed: known.completed, pulled: known.pulled,
+    cancelled: known.cancelled,
+  };
   for (const tab of tabs) {
     const name = tab.dataset.view ?? "", number = counts[name];
     if (tab.lastElementChild) setText(tab.lastElementChild, number > 0 ? compact(number) : "");
     if (name === "cancelled") tab.hidden = number <= 0 && now.view !== name;
   }
-  byId("open-results").hidden = queue.completed <= 0;
-  setText(byId("open-results"), plural(queue.completed, "result", "results", compact));
 };
+
+/** Drops case and accents, as the node does when it searches jobs. @param {string} text */
+const fold = text => text.normalize("NFD").replace(/\p{Mn}/gu, "").toLowerCase();
 
 /** @param {Route} now */
 const findBatches = now => batches
-  .filter(batch => batch.name.toLowerCase().includes(now.search.toLowerCase()))
-  .sort((one, other) => (now.sort === "name" ? 0
-    : now.sort === "size" ? sizeOf(other) - sizeOf(one)
-    : Number(other.pending > 0) - Number(one.pending > 0)) || byName(one, other));
+  .filter(batch => fold(batch.name).includes(fold(now.search)))
+  .sort((one, other) => (now.sort === "name" ? 0 : now.sort === "size" ? sizeOf(other) - sizeOf(one) : byUrgency(one, other))
+    || byName(one, other));
 
 /** @type {Record<string, string>} */
 const emptyMessages = {
-  completed: "No results are waiting.", pulled: "No results have been pulled recently.",
+  paused: "No jobs are paused.", completed: "No results are waiting.", pulled: "No results have been pulled recently.",
   batches: "No batches. Jobs that you send together can have a batch name.",
   events: "No recent events.",
 };
@@ -150,44 +150,48 @@ export const refresh = async () => {
   if (now.view === "job") await showJob(now.id);
   if (now.view === "job" || now.view === "work") return;
   try {
-    if (now.view === "batches" || now.batch || now.search) batches = await readBatches();
-    const found = now.view === "batches" ? findBatches(now) : [], isJobList = now.view in statesOf;
-    const { jobs, hasMore, isComplete } = isJobList ? await readSorted(now, limit, () => current === generation)
-      : { jobs: [], hasMore: found.length > limit, isComplete: true };
+    const isJobList = now.view in statesOf, isBatchList = now.view === "batches";
+    const [latest, page] = await Promise.all([
+      isBatchList || now.batch || now.search ? readBatches(now.client) : batches,
+      isJobList ? readSorted(now, limit, () => current === generation) : null,
+      readClients(),
+    ]);
     if (current !== generation) return;
+    batches = latest;
+    if (isBatchList && batches.length === 0 && isDefaultList()) {
+      setDefaultView("cluster", "active"); // a cluster without batches opens on its jobs
+      return;
+    }
+    const found = isBatchList || (now.search && !now.batch) ? findBatches(now) : [];
+    const { jobs, hasMore, isComplete } = page ?? { jobs: [], hasMore: isBatchList && found.length > limit, isComplete: true };
+    const shownBatches = isBatchList ? found.slice(0, limit) : [], batch = batches.find(each => each.name === now.batch);
     const eventRows = now.view === "events" ? [...events].reverse() : [];
-    if (isJobList) reconcile(rows, jobs, job => job.id, makeRow);
-    else reconcile(rows, found.slice(0, limit), batch => batch.name, makeBatchRow);
+    reconcile(jobRows, jobs, job => job.id, job => selectable(makeRow(job), job.id, job.name ?? job.id));
+    reconcile(batchRows, shownBatches, keyOf, each => selectable(makeBatchRow(each), keyOf(each), each.name));
     reconcile(byId("events"), eventRows, event => `${event.at} ${event.text}`, event => {
       const time = el("button", { type: "button", title: "Show in the chart", onclick: () => highlight(event) },
         formatTime(event.at));
       return el("li", { className: event.tone }, el("time", {}, time), event.text);
     });
     showSortOptions(now, isComplete);
-    // Only nodes that report `paused` support bulk actions.
-    byId("changes").hidden = !jobs.some(job => isOpen(job) && job.paused !== undefined);
-    const batchesMatching = showFilters(now), isEmpty = rows.rows.length + eventRows.length === 0;
-    setText(byId("empty"), !isEmpty ? "" : batchesMatching ? "No job matches this name or ID."
+    showSelection(jobs, shownBatches);
+    showClients(now, [...jobs, ...batches]);
+    showBatch(now, batch);
+    showFoundBatches(now, isBatchList ? [] : found);
+    showChanges(now, jobs, hasMore, batch);
+    const isEmpty = jobs.length + shownBatches.length + eventRows.length === 0;
+    setText(byId("empty"), !isEmpty ? "" : found.length > 0 ? "No job matches this name or ID."
       : now.batch || now.client || now.search ? "Nothing matches."
       : now.view === "active" ? `Drop files on this page to send them as jobs, or use: ${curlExample()}`
       : emptyMessages[now.view] ?? "No jobs.");
     byId("more").hidden = !hasMore || limit >= maxRows;
-    setText(byId("note"), hasMore && limit >= maxRows ? "More jobs are not shown. Narrow the search, or download the list."
+    setText(byId("note"), hasMore && limit >= maxRows ? "More rows are not shown. Narrow the search, or download the list."
       : isJobList && now.sort !== sort.value ? "Too many jobs to sort. Narrow the search, or open a batch." : "");
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (current === generation && rows.rows.length === 0) setText(byId("empty"), error.message);
+    if (current === generation && jobRows.rows.length + batchRows.rows.length === 0) setText(byId("empty"), error.message);
   }
 };
-
-for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (document.querySelectorAll("[data-action]"))) {
-  button.onclick = () => {
-    const { batch, client, search: text } = route(), action = button.dataset.action ?? "";
-    // Omitting the state also resumes a paused batch or client, not just its current jobs.
-    const state = action === "resume" && (batch || client || text) ? "" : "pending";
-    confirmBulk(action, new URLSearchParams(Object.entries({ state, batch, client, search: text }).filter(([, value]) => value)));
-  };
-}
 
 addEventListener("changed", refresh); // raised after each action on this page
 
@@ -199,27 +203,6 @@ export const pollJobs = async () => {
     // Searching a large queue takes seconds. Back off in proportion, so that polling does not keep the leader busy.
     setTimeout(pollJobs, Math.min(10000, 1000 + 9 * (performance.now() - started)));
   }
-};
-
-/** Renders the active filters, and returns the number of batches that match the search. @param {Route} now */
-const showFilters = now => {
-  const current = batches.find(batch => batch.name === now.batch), bar = byId("batch-progress", HTMLProgressElement);
-  byId("of-batch").hidden = !now.batch;
-  byId("of-client").hidden = !now.client;
-  setText(byId("batch-name"), now.batch);
-  setText(byId("client-name"), now.client);
-  bar.hidden = !current?.pending;
-  byId("cancel-batch").hidden = bar.hidden || !byId("changes").hidden;
-  bar.value = current?.progress ?? 0;
-  setText(byId("batch-message"), current ? `${doneOf(current)} done` : "");
-  byId("cancel-batch").onclick = () => { if (current) cancelBatch(current); };
-  const found = now.search && !now.batch && now.view !== "batches" ? findBatches({ ...now, sort: "" }) : [];
-  byId("found-batches").hidden = found.length === 0;
-  byId("found-count", HTMLAnchorElement).href = hrefOf({ view: "batches", search: now.search });
-  setText(byId("found-count"), plural(found.length, "batch", "batches"));
-  reconcile(byId("found-names"), found.slice(0, maxBatchLinks), batch => batch.name, ({ name }) =>
-    el("a", { href: hrefOf({ batch: name }) }, name));
-  return found.length;
 };
 
 show();

@@ -30,7 +30,7 @@ byId("all-nodes").onclick = () => {
 export const nameOf = node => node.apiAddress ?? node.address;
 
 /** @param {Node} node */
-export const downLabel = node => node.draining ? "stopped" : "lost";
+export const downLabel = node => node.draining ? "stopped" : "unreachable";
 
 /** @param {Node} node */
 const toneOf = node => node.quarantine || !node.alive ? "bad"

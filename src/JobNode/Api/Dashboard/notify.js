@@ -1,4 +1,5 @@
 // Opt-in desktop notifications when a batch, or the last unbatched job, completes. The page must be open in some tab.
+import { withoutControls } from "./bidi.js";
 import { byId, plural, setText } from "./common.js";
 
 const enabledKey = "jobnode-notify";
@@ -21,16 +22,16 @@ export const notify = work => {
   if (!isNotifying()) return;
   const done = work.filter(each => before.has(each.key) && !each.isOpen && each.results > 0);
   const batches = done.filter(each => !each.job), jobs = done.filter(each => each.job);
-  for (const { name, results } of batches) showNotification(name, `Done: ${plural(results, "result")}`);
+  for (const { name, results } of batches) showNotification(name, `Completed: ${plural(results, "result")}`);
   if (jobs.length > 0 && !unbatched.some(each => each.isOpen)) {
-    showNotification(jobs.length === 1 ? jobs[0].name : plural(jobs.length, "job"), "Done");
+    showNotification(jobs.length === 1 ? jobs[0].name : plural(jobs.length, "job"), "Completed");
   }
 };
 
 /** @param {string} title @param {string} body */
 const showNotification = (title, body) => {
   try {
-    const notification = new Notification(title, { body, tag: `jobnode ${title}` }); // the tag deduplicates across tabs
+    const notification = new Notification(withoutControls(title), { body, tag: `jobnode ${title}` }); // one tag across tabs
     notification.onclick = () => {
       focus();
       notification.close();

@@ -3,6 +3,8 @@
 import { announce, byId, compact, duration, el, formatTime, reconcile, setText } from "./common.js";
 import { ApiError, readCaller, request } from "./api.js";
 import { addEvent, sample } from "./chart.js";
+import { steady } from "./estimate.js";
+import { pollHistory } from "./history.js";
 import { pollJobs, showCounts } from "./jobs.js";
 import { downLabel, nameOf, showNodes } from "./nodes.js";
 import "./sections.js";
@@ -20,12 +22,12 @@ import "./work.js";
  * @property {Node[]} nodes
  * @property {import("./jobs.js").Counts & { lastKnown: boolean }} queue
  * @property {number} iterationsPerSecondNow
+ * @property {number | null} etaSeconds
  * @property {Verdict} verdict
  */
 
 const graceMs = 3000; // shorter delays are not reported
 const pollIntervalMs = 1000;
-const headlineMs = 5000;
 const tones = { well: "good", concern: "wait", down: "bad" };
 
 /** @type {Status} */
@@ -36,7 +38,7 @@ let respondedAt = 0; // time of the last status response
 let latencyMs = 0; // latency of that response
 let hasFailed = false; // the last request failed, as opposed to merely being slow
 let isAvailable = true;
-let headline = "", headlineAt = 0;
+let headline = "", headlineEta = 0;
 
 const staleMs = () => Date.now() - respondedAt;
 const isSlow = () => staleMs() > Math.max(graceMs, 2 * latencyMs);
@@ -44,18 +46,19 @@ const isUnreachable = () => hasFailed && staleMs() > graceMs;
 
 /** The node's verdict, unless the node itself is unreachable or slow. @returns {Verdict} */
 const currentVerdict = () => isUnreachable() ? {
-  health: "down", headline: "Disconnected", findings: [],
-  detail: `${location.host} is down, or this browser cannot reach it. Showing the state as of ${formatTime(respondedAt)}. `
+  health: "down", headline: "Node unreachable", findings: [],
+  detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}. `
     + "Try another node below.",
 } : isSlow() ? {
   health: "concern", headline: "Slow to respond", findings: [],
   detail: `The last response arrived ${duration(staleMs() / 1000)} ago. The data below may be stale.`,
 } : status.verdict;
 
-/** Throttles the ETA to one change in five seconds; short jobs would make it flicker. @param {string} latest */
-const throttle = latest => {
-  const isSame = latest.split(". ")[0] === headline.split(". ")[0];
-  if (!isSame || Date.now() - headlineAt > headlineMs) [headline, headlineAt] = [latest, Date.now()];
+/** Holds the headline while only its estimate wavers. @param {string} latest */
+const steadyHeadline = latest => {
+  const eta = steady("queue", status.etaSeconds ?? 0);
+  const withoutEstimate = (/** @type {string} */ text) => text.replace(/(about|over) .*? left/i, "");
+  if (eta !== headlineEta || withoutEstimate(latest) !== withoutEstimate(headline)) [headline, headlineEta] = [latest, eta];
   return headline;
 };
 
@@ -63,22 +66,25 @@ const show = () => {
   const { health, headline: latest, detail, findings } = currentVerdict();
   const rate = isAvailable ? status.iterationsPerSecondNow : null;
   byId("verdict").className = byId("health").className = tones[health];
-  setText(byId("verdict"), `${throttle(latest)}.`.replace(". ", ".\n"));
+  // To fit one line on a phone, a remark after the estimate, such as ", 3 jobs paused", moves to the line below.
+  const [, summary, work = "", remark] = steadyHeadline(latest).match(/^(.*?)(?:\.( .*?)(?:, (.*))?)?$/s) ?? [];
+  setText(byId("verdict-health"), `${summary}.`);
+  setText(byId("verdict-work"), work && `${work}.`);
   // Outside the overview, the link to it doubles as a health indicator.
   const isElsewhere = ["job", "work"].includes(route().view);
-  setText(byId("health"), isElsewhere && health !== "well" ? latest.split(". ")[0] : "Cluster");
-  setText(byId("reason"), detail);
+  setText(byId("health"), isElsewhere && health !== "well" ? summary : "Cluster");
+  setText(byId("reason"), remark ? `${remark}. ${detail}` : detail);
   if (!isElsewhere) {
-    document.title = `${health === "well" ? "" : `${latest.split(". ")[0]} · `}jobnode ${status.node.apiAddress}`;
+    document.title = `${health === "well" ? "" : `${summary} · `}jobnode ${status.node.apiAddress}`;
   }
-  for (const part of ["figures", "jobs"]) byId(part).classList.toggle("stale", !isAvailable || status.queue.lastKnown);
+  for (const part of ["figures", "jobs", "batches"]) byId(part).classList.toggle("stale", !isAvailable || status.queue.lastKnown);
   byId("nodes").classList.toggle("stale", isUnreachable());
   setText(byId("node"), status.node.apiAddress);
   setText(byId("rate"), rate === null ? "–" : `${compact(rate)}/s`);
   const { running, pending, completed, lastKnown } = status.queue;
   setText(byId("running"), lastKnown ? "–" : compact(running));
   setText(byId("waiting"), pending < 0 ? "–" : compact(lastKnown ? pending + running : pending));
-  setText(byId("ready"), completed < 0 ? "–" : compact(completed));
+  setText(byId("completed"), completed < 0 ? "–" : compact(completed));
   sample(rate);
   showCounts(status.queue);
   reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
@@ -120,8 +126,8 @@ const diffAvailability = () => {
   if (available === isAvailable) return;
   isAvailable = available;
   if (available) report("The cluster has recovered", "good", "recovered");
-  else if (!isUnreachable()) report("The cluster stopped: it lost its quorum", "bad", "stopped");
-  else report("This page lost its connection", "bad", "disconnected");
+  else if (!isUnreachable()) report("The cluster stopped: it has no quorum", "bad", "stopped");
+  else report("This node is unreachable from this browser", "bad", "unreachable");
 };
 
 const update = () => {
@@ -140,7 +146,8 @@ const poll = async () => {
     const isFirst = !status;
     status = JSON.parse(await request("GET", "status"));
     [respondedAt, latencyMs, hasFailed] = [Date.now(), Date.now() - sentAt, false];
-    if (isFirst && isSender()) setDefaultView("work");
+    if (isFirst && isSender()) setDefaultView("home", "work");
+    if (isFirst) pollHistory();
     diffNodes();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;

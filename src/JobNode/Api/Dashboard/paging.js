@@ -1,30 +1,17 @@
-// Paginated reads of job lists, and the batch list.
+// Paginated reads of job lists.
 import { ApiError, request } from "./api.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
- * @typedef {import("./route.js").Route} Route
- * @typedef {object} Batch as returned by GET /batches
- * @property {string} name
- * @property {number} pending
- * @property {number} completed
- * @property {number} pulled
- * @property {number} cancelled
- * @property {number} progress
- * @property {number | null} [etaSeconds] older nodes omit this and the following fields
- * @property {number} [paused]
- * @property {string | null} [client] the sender of its latest job
+ * @typedef {Partial<import("./route.js").Route> & { ids?: string[] }} List
  */
 
 /** The states that each list fetches from GET /jobs, in order. @type {Record<string, string[]>} */
 export const statesOf = {
   all: [""], active: ["running", "pending"], unfinished: ["pending"], finished: ["completed", "pulled"],
-  completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"],
+  paused: ["paused"], completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"],
 };
 export const maxPageSize = 1000; // jobs per response
-
-/** @returns {Promise<Batch[]>} */
-export const readBatches = async () => JSON.parse(await request("GET", "batches"));
 
 /** @param {URLSearchParams} filter */
 const readPage = async filter => {
@@ -39,7 +26,7 @@ const readPage = async filter => {
 };
 
 /**
- * @param {Partial<Route>} list
+ * @param {List} list
  * @param {number} wanted how many jobs
  * @param {(page: string, found: number) => boolean} onPage receives each page and the running total; false aborts
  */
@@ -49,8 +36,8 @@ export const readJobs = async ({ view = "all", sort, ...filters }, wanted, onPag
   const isOldestFirst = sort === "oldest" || view === "active";
   const order = view !== "all" ? isOldestFirst ? "oldest" : "newest" : isOldestFirst ? "first-sent" : "last-sent";
   for (const state of statesOf[view]) {
-    const { batch = "", client = "", search = "" } = filters;
-    const filter = new URLSearchParams(Object.entries({ state, batch, client, search, order }).filter(([, value]) => value));
+    const { batch = "", client = "", search = "" } = filters, id = filters.ids?.join() ?? "";
+    const filter = new URLSearchParams(Object.entries({ state, batch, client, search, id, order }).filter(([, value]) => value));
     do { // Each request scans only part of a large queue, so a page may be empty.
       if (jobs.size >= wanted) return { jobs: [...jobs.values()], hasMore: true };
       filter.set("limit", String(Math.min(wanted - jobs.size, maxPageSize)));

@@ -1,30 +1,41 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
 import { announce, byId, el, newKey, plural, save, setText } from "./common.js";
-import { ApiError, request } from "./api.js";
+import { ApiError, caller, request } from "./api.js";
 import { readJobs } from "./paging.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
- * @typedef {import("./route.js").Route} Route
+ * @typedef {import("./paging.js").List} List
  */
 
 const maxJobs = 1_000_000; // per exported file
 const dialog = byId("results-dialog", HTMLDialogElement);
 const top = byId("top", HTMLInputElement), batchField = byId("pull-batch", HTMLInputElement);
+const pullOthers = byId("pull-others", HTMLInputElement);
 
-/** @type {Partial<Route>} */
+/** @type {List} */
 let list = {};
 
-/** @param {Partial<Route>} wanted the jobs to export */
+/** Whose results a pull takes: the caller's own unless told otherwise. Empty for all, as on nodes up to 0.11. */
+const pullClient = () => pullOthers.checked || caller.ownJobsOnly === undefined ? "" : list.client || caller.name;
+
+const showPullScope = () => setText(byId("pull-whose"), `Pulls the results of ${pullClient() || "all clients"}.`);
+pullOthers.onchange = showPullScope;
+
+/** @param {List} wanted the jobs to export */
 export const openResults = wanted => {
   list = wanted;
-  const { view = "all", batch, client, search } = wanted;
+  const { view = "all", batch, client, search, ids } = wanted;
   setText(byId("results-message"), [
-    view === "all" ? "All jobs" : view === "completed" ? "Results that are ready" : `Jobs that are ${view}`,
-    batch && `batch ${batch}`, client && `sent by ${client}`, search && `“${search}”`,
+    ids ? plural(ids.length, "selected job") : view === "all" ? "All jobs" : `Jobs that are ${view}`,
+    batch && `batch ${batch}`, client && `client ${client}`, search && `“${search}”`,
   ].filter(Boolean).join(" · "));
   setText(byId("download-message"), "Downloading leaves the results in the queue for other clients.");
   batchField.value = batch ?? "";
+  byId("pull-section").hidden = Boolean(ids || search); // a pull cannot select by ID or name
+  pullOthers.checked = false;
+  byId("pull-scope").hidden = !pullClient() || Boolean(client) || caller.ownJobsOnly === true;
+  showPullScope();
   dialog.showModal();
 };
 
@@ -44,7 +55,8 @@ const fields = /** @type {const} */ (
  */
 const formats = {
   csv: {
-    name: "jobs.csv", type: "text/csv", head: `${fields.join()}\r\n`, end: "",
+    // Without the byte-order mark, Excel reads the file in the system's legacy code page.
+    name: "jobs.csv", type: "text/csv", head: `\uFEFF${fields.join()}\r\n`, end: "",
     write: page => parse(page).map(job => `${fields.map(name => cell(job[name])).join()}\r\n`),
   },
   json: {
@@ -64,12 +76,13 @@ const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"itera
 
 /**
  * Exports a job list to a file.
- * @param {Partial<Route>} wanted
+ * @param {List} wanted
  * @param {string} type a key of `formats`
- * @param {(message: string) => void} onStatus
+ * @param {(message: string) => void} onProgress
  * @param {() => boolean} [isWanted] returns false to abort
+ * @returns {Promise<{ saved: number | null, message: string }>} saved: how many jobs, or null if no file was written
  */
-export const saveList = async (wanted, type, onStatus, isWanted = () => true) => {
+export const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
   const format = formats[type];
   /** @type {string[]} */
   const parts = [];
@@ -78,17 +91,18 @@ export const saveList = async (wanted, type, onStatus, isWanted = () => true) =>
     const { hasMore } = await readJobs(wanted, maxJobs, (page, jobs) => {
       parts.push(...format.write(page));
       found = jobs;
-      onStatus(`${plural(jobs, "job")} …`);
+      onProgress(`${plural(jobs, "job")} …`);
       return isWanted();
     });
-    if (!isWanted()) return;
+    if (!isWanted()) return { saved: null, message: "" };
     const name = (wanted.batch ?? "").replace(/[^\p{L}\p{N}._-]+/gu, "-");
     save(name ? `${name}-${format.name}` : format.name,
       [format.head, ...type === "json" ? [parts.join(",\n")] : parts, format.end], format.type);
-    onStatus(`Saved ${plural(found, "job")}.${hasMore ? " There are more: filter the list, and save it in parts." : ""}`);
+    const rest = hasMore ? " There are more: filter the list, and save it in parts." : "";
+    return { saved: found, message: `Saved ${plural(found, "job")}.${rest}` };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    onStatus(`${error.message} Nothing was saved.`);
+    return { saved: null, message: `${error.message} Nothing was saved.` };
   }
 };
 
@@ -97,7 +111,8 @@ for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (dialog.queryS
   button.onclick = async () => {
     isStopped = false;
     byId("downloads").inert = true;
-    await saveList(list, button.dataset.format ?? "", message => setText(byId("download-message"), message), () => !isStopped);
+    const show = (/** @type {string} */ message) => setText(byId("download-message"), message);
+    show((await saveList(list, button.dataset.format ?? "", show, () => !isStopped)).message);
     byId("downloads").inert = false;
   };
 }
@@ -112,8 +127,8 @@ let pendingPull = null;
 byId("pull").onsubmit = async event => {
   event.preventDefault();
   const button = /** @type {HTMLButtonElement} */ (event.submitter), order = byId("order", HTMLSelectElement).value;
-  const batch = encodeURIComponent(batchField.value.trim());
-  pendingPull ??= { path: `pullCompleted?top=${top.value}&order=${order}&batch=${batch}`, key: `once:${newKey()}` };
+  const query = Object.entries({ top: top.value, order, batch: batchField.value.trim(), client: pullClient() });
+  pendingPull ??= { path: `pullCompleted?${new URLSearchParams(query.filter(([, value]) => value))}`, key: `once:${newKey()}` };
   button.disabled = true;
   try {
     const text = await request("POST", pendingPull.path, { "Idempotency-Key": pendingPull.key });

@@ -12,14 +12,19 @@
 
 const filters = /** @type {const} */ (["batch", "client", "search", "sort"]);
 
-/** The default for a URL without a view. */
-const defaults = { view: "active" };
+/** The views that a URL without one, and #cluster, stand for. */
+const defaults = { home: "cluster", cluster: "batches" };
+
+const viewInUrl = () => location.hash.slice(1).split(/[/?]/)[0] || defaults.home;
+
+/** Whether the URL leaves the choice of the list to the page. */
+export const isDefaultList = () => viewInUrl() === "cluster";
 
 /** @returns {Route} */
 export const route = () => {
-  const [path = "", query] = location.hash.slice(1).split("?"), [view, id = ""] = path.split("/");
+  const [path = "", query] = location.hash.slice(1).split("?"), [, id = ""] = path.split("/");
   const given = new URLSearchParams(query), [batch, client, search, sort] = filters.map(name => given.get(name) ?? "");
-  return { view: view || defaults.view, id, batch, client, search, sort };
+  return { view: isDefaultList() ? defaults.cluster : viewInUrl(), id, batch, client, search, sort };
 };
 
 /** @param {Partial<Route>} to */
@@ -45,8 +50,8 @@ export const navigate = (changes, replace = false) => {
 };
 addEventListener("hashchange", notifyListeners);
 
-/** @param {string} view */
-export const setDefaultView = view => {
-  defaults.view = view;
+/** @param {keyof typeof defaults} name @param {string} view */
+export const setDefaultView = (name, view) => {
+  defaults[name] = view;
   notifyListeners();
 };

@@ -12,7 +12,7 @@ const show = () => {
     openedJob = location.hash;
   } else {
     byId("back", HTMLAnchorElement).href = location.hash || "#";
-    setText(byId("back"), section === "work" ? "← My work" : "← Jobs");
+    setText(byId("back"), section === "work" ? "← My work" : "← Cluster");
   }
   if (section === shown) return;
   scrolled[shown] = scrollY;

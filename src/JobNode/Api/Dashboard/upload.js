@@ -1,6 +1,7 @@
 // The upload queue. Small files share a request. Each request has its own idempotency key, so retries create no duplicates.
-import { announce, byId, compact, duration, el, newKey, plural, setText } from "./common.js";
+import { announce, byId, compact, el, newKey, plural, setText } from "./common.js";
 import { ApiError, headers } from "./api.js";
+import { timeLeft } from "./estimate.js";
 
 /**
  * @typedef {{ name: string, body: Blob | string }} JobData the data of one job: a file or text
@@ -103,7 +104,7 @@ const add = (jobs, fields) => {
       const secondsLeft = (Date.now() - startedAt) / 1000 * (all / sent - 1);
       bar.value = sent / all;
       setText(label, sent === all ? "waiting for commit"
-        : `${bytes(sent)} of ${bytes(all)}${secondsLeft < 1e9 ? ` · ${duration(secondsLeft)} left` : ""}`);
+        : `${bytes(sent)} of ${bytes(all)}${secondsLeft < 1e9 ? ` · ${timeLeft(task.key, secondsLeft)}` : ""}`);
     },
     showStatus: (text, canRetry) => {
       startedAt = Date.now();

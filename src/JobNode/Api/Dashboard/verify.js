@@ -1,6 +1,7 @@
 // Verifies a result in the browser, without trusting the cluster. With a proof, the segments are checked on all cores.
-import { byId, duration, setText } from "./common.js";
+import { byId, setText } from "./common.js";
 import { ApiError, request } from "./api.js";
+import { timeLeft } from "./estimate.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -98,7 +99,7 @@ export const openVerify = job => {
       const isCorrect = await check(job, file, steps => {
         done += steps;
         bar.value = done / job.iterations;
-        setText(message, `${duration((performance.now() - startedAt) / 1000 * (job.iterations / done - 1))} left`);
+        setText(message, timeLeft("verify", (performance.now() - startedAt) / 1000 * (job.iterations / done - 1)));
       });
       setText(message, isCorrect ? "The result is correct." : "The result does not match. Did you choose the right file?");
       message.className = isCorrect ? "good" : "bad";

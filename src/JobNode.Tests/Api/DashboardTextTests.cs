@@ -1,0 +1,141 @@
+using System.Text.RegularExpressions;
+using JobNode.Api;
+using JobNode.Settings;
+using Microsoft.Playwright;
+using static Microsoft.Playwright.Assertions;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>The page's wording, and how its text is laid out.</summary>
+public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<Browser>
+{
+    [Fact]
+    public async Task Estimates_are_rounded_as_the_node_rounds_them()
+    {
+        double[] estimates = [1, 23, 56, 100, 700, 2000, 3400, 5000, 11_000, 40_000, 90_000, 130_000, 4e6, 3.3e7, 2e8, 1e12];
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        Array.ForEach(estimates, seconds => node.AddJob("running", 9, 0.5, seconds));
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active");
+        await Expect(open.Page.Locator("#jobs td.time"))
+            .ToHaveTextAsync(estimates.Select(seconds => $"{HumanFormat.Estimate(seconds)} left"));
+    }
+
+    [Fact]
+    public async Task Estimates_hold_still_while_they_waver_around_a_rounding_boundary()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        Set(hours: 3.4, running: 1);
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await Expect(open.Row("night/1")).ToContainTextAsync("about 3 h left");
+        await Expect(open.Heading).ToContainTextAsync(" h left");
+        string headline = (await open.Heading.TextContentAsync())!;
+
+        Set(hours: 3.8, running: 2);
+        await Expect(open.Row("night/1")).ToContainTextAsync("2 of 362");
+        await Expect(open.Page.Locator("#running")).ToHaveTextAsync("2");
+        await Expect(open.Row("night/1")).ToContainTextAsync("about 3 h left");
+        await Expect(open.Heading).ToHaveTextAsync(headline);
+
+        Set(hours: 2, running: 3);
+        await Expect(open.Row("night/1")).ToContainTextAsync("about 2 h left");
+        await Expect(open.Heading).Not.ToHaveTextAsync(headline);
+
+        void Set(double hours, int running)
+        {
+            node.Batch = node.Batch with { EtaSeconds = hours * 3600, Completed = running, Pulled = 0 };
+            node.Status = node.Status with { EtaSeconds = hours * 3600, Queue = node.Status.Queue with { Running = running } };
+        }
+    }
+
+    [Fact]
+    public async Task Completed_iterations_and_unreachable_have_no_synonyms()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("completed", 9, 1, null, "00");
+        node.Batch = node.Batch with { Pending = 0, State = "done" };
+        node.Lose(quorum: false);
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        (string Fragment, string Text)[] views =
+            [("batches", "140 of 140"), ("all", "Copy result"), ($"job/{node.Jobs[0].Id}", "Enqueued"), ("work", "140 results")];
+        foreach ((string fragment, string text) in views)
+        {
+            await open.Page.GotoAsync($"{node.Url}/#{fragment}");
+            await Expect(open.Page.Locator("main")).ToContainTextAsync(text, new() { UseInnerText = true });
+            string shown = await open.Page.Locator("main").InnerTextAsync();
+            Assert.Contains("completed", shown);
+            Assert.DoesNotMatch(SynonymRegex(), shown);
+        }
+    }
+
+    [Theory]
+    [InlineData(1280)]
+    [InlineData(320)]
+    public async Task The_headline_takes_one_line_and_the_header_fits(int width)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Authorization = "Bearer token";
+        node.Caller = (new string('w', 60), ["enqueue", "cancel", "pull", "admin"]);
+        await using OpenPage open = await browser.OpenAsync(
+            node.Url, width, script: "sessionStorage.setItem('jobnode-token', 'token')");
+        await Expect(open.Heading).ToContainTextAsync("About 3 min left");
+        Assert.True(await open.Heading.EvaluateAsync<bool>(
+            "heading => heading.offsetHeight < 2 * parseFloat(getComputedStyle(heading).fontSize)"));
+
+        // Outside the overview, the header also carries the cluster's health.
+        node.Status = node.Status with { Node = node.Status.Node with { State = "disconnected" } };
+        await open.Link("My work").ClickAsync();
+        await Expect(open.Page.Locator("#health")).Not.ToHaveTextAsync("Cluster");
+        await Expect(open.Button("Sign out")).ToBeInViewportAsync(new() { Ratio = 1 });
+        Assert.True(await open.Page.Locator("header").EvaluateAsync<bool>("header => header.scrollWidth <= header.clientWidth"));
+    }
+
+    [Theory]
+    [InlineData("\u202Egpj.exe")]
+    [InlineData("\u2069\u202Egpj.exe")]
+    [InlineData("דוח שנתי")]
+    [InlineData("تقرير")]
+    public async Task A_right_to_left_name_does_not_reorder_the_sentence_around_it(string name)
+    {
+        // Whether the Latin letters and the digits are drawn from left to right, line by line.
+        const string IsInOrder =
+            """
+            element => {
+              const texts = document.createTreeWalker(element, NodeFilter.SHOW_TEXT), range = new Range(), boxes = [];
+              while (texts.nextNode()) {
+                for (const { index } of texts.currentNode.data.matchAll(/[a-z\d]/gi)) {
+                  range.setStart(texts.currentNode, index);
+                  range.setEnd(texts.currentNode, index + 1);
+                  boxes.push(range.getBoundingClientRect());
+                }
+              }
+              return boxes.every((box, i) => i === 0 || box.left > boxes[i - 1].left || box.top > boxes[i - 1].top + 5);
+            }
+            """;
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("pending", 9, 0, null);
+        node.Jobs[0] = node.Jobs[0] with { Name = name };
+        node.History.Add(new PastStep("2026-12-06T10:00:30.000Z", $"Paused by {name}: 1, 2 or 3 jobs"));
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        Assert.True(await open.Page.Locator("#job-history li").EvaluateAsync<bool>(IsInOrder));
+        await open.Button("Cancel").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("will be lost.");
+        Assert.True(await open.Page.Locator("#confirm-message").EvaluateAsync<bool>(IsInOrder));
+    }
+
+    [Fact]
+    public async Task A_jobs_history_merges_repeated_lines()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("running", 9, 0, null);
+        string[] texts = ["Enqueued", "Assigned to a", "Assigned to a", "Assigned to b", "Assigned to a"];
+        node.History.AddRange(texts.Select((text, second) => new PastStep($"2026-12-06T10:00:0{second}.000Z", text)));
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
+        ILocator lines = open.Page.Locator("#job-history li");
+        await Expect(lines).ToHaveCountAsync(3);
+        await Expect(lines).ToContainTextAsync(["Enqueued", "Assigned to a · 3 times, last at", "Assigned to b"]);
+    }
+
+    [GeneratedRegex(
+        @"\b(done|ready|finished|size|lost|disconnected)\b", RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture, 1000)]
+    private static partial Regex SynonymRegex();
+}

@@ -1,0 +1,91 @@
+// The filters of a list: the client menu, the summary of the open batch, and the actions on all jobs that match.
+import { ApiError, caller, mayChange, ownersOf, request } from "./api.js";
+import { batchStateOf, clientOf, completedOf, isChangeable, showOwners, showResults, timeOf } from "./batches.js";
+import { byId, el, plural, reconcile, setText } from "./common.js";
+import { confirmBulk, warnOfOthers } from "./confirm.js";
+import { hrefOf, navigate } from "./route.js";
+import { isOpen, showState } from "./rows.js";
+
+/**
+ * @typedef {import("./common.js").Job} Job
+ * @typedef {import("./batches.js").Batch} Batch
+ * @typedef {import("./route.js").Route} Route
+ */
+
+const maxBatchLinks = 5, clientsMaxAgeMs = 10000;
+const menu = byId("client", HTMLSelectElement), bar = byId("batch-progress", HTMLProgressElement);
+const buttons = /** @type {HTMLButtonElement[]} */ ([...byId("changes").querySelectorAll("[data-action]")]);
+
+/** The clients with unfinished jobs or unpulled results. @type {string[]} */
+let clients = [];
+let clientsReadAt = 0;
+
+export const readClients = async () => {
+  if (Date.now() - clientsReadAt < clientsMaxAgeMs) return;
+  try {
+    /** @type {{ name: string | null }[]} */
+    const rows = JSON.parse(await request("GET", "clients"));
+    clients = rows.flatMap(row => ownersOf({ client: row.name }));
+    clientsReadAt = Date.now();
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error; // the menu still offers the clients that the list shows
+  }
+};
+
+/** @param {Route} now @param {(Job | Batch)[]} shown their owners may have only pulled results, which GET /clients omits */
+export const showClients = (now, shown) => {
+  menu.hidden = now.view === "events" || caller.ownJobsOnly === true;
+  const names = [...new Set([...clients, ...shown.flatMap(ownersOf), now.client])].sort();
+  reconcile(menu, [...new Set(["", caller.name, ...names])], String, name =>
+    el("option", { value: name }, name === "" ? "All clients" : name === caller.name ? `${name} (you)` : name));
+  if (menu.value !== now.client) menu.value = now.client;
+};
+menu.onchange = () => navigate({ client: menu.value });
+
+/** @param {Route} now @param {Batch | undefined} batch */
+export const showBatch = (now, batch) => {
+  byId("of-batch").hidden = !now.batch;
+  setText(byId("batch-name"), now.batch);
+  byId("batch-facts").hidden = !batch;
+  if (!batch) return;
+  showState(byId("batch-state"), bar.className = batchStateOf(batch));
+  showOwners(byId("batch-owners"), batch, "batches");
+  bar.hidden = batch.pending === 0;
+  bar.value = batch.progress;
+  setText(byId("batch-message"), [`${completedOf(batch)} completed`, timeOf(batch)].filter(Boolean).join(" · "));
+  showResults(byId("batch-results", HTMLButtonElement), batch);
+};
+byId("all-batches").onclick = () => navigate({ batch: "" });
+
+/** Links to the batches whose names match the search. @param {Route} now @param {Batch[]} found */
+export const showFoundBatches = ({ search, client }, found) => {
+  byId("found-batches").hidden = found.length === 0;
+  byId("found-count", HTMLAnchorElement).href = hrefOf({ view: "batches", search, client });
+  setText(byId("found-count"), plural(found.length, "batch", "batches"));
+  reconcile(byId("found-names"), found.slice(0, maxBatchLinks), batch => `${batch.name} ${client}`, ({ name }) =>
+    el("a", { href: hrefOf({ batch: name, client }) }, name));
+};
+
+/**
+ * Offers the bulk actions, but only on a filtered list, and only if they could change something.
+ * @param {Route} now
+ * @param {Job[]} jobs the rows on display
+ * @param {boolean} hasMore whether more jobs match
+ * @param {Batch | undefined} batch
+ */
+export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore, batch) => {
+  const isFiltered = name || client || search || view === "paused", open = jobs.filter(job => isOpen(job) && mayChange(job));
+  const isWholeBatch = batch !== undefined && !search && ["all", "active"].includes(view) && isChangeable(batch);
+  byId("changes").hidden = !isFiltered || !(open.length > 0 || isWholeBatch);
+  const canPause = isWholeBatch ? batch.paused !== batch.pending
+    : view !== "paused" && (hasMore || open.some(job => !job.paused));
+  const canResume = isWholeBatch ? batch.paused !== 0 : hasMore || open.some(job => job.paused);
+  const owner = client || (batch ? clientOf(batch) : "");
+  for (const button of buttons) {
+    const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
+    // Without a state, resuming also lifts a pause on the future jobs of the batch or client.
+    const state = action === "resume" && (name || client) ? "" : view === "paused" ? "paused" : "pending";
+    button.hidden = (action === "pause" && !canPause) || (action === "resume" && !canResume);
+    button.onclick = () => confirmBulk(action, [{ state, batch: name, client: owner, search }], warnOfOthers([owner]));
+  }
+};
