@@ -42,7 +42,6 @@ public sealed class BulkEndpointsTests(OneNode node) : IClassFixture<OneNode>
         QueueStatus queue = (await node.Cluster.StatusAsync(0)).Queue;
         Assert.Equal((1, "in batch later"), (queue.Paused, queue.PausedWork));
 
-        Assert.DoesNotContain("later", (await PostAsync("pause?client=nobody")).Detail, StringComparison.Ordinal);
         await PostAsync("resume?state=paused");
         Assert.False((await node.ReadAsync(id)).Paused);
         Assert.False((await node.ReadAsync(await node.EnqueueAsync("b", "iterations=9&batch=later"))).Paused);

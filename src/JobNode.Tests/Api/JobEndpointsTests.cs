@@ -190,7 +190,7 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task All_batches_are_listed_even_if_they_span_several_reads()
     {
-        string[] names = [.. Enumerable.Range(0, JobQueries.BatchesPerRead + 10).Select(number => $"many {number:d4}")];
+        string[] names = [.. Enumerable.Range(0, BatchViews.BatchesPerRead + 10).Select(number => $"many {number:d4}")];
         foreach (string[] some in names.Chunk(100))
         {
             await Task.WhenAll(some.Select(name => node.EnqueueAsync("h", $"iterations=3&batch={Uri.EscapeDataString(name)}")));

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Jobs;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http;
 

@@ -2,6 +2,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
+using JobNode.Jobs;
 using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Api;

@@ -107,7 +107,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
 
     /// <param name="batches">Empty means any batch.</param>
     private Task WaitAsync(params UInt128[] batches) =>
-        _waiters.WaitLocallyAsync(batches is [] ? [0] : batches, TimeSpan.FromMinutes(1), CancellationToken.None);
+        _waiters.WaitLocallyAsync(batches is [] ? [0] : batches, null, TimeSpan.FromMinutes(1), CancellationToken.None);
 
     private void Finish(int id, int batch = 0)
     {

@@ -23,13 +23,13 @@ public sealed class BatchTests
         Assert.Equal(1U, _machine.Apply(Cancellation(1), 9).Changed);
         Assert.Equal(0U, _machine.Apply(Cancellation(1), 9).Changed);
 
-        Batch first = _machine.Tables.Labels.FindBatch(1)!;
+        BatchTotals first = _machine.Tables.Labels.FindBatch(1)!.Totals;
         Assert.Equal((0, 0, 2, 1), (
             first[JobState.Pending], first[JobState.Completed], first[JobState.Pulled], first[JobState.Cancelled]));
-        Assert.Equal(3, _machine.Tables.Labels.FindBatch(2)![JobState.Pending]);
+        Assert.Equal(3, _machine.Tables.Labels.FindBatch(2)!.Totals[JobState.Pending]);
         Assert.Equal(["file 3"], Pull(key: 2).Select(job => job.Name));
         Assert.Equal(new JobLabel("file 5", "batch 2"), _machine.Tables.FindLabel(5));
-        Assert.Single(JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Text: "FILE 7")));
+        Assert.Single(JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Search: new("FILE 7"))));
     }
 
     [Theory]
@@ -46,7 +46,7 @@ public sealed class BatchTests
         foreach (JobTables tables in (JobTables[])[_machine.Tables, restored])
         {
             Assert.Equal(new JobLabel(name, name), tables.FindLabel(1));
-            Assert.Single(JobStateMachineTests.ListAll(tables, new JobFilter(Text: name[^2..].ToUpperInvariant())));
+            Assert.Single(JobStateMachineTests.ListAll(tables, new JobFilter(Search: new(name[^2..].ToUpperInvariant()))));
         }
 
         Assert.Equal(name, Assert.Single(Pull(key: 1)).Name);
@@ -89,9 +89,10 @@ public sealed class BatchTests
 
         double Progress(params (int Id, double Iterations)[] running)
         {
-            (_, Batch batch, double done) = Assert.Single(_machine.Tables.ReadBatches(0, _machine.Tables.SumByBatch(
-                running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))));
-            return done / (double)batch.Iterations;
+            (UInt128 key, Batch batch) = Assert.Single(_machine.Tables.Labels.BatchesByKey);
+            double unsaved = _machine.Tables.GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
+                .Sum(job => job.Iterations);
+            return (batch.Totals.IterationsDone + unsaved) / batch.Totals.Iterations;
         }
     }
 
@@ -136,7 +137,7 @@ public sealed class BatchTests
             Enqueue(id, id == Named ? "Die Übung" : "die Probe", batch: 0);
         }
 
-        var filter = new JobFilter(Text: "ÜBUNG");
+        var filter = new JobFilter(Search: new("ÜBUNG"));
         (List<JobRecord> jobs, PageCursor? next) = _machine.Tables.ReadPage(filter, 10, default);
         Assert.Empty(jobs);
         Assert.NotNull(next);
@@ -158,7 +159,7 @@ public sealed class BatchTests
         Assert.Empty(Find("bcde0"));
 
         IEnumerable<int> Find(string text) =>
-            JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Text: text)).Select(job => (int)job.Id);
+            JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Search: new(text))).Select(job => (int)job.Id);
     }
 
     [Fact]
@@ -171,28 +172,13 @@ public sealed class BatchTests
 
         Complete(3);
         JobId[] ids = [.. Enumerable.Range(1, 7).Select(id => new JobId((UInt128)id))];
-        var filter = new JobFilter(Batches: [1]);
+        var filter = new JobFilter(JobState.Pending, Batches: [1]);
         (List<JobRecord> jobs, PageCursor? next) = _machine.Tables.ReadPage(ids, filter, 1, default);
         Assert.Equal((UInt128)1, Assert.Single(jobs).Id);
         (jobs, next) = _machine.Tables.ReadPage(ids, filter, 10, next!.Value);
         Assert.Equal((UInt128)5, Assert.Single(jobs).Id);
         Assert.Null(next);
-        Assert.Single(_machine.Tables.ReadPage(ids, new JobFilter(Text: "FILE 2"), 10, default).Jobs);
-    }
-
-    [Fact]
-    public void Clients_that_share_a_number_are_all_named()
-    {
-        foreach (string name in (string[])["anna", "ben", "anna", ""])
-        {
-            var job = new Job { Id = Number(1), Digest = Digest(0), Iterations = 1, Client = 7, ClientName = name };
-            _machine.Apply(new Command { Enqueue = job }, 1);
-        }
-
-        JobTables restored = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables))));
-        Assert.Equal(["ben", "anna"], restored.Producers.Of(7));
-        Assert.Equal([7], restored.FindClients("anna"));
-        Assert.Empty(restored.FindClients("an"));
+        Assert.Single(_machine.Tables.ReadPage(ids, new JobFilter(Search: new("FILE 2")), 10, default).Jobs);
     }
 
     private static Command Cancellation(int batch) =>

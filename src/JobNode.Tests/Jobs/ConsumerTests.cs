@@ -13,7 +13,7 @@ public sealed class ConsumerTests
     {
         Deliver(_machine);
         string[] consumers = NameConsumers(_machine.Tables);
-        Assert.Equal(["ben or ana", "ben or ana", "eve", "ben or ana", "unknown", "unknown"], consumers);
+        Assert.Equal(["ana", "ana", "eve", "ben", "unknown", "unknown"], consumers);
         Assert.Equal(consumers, NameConsumers(Restore(_machine.Tables)));
     }
 
@@ -27,15 +27,12 @@ public sealed class ConsumerTests
         Assert.All(NameConsumers(Restore(legacy.Tables)), name => Assert.Equal("unknown", name));
     }
 
-    /// <summary>
-    /// Otherwise, a consumer whose number collides with a producer's would block bulk changes to that producer's jobs.
-    /// </summary>
     [Fact]
-    public void A_consumer_is_not_mistaken_for_a_producer()
+    public void A_consumer_is_forgotten_with_its_last_pull()
     {
         Deliver(_machine);
-        Assert.Empty(_machine.Tables.FindClients("ana"));
-        Assert.Null(_machine.Tables.ClientNameOf(new JobRecord { Client = 7 }));
+        _machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = 2_000, Max = 100 } }, 1_000);
+        Assert.Equal(["ben"], _machine.Tables.Pulls.Consumers.All.Select(consumer => consumer.Name));
     }
 
     /// <summary>Delivers six results to several clients, in ID order.</summary>
@@ -50,7 +47,7 @@ public sealed class ConsumerTests
             new() { Lease = new Lease { Pull = lease, DurationMs = 9 } },
             new() { Acknowledgement = acknowledgement },
             new() { Pull = new Pull { Key = Number(4), Top = 1 } },
-            new() { Pull = new Pull { Key = Number(5), Top = 1, Client = Client(1024, "out of bounds") } },
+            new() { Pull = new Pull { Key = Number(5), Top = 1, Client = Client(7, "") } },
         ];
         return [.. commands.Select(command => machine.Apply(command, 1_000))];
 

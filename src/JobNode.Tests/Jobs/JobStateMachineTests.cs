@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 
@@ -26,7 +27,7 @@ public sealed class JobStateMachineTests
                 "Checkpoint Ok", "Checkpoint Stale", "Recall Ok", "Recall Stale", "Recall AlreadyFinished", "Cancel Ok",
                 "Cancel AlreadyFinished", "CancelBatch Ok", "CancelBatch UnknownBatch", "Quarantine Ok",
                 "Quarantine Duplicate", "Release Ok", "Release Duplicate", "Change Ok", "Pause Ok", "Pause Duplicate",
-                "Resume Ok", "Resume Duplicate",
+                "Resume Ok", "Resume Duplicate", "NameClients Ok", "NameClients Duplicate",
             },
             seen);
     }
@@ -178,10 +179,10 @@ public sealed class JobStateMachineTests
     public void A_page_does_not_scan_empty_queues()
     {
         var machine = new JobStateMachine();
-        for (int id = 1; id <= PendingQueue.QueueCount; id++)
+        for (int id = 1; id <= ClientBuckets.Count * PendingQueue.QueuesPerClient; id++)
         {
             var job = new Job { Id = Number(id), Digest = Digest(0), Iterations = 2 };
-            (job.Client, job.Priority) = ((uint)id % Limits.MaxClients, (uint)(id / Limits.MaxClients) % 10);
+            (job.Client, job.Priority) = ((uint)id % ClientBuckets.Count, (uint)(id / ClientBuckets.Count) % 10);
             machine.Apply(new Command { Enqueue = job }, 5);
             machine.Apply(new Command { Cancel = job.Id }, 5);
         }
@@ -356,6 +357,11 @@ public sealed class JobStateMachineTests
 
         var state = (JobState)random.Next(5);
         int batch = random.Next(4);
+        BatchTotals? totals = tables.Labels.FindBatch((UInt128)batch)?.Totals;
+        EvictedJobs evicted = totals?.Evicted ?? new();
+        Assert.True(
+            model.TotalOf(Number(batch)) == (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled, where);
+        Assert.True(!tables.Clients.AreNamed || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
         int[]? clients = random.Next(2) == 0 ? null : [random.Next(3)];
         Job[] wanted = [.. (batch == 0 ? jobs : model.InBatch(Number(batch)))
             .Where(job => (state == JobState.None || job.State == state) && clients?.Contains((int)job.Client) != false)];

@@ -21,7 +21,25 @@ internal sealed class RandomCommands(int seed)
         return _random.Next(10) == 0 ? _timeMs - _random.Next(500) : _timeMs;
     }
 
-    public Command Next() => _random.Next(100) switch
+    /// <summary>Now and then names the clients, so that histories run under the old rules, the new ones, and both.</summary>
+    public Command Next()
+    {
+        Command command = _random.Next(60) == 0 ? NameClients() : NextKind();
+        (command.Caller, command.IsConfined) = (AnyClient(), _random.Next(4) == 0 && command.KindCase
+            is Command.KindOneofCase.Cancel or Command.KindOneofCase.Acknowledgement);
+        return command;
+    }
+
+    /// <summary>Names the three buckets that the commands use.</summary>
+    public static Command NameClients() => new()
+    {
+        NameClients = new NameClients
+        {
+            Names = { Enumerable.Range(0, 3).Select(bucket => new ClientName { Client = (uint)bucket, Name = $"client{bucket}" }) },
+        },
+    };
+
+    private Command NextKind() => _random.Next(100) switch
     {
         < 29 => new Command { Enqueue = AnyJob() },
         < 32 => new Command { Change = AnyChange() },
@@ -76,6 +94,7 @@ internal sealed class RandomCommands(int seed)
         Iterations = (ulong)_random.Next(1, 12),
         Priority = (uint)_random.Next(Limits.MaxPriority + 1),
         Client = (uint)_random.Next(3),
+        ClientName = AnyClient(),
         Overtakes = _random.Next(4) == 0,
         ClientJobsMax = (uint)_random.Next(4) * 4,
         Key = Number(Math.Max(0, _random.Next(-20, 10))),
@@ -89,6 +108,7 @@ internal sealed class RandomCommands(int seed)
         Newest = _random.Next(2) == 0,
         BatchKey = AnyBatch(),
         Again = _random.Next(2) == 0 ? LastEmptyPull : 0,
+        Owner = _random.Next(2) == 0 ? null : new Owner { Name = AnyClient(), IsPreference = _random.Next(2) == 0 },
     };
 
     private Change AnyChange() => new()
@@ -97,14 +117,15 @@ internal sealed class RandomCommands(int seed)
         Jobs = { Enumerable.Range(0, _random.Next(1, 5)).Select(_ => AnyId()) },
         Priority = (uint)_random.Next(Limits.MaxPriority + 1),
         Overtakes = _random.Next(4) == 0,
+        ByOperator = _random.Next(2) == 0,
     };
 
     private Pause AnyPause()
     {
-        var pause = new Pause { BatchKey = AnyBatch() };
+        var pause = new Pause { BatchKey = AnyBatch(), ByOperator = _random.Next(2) == 0 };
         if (_random.Next(2) == 0)
         {
-            pause.Client = (uint)_random.Next(3);
+            (pause.Client, pause.ClientName) = ((uint)_random.Next(3), AnyClient());
         }
 
         return pause;
@@ -117,6 +138,8 @@ internal sealed class RandomCommands(int seed)
     private ByteString AnyBatch() => Number(Math.Max(0, _random.Next(-4, 4)));
 
     private ByteString AnyDigest() => Digest(_random.Next(2));
+
+    private string AnyClient() => $"client{_random.Next(5)}";
 
     private string AnyNode() => $"node{_random.Next(3)}";
 

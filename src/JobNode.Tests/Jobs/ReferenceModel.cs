@@ -19,10 +19,15 @@ internal sealed class ReferenceModel(int maxJobs)
     private readonly Dictionary<ByteString, ulong> _emptyPulls = [];
     private readonly Dictionary<ByteString, (long EndMs, List<Job> Jobs)> _leases = [];
     private readonly HashSet<ByteString> _endedLeases = [];
-    private readonly List<(uint? Client, ByteString Batch)> _pauses = [];
+    private readonly Dictionary<(string? Client, ByteString Batch), bool> _isRuleByOperator = [];
+
+    /// <summary>The name of each job's client.</summary>
+    private readonly Dictionary<ByteString, string> _owners = [];
+    private readonly Dictionary<ByteString, int> _everInBatch = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
     private ulong _lastEmptyPullId;
     private long _nowMs;
+    private bool _areClientsNamed;
 
     public ulong DifferentResults { get; private set; }
 
@@ -40,6 +45,9 @@ internal sealed class ReferenceModel(int maxJobs)
     /// <summary>Returns the jobs of a batch in enqueue order.</summary>
     public IEnumerable<Job> InBatch(ByteString batch) => _inBatches.Where(item => item.Batch == batch).Select(item => item.Job);
 
+    /// <summary>The number of jobs enqueued into a batch since it was last empty.</summary>
+    public int TotalOf(ByteString batch) => InBatch(batch).Any() ? _everInBatch[batch] : 0;
+
     public Outcome Apply(Command command, long timeMs)
     {
         _nowMs = Math.Max(_nowMs, timeMs);
@@ -49,7 +57,8 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
             Command.KindOneofCase.Pull => Pull(command.Pull),
             Command.KindOneofCase.Lease => Lease(command.Lease),
-            Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement),
+            Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
+            Command.KindOneofCase.NameClients => NameClients(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
             Command.KindOneofCase.Release => new Outcome
@@ -65,6 +74,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.Pause => Pause(command.Pause),
             Command.KindOneofCase.Resume => Resume(command.Resume),
             Command.KindOneofCase.TurnBack => TurnBack(timeMs),
+            Command.KindOneofCase.Cancel when !IsVisible(command.Cancel, command) => new Outcome { Code = Code.UnknownJob },
             Command.KindOneofCase.Cancel => Change(command.Cancel, Cancel),
             Command.KindOneofCase.Complete => Change(command.Complete.Id, job => Complete(job, command.Complete)),
             Command.KindOneofCase.Checkpoint => Change(
@@ -76,8 +86,29 @@ internal sealed class ReferenceModel(int maxJobs)
     private Outcome Change(ByteString id, Func<Job, Code> change) =>
         new() { Code = _jobs.TryGetValue(id, out Job? job) ? change(job) : Code.UnknownJob };
 
+    private Outcome NameClients()
+    {
+        if (_areClientsNamed)
+        {
+            return new Outcome { Code = Code.Duplicate };
+        }
+
+        _areClientsNamed = true;
+        return new Outcome();
+    }
+
+    private bool IsVisible(ByteString id, Command command) =>
+        !_areClientsNamed || !command.IsConfined || _owners.GetValueOrDefault(id) == command.Caller;
+
+    /// <summary><see cref="RandomCommands.NameClients"/> gives each bucket this name.</summary>
+    private string OwnerOf(uint bucket, string name) => _areClientsNamed ? name : $"client{bucket}";
+
+    private uint NumberOf(string owner) => _jobs.Values.FirstOrDefault(job => _owners[job.Id] == owner)?.Client
+        ?? (uint)Enumerable.Range(0, int.MaxValue).First(number => _jobs.Values.All(job => job.Client != number));
+
     private Outcome Enqueue(Job command, bool hasProof)
     {
+        string owner = OwnerOf(command.Client, command.ClientName);
         if (_jobs.ContainsKey(command.Id))
         {
             return new Outcome { Code = Code.Duplicate, Id = command.Id };
@@ -92,7 +123,7 @@ internal sealed class ReferenceModel(int maxJobs)
         }
 
         if (command.ClientJobsMax > 0
-            && _pending.Concat(_completed).Where(job => job.Client == command.Client).Sum(WeightOf) >= command.ClientJobsMax)
+            && _pending.Concat(_completed).Where(job => _owners[job.Id] == owner).Sum(WeightOf) >= command.ClientJobsMax)
         {
             return new Outcome { Code = Code.ClientFull };
         }
@@ -112,8 +143,13 @@ internal sealed class ReferenceModel(int maxJobs)
             _firstByKey.Add(command.Key, new Job(command) { HasProof = hasProof });
         }
 
+        bool[] rules = [.. _isRuleByOperator
+            .Where(rule => (rule.Key.Client ?? owner) == owner && (rule.Key.Batch.IsEmpty || rule.Key.Batch == command.BatchKey))
+            .Select(rule => rule.Value)];
         Job job = new(command)
         {
+            Client = _areClientsNamed ? NumberOf(owner) : command.Client,
+            ClientName = "",
             HasProof = hasProof,
             Key = ByteString.Empty,
             BatchKey = ByteString.Empty,
@@ -121,13 +157,15 @@ internal sealed class ReferenceModel(int maxJobs)
             Done = 1,
             State = JobState.Pending,
             EnqueuedMs = _nowMs,
-            IsPaused = _pauses.Exists(pause => (pause.Client ?? command.Client) == command.Client
-                && (pause.Batch.IsEmpty || pause.Batch == command.BatchKey)),
+            IsPaused = rules.Length > 0,
+            IsHeld = rules.Contains(true),
         };
+        _owners[job.Id] = owner;
         _jobs.Add(job.Id, job);
         _pending.Add(job);
         if (!command.BatchKey.IsEmpty)
         {
+            _everInBatch[command.BatchKey] = TotalOf(command.BatchKey) + 1;
             _inBatches.Add((command.BatchKey, job));
         }
 
@@ -207,9 +245,15 @@ internal sealed class ReferenceModel(int maxJobs)
             return false;
         }
 
-        if (command.Kind != ChangeKind.Priority)
+        bool byOperator = _areClientsNamed && command.ByOperator;
+        if (command.Kind == ChangeKind.Pause)
         {
-            job.IsPaused = command.Kind == ChangeKind.Pause;
+            (job.IsPaused, job.IsHeld) = (true, job.IsHeld || byOperator);
+        }
+        else if (command.Kind == ChangeKind.Resume)
+        {
+            job.IsPaused = job.IsHeld = job.IsHeld && !byOperator;
+            return !job.IsPaused;
         }
         else if ((job.Priority, job.Overtakes) != (command.Priority, command.Overtakes))
         {
@@ -223,20 +267,24 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome Pause(Pause command)
     {
-        (uint? Client, ByteString Batch) pause = (command.HasClient ? command.Client : null, command.BatchKey);
-        if (_pauses.Contains(pause))
+        (string?, ByteString) target = (command.HasClient ? OwnerOf(command.Client, command.ClientName) : null, command.BatchKey);
+        bool byOperator = _areClientsNamed && command.ByOperator;
+        if (_isRuleByOperator.TryGetValue(target, out bool wasByOperator) && (wasByOperator || !byOperator))
         {
             return new Outcome { Code = Code.Duplicate };
         }
 
-        _pauses.Add(pause);
+        _isRuleByOperator[target] = byOperator;
         return new Outcome();
     }
 
     private Outcome Resume(Pause command)
     {
-        int ended = _pauses.RemoveAll(pause => (!command.HasClient || pause.Client == command.Client)
-            && (command.BatchKey.IsEmpty || pause.Batch == command.BatchKey));
+        int ended = _isRuleByOperator.ToArray().Count(rule =>
+            (!command.HasClient || rule.Key.Client == OwnerOf(command.Client, command.ClientName))
+            && (command.BatchKey.IsEmpty || rule.Key.Batch == command.BatchKey)
+            && (!rule.Value || command.ByOperator)
+            && _isRuleByOperator.Remove(rule.Key));
         return new Outcome { Code = ended > 0 ? Code.Ok : Code.Duplicate };
     }
 
@@ -283,7 +331,14 @@ internal sealed class ReferenceModel(int maxJobs)
     /// <summary>Selects the results for a pull, skipping leased ones.</summary>
     private List<Job> Find(Pull pull)
     {
-        IEnumerable<Job> queue = (pull.BatchKey.IsEmpty ? _completed : InBatch(pull.BatchKey).Where(_completed.Contains))
+        Job[] scope = [.. pull.BatchKey.IsEmpty ? _jobs.Values : InBatch(pull.BatchKey)];
+        string? owner = !_areClientsNamed || pull.Owner is null
+            || (pull.Owner.IsPreference && scope.All(job => _owners[job.Id] != pull.Owner.Name)) ? null : pull.Owner.Name;
+        Job[] all = [.. _completed.Where(scope.Contains)];
+        Job[] own = [.. all.Where(job => owner is null || _owners[job.Id] == owner)];
+
+        // A batch's results come in enqueue order, unless those of other clients have to be skipped.
+        IEnumerable<Job> queue = (pull.BatchKey.IsEmpty || own.Length < all.Length ? own : scope.Where(own.Contains))
             .Where(job => !_leases.Values.Any(lease => lease.Jobs.Contains(job)));
         return [.. (pull.Newest ? queue.Reverse() : queue).Take((int)pull.Top)];
     }
@@ -327,14 +382,14 @@ internal sealed class ReferenceModel(int maxJobs)
         return Deliver(lease.Jobs);
     }
 
-    private Outcome Acknowledge(Acknowledgement command)
+    private Outcome Acknowledge(Acknowledgement command, Func<ByteString, bool> isVisible)
     {
         if (Replay(command.Key) is { } repeated)
         {
             return repeated;
         }
 
-        List<Job> taken = [.. command.Jobs.Distinct().Select(id => _jobs.GetValueOrDefault(id)).OfType<Job>()
+        List<Job> taken = [.. command.Jobs.Distinct().Where(isVisible).Select(id => _jobs.GetValueOrDefault(id)).OfType<Job>()
             .Where(_completed.Contains)];
         RemoveFromLeases(taken.Contains);
         Take(taken);
@@ -434,7 +489,7 @@ internal sealed class ReferenceModel(int maxJobs)
     {
         _pending.Remove(job);
         into.Add(job);
-        (job.State, job.FinishedMs, job.IsPaused) = (state, _nowMs, false);
+        (job.State, job.FinishedMs, job.IsPaused, job.IsHeld) = (state, _nowMs, false, false);
     }
 
     private void EvictFirst(List<Job> queue)
@@ -442,6 +497,7 @@ internal sealed class ReferenceModel(int maxJobs)
         ByteString id = queue[0].Id;
         RemoveFromLeases(job => job.Id == id);
         _jobs.Remove(id);
+        _owners.Remove(id);
         _inBatches.RemoveAll(item => item.Job.Id == id);
         foreach (ByteString key in _firstByKey.Where(first => first.Value.Id == id).Select(first => first.Key).ToArray())
         {

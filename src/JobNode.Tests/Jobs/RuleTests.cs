@@ -6,6 +6,7 @@ using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Support;
@@ -43,14 +44,14 @@ public sealed partial class RuleTests
         Assert.True(differences.Length == 0, $"{Advice}\n{differences}");
 
         // A command kind or outcome code that no history covers could change unnoticed.
-        IEnumerable<string> all = Command.Descriptor.Fields.InFieldNumberOrder().Select(field => field.Name)
+        IEnumerable<string> all = Command.Descriptor.Oneofs[0].Fields.Select(field => field.Name)
             .Concat(Enum.GetNames<Code>());
         Assert.True(file == "recorded.txt" || seen.IsSupersetOf(all), $"{file} lacks {string.Join(", ", all.Except(seen))}");
     }
 
     [Fact]
-    public void Nodes_get_only_commands_that_they_understand() =>
-        Assert.Equal((3U, 4U, 5U), (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps));
+    public void Nodes_get_only_commands_that_they_understand() => Assert.Equal(
+        (3U, 4U, 5U, 6U), (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -82,9 +83,9 @@ public sealed partial class RuleTests
             }
         }
 
-        for (int client = 0; client < Limits.MaxClients; client++)
+        for (int client = 0; client < ClientBuckets.Count; client++)
         {
-            outcomes.AppendData(Encoding.UTF8.GetBytes(string.Join(' ', machine.Tables.Producers.Of(client))));
+            outcomes.AppendData(Encoding.UTF8.GetBytes(string.Join(' ', machine.Tables.Clients.Buckets?.Of(client) ?? [])));
         }
 
         return $" {machine.Tables.Digest:x32} {Convert.ToHexStringLower(outcomes.GetHashAndReset()[..8])}\n  "
@@ -141,6 +142,19 @@ public sealed partial class RuleTests
                 message = lease.Pull ??= new Pull();
             }
 
+            if (content is NameClients naming)
+            {
+                naming.Names.Add(new ClientName { Client = uint.Parse(word[0]), Name = word[1] });
+                continue;
+            }
+
+            if (word[0] is "owner" or "preferred_owner")
+            {
+                ((Pull)message).Owner = new Owner { Name = word[1], IsPreference = word[0] != "owner" };
+                continue;
+            }
+
+            message = word[0] is "caller" or "is_confined" ? command : message;
             FieldDescriptor field = message.Descriptor.FindFieldByName(word[0]);
             if (field.IsRepeated)
             {

@@ -120,7 +120,7 @@ internal sealed class EstimateTrial(SimulatedCluster cluster, int seed, double h
 
         foreach (int client in waiting.Select(job => cluster.Jobs[job].Client).Distinct())
         {
-            Record(Subject.Client, client, snapshot.OfClient(client, now));
+            Record(Subject.Client, client, snapshot.OfClient(cluster.NumberOf(client), now));
         }
     }
 

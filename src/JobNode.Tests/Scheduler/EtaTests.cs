@@ -47,7 +47,7 @@ public sealed class EtaTests
         double[] ends = [.. Enumerable.Range(0, 70).Select(job => _cluster.EtaOf(snapshot, job).End)];
         Assert.True(ends[50..].Max() < ends[..50].Min());
         Assert.Equal(ends[50..].Max(), snapshot.OfBatch(7, default).End);
-        Assert.Equal(ends.Max(), snapshot.OfClient(1, default).End);
+        Assert.Equal(ends.Max(), snapshot.OfClient(_cluster.NumberOf(1), default).End);
         Assert.Null(snapshot.OfBatch(8, default).SecondsToEnd);
         Assert.Null(snapshot.OfClient(2, default).SecondsToEnd);
     }
@@ -59,7 +59,7 @@ public sealed class EtaTests
         Enqueue(50_000, client: 1, 2_000_000);
         Enqueue(50_000, client: 2, 100_000);
         EtaSnapshot snapshot = _cluster.ComputeEtas();
-        Assert.Equal(50_000 * 2.1e6 / 20e6, snapshot.OfClient(1, default).End, tolerance: 100.0);
+        Assert.Equal(50_000 * 2.1e6 / 20e6, snapshot.OfClient(_cluster.NumberOf(1), default).End, tolerance: 100.0);
         double[] ends = [.. Enumerable.Range(50_000, 50_000).Select(job => _cluster.EtaOf(snapshot, job).End)];
         Assert.Equal(ends.Order(), ends);
         Assert.InRange(ends[25_000], 0.45 * ends[^1], 0.55 * ends[^1]);
@@ -156,7 +156,7 @@ public sealed class EtaTests
         Enqueue(1, client: 1, Minute);
         EtaSnapshot snapshot = _cluster.ComputeEtas();
         Assert.Null(_cluster.EtaOf(snapshot, 0).SecondsToEnd);
-        Assert.Null(snapshot.OfClient(1, default).SecondsToEnd);
+        Assert.Null(snapshot.OfClient(_cluster.NumberOf(1), default).SecondsToEnd);
     }
 
     private void Join(int nodes = 1)

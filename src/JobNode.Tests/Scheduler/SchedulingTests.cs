@@ -177,7 +177,7 @@ public sealed class SchedulingTests
                 {
                     double end = cluster.EtaOf(snapshot, number).End;
                     Assert.True(end <= snapshot.OfBatch((UInt128)job.Batch, now).End, $"batch, seed {seed}");
-                    Assert.True(end <= snapshot.OfClient(job.Client, now).End, $"client, seed {seed}");
+                    Assert.True(end <= snapshot.OfClient(cluster.NumberOf(job.Client), now).End, $"client, seed {seed}");
                     Assert.True(end <= snapshot.OfQueue(now).End, $"queue, seed {seed}");
                 }
             }

@@ -23,6 +23,8 @@ internal sealed class SimulatedCluster
     private readonly List<Command> _enqueues = [];
     private long _steps;
 
+    public SimulatedCluster() => Apply([new Command { NameClients = new NameClients() }]);
+
     public JobTables Tables => _machine.Tables;
 
     public Dispatcher Dispatcher { get; private set; } = new(0, new Random(1));
@@ -72,7 +74,7 @@ internal sealed class SimulatedCluster
         Dispatcher = new(0, new Random(1));
     }
 
-    /// <param name="client">The client number.</param>
+    /// <param name="client">Stands for the client's name.</param>
     /// <param name="iterations">The length of the chain.</param>
     /// <param name="priority">The job's priority.</param>
     /// <param name="batch">The batch number; 0 for none.</param>
@@ -85,7 +87,7 @@ internal sealed class SimulatedCluster
                 Id = IdOf(Jobs.Count).ToBytes(),
                 Digest = default(Digest512).ToBytes(),
                 Iterations = (ulong)iterations,
-                Client = (uint)client,
+                ClientName = $"{client}",
                 Priority = (uint)priority,
                 BatchKey = ((UInt128)batch).ToBytes(),
                 Batch = batch == 0 ? "" : $"{batch}",
@@ -96,6 +98,12 @@ internal sealed class SimulatedCluster
 
     public void Pause(int job) => Apply(
         [new Command { Change = new Change { Kind = ChangeKind.Pause, Jobs = { IdOf(job).ToBytes() } } }]);
+
+    public void ExpireResults() =>
+        Apply([new Command { Expire = new Expire { UnpulledBeforeMs = long.MaxValue, Max = Limits.MaxJobsPerCommand } }]);
+
+    /// <summary>The number that the state machine has given to a client of <see cref="Enqueue"/>.</summary>
+    public int NumberOf(int client) => Tables.Clients.Find($"{client}")!.Number;
 
     public void Run(double seconds)
     {
@@ -187,7 +195,7 @@ internal sealed class SimulatedCluster
 }
 
 /// <summary>A job's timeline, in seconds since the start.</summary>
-/// <param name="client">The client number.</param>
+/// <param name="client">Stands for the client's name.</param>
 /// <param name="batch">The batch number; 0 for none.</param>
 /// <param name="priority">The job's priority.</param>
 /// <param name="iterations">The length of the chain.</param>

@@ -54,7 +54,7 @@ public sealed class TokenTests : IDisposable
     [Theory]
     [InlineData("* enqueue\nthe-token-of-the-shop enqueue the shop", null, "127.0.0.1", "enqueue")]
     [InlineData("* pull\nthe-token-of-the-shop enqueue the shop", "the-token-of-the-shop", "the shop", "enqueue cancel")]
-    [InlineData("the-token-of-the-shop admin", "the-token-of-the-shop", "the token in line 1", "enqueue cancel pull admin")]
+    [InlineData("the-token-of-the-shop admin", "the-token-of-the-shop", "token-e2c90d3359c5", "enqueue cancel pull admin")]
     [InlineData(null, null, "127.0.0.1", "enqueue cancel pull admin")]
     public async Task Callers_are_told_who_they_are_and_what_they_may_do(string? file, string? token, string name, string may)
     {
@@ -204,6 +204,23 @@ public sealed class TokenTests : IDisposable
             && allowed.Single() == origin);
     }
 
+    [Theory]
+    [InlineData("TOKEN enqueue pull shop", "enqueue", "join the scopes with commas: enqueue,pull")]
+    [InlineData("TOKEN enqueue,pull own shop", "enqueue pull", "enqueue,pull,own")]
+    [InlineData("TOKEN enqueue shop\nTOKEN pull", "enqueue pull", "line 2: an earlier line has the same token")]
+    [InlineData("TOKEN admin,own", "admin own", "no effect")]
+    [InlineData("TOKEN admin admin", "admin", null)]
+    [InlineData("TOKEN pull pull service", "pull", null)]
+    public void A_line_that_is_probably_a_mistake_gets_a_warning(string text, string scopes, string? warning)
+    {
+        const string Token = "the-token-of-the-shop";
+        File.WriteAllText(_file, text.Replace("TOKEN", Token, StringComparison.Ordinal));
+        var file = new TokenFile(_file, hasScopes: true);
+        Assert.Equal(scopes, string.Join(' ', file.Find(Token)!.Scopes));
+        Assert.Equal(warning is null ? 0 : 1, file.Warnings.Count);
+        Assert.All(file.Warnings, found => Assert.Contains(warning!, found, StringComparison.Ordinal));
+    }
+
     [Fact]
     public void Clients_are_identified_by_the_name_of_their_token_or_by_their_address()
     {
@@ -214,16 +231,16 @@ public sealed class TokenTests : IDisposable
         Assert.Equal(Of("2001:db8::1"), Of("2001:db8::2"));
         Assert.NotEqual(Of("2001:db8:0:1::1"), Of("2001:db8::1"));
 
-        static int Of(string address, string? token = null)
+        static string Of(string address, string? token = null)
         {
             Caller caller = Caller.Of(IPAddress.Parse(address));
-            return (token is null ? caller : caller.WithToken(new TokenFile.Token([], [], token, token))).Client;
+            return (token is null ? caller : caller.WithToken(new TokenFile.Token("secret", [], token))).Name;
         }
     }
 
     [Theory]
     [InlineData("the-token-of-the-shop admin the shop", "the shop")]
-    [InlineData("# tokens\nthe-token-of-the-shop admin", "the token in line 2")]
+    [InlineData("# tokens\nthe-token-of-the-shop admin", "token-e2c90d3359c5")]
     [InlineData(null, "10.0.0.2")]
     public async Task The_log_names_callers_by_token_or_address_but_shows_no_secret(string? file, string name)
     {
@@ -321,7 +338,7 @@ public sealed class TokenTests : IDisposable
     [Theory]
     [InlineData("pull Shop, Berlin", "pull", "Shop, Berlin")]
     [InlineData("pull shop #1", "pull", "shop #1")]
-    [InlineData("admin", "admin", "the-token-of-the-shop")]
+    [InlineData("admin", "admin", "token-e2c90d3359c5")]
     public void A_name_may_have_commas_and_numbers(string text, string scope, string name)
     {
         File.WriteAllText(_file, $"the-token-of-the-shop {text}");

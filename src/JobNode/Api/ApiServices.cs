@@ -20,7 +20,7 @@ internal static class ApiServices
             .SetIsOriginAllowed(origin => ApiTokens.IsAllowed(origin, options))
             .AllowAnyMethod()
             .AllowAnyHeader()
-            .WithExposedHeaders(ClusterHeaders.Node, JobEndpoints.ReplayedHeader, HeaderNames.RetryAfter)
+            .WithExposedHeaders(ClusterHeaders.Node, JobEndpoints.ReplayedHeader, Ownership.AppliedHeader, HeaderNames.RetryAfter)
             .SetPreflightMaxAge(TimeSpan.FromHours(1))));
         services.ConfigureHttpJsonOptions(json =>
         {
@@ -40,7 +40,9 @@ internal static class ApiServices
             .AddSingleton<ProtocolGate>()
             .AddSingleton<Enqueuer>()
             .AddSingleton<ChangeSequencer>()
-            .AddSingleton<BulkEndpoints>()
+            .AddSingleton<DryRuns>()
+            .AddSingleton<BulkChanges>()
+            .AddSingleton<BatchViews>()
             .AddSingleton<JobWaiters>()
             .AddSingleton<ResultWaiters>()
             .AddSingleton<LeaderProxy>()
@@ -69,7 +71,7 @@ internal static class ApiServices
 
         RouteGroupBuilder api = app.MapGroup("");
         api.MapJobs();
-        BulkEndpoints.Map(api);
+        api.MapBulkChanges();
         api.MapResults();
         api.MapBatch();
         api.MapCluster();

@@ -13,13 +13,13 @@ namespace JobNode.Api;
 /// accepts any valid token. Without a token file, everything is allowed except cross-site browser requests and admin requests
 /// from other machines. A token file can also grant scopes to anonymous callers; cross-site requests stay blocked for those.
 /// </summary>
-internal sealed class ApiTokens(
+internal sealed partial class ApiTokens(
     NodeOptions options, Func<IEnumerable<NodeInfo>> listNodes, TimeProvider time, ILogger<ApiTokens> logger)
 {
     private const string Bearer = "Bearer ";
 
     private readonly WatchedFiles<TokenFile>? _file = options.ApiTokenFile is { } path
-        ? new("API tokens", [path], () => new TokenFile(path, hasScopes: true), time, logger)
+        ? new("API tokens", [path], () => Load(path, logger), time, logger)
         : null;
 
     /// <summary>This node's host names. Any other Host header may indicate a DNS rebinding attack.</summary>
@@ -82,11 +82,23 @@ internal sealed class ApiTokens(
         string[] scopes = _file is not null ? _file.Current.Find(presented)?.Scopes ?? []
             : IsLocal(http) ? ["admin"]
             : ["enqueue", "cancel", "pull"];
-        return new CallerView(Caller.Of(http).Name, [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(action =>
+        string[] actions = [.. ((string[])["enqueue", "cancel", "pull", "admin"]).Where(action =>
             scopes.Contains("admin")
             || scopes.Contains(action)
-            || (action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue")))]);
+            || (action == "cancel" && presented.Length > 0 && scopes.Contains("enqueue")))];
+        Caller caller = Caller.Of(http);
+        return new CallerView(caller.Name, actions, caller.IsConfined, caller.IsOperator);
     }
+
+    private static TokenFile Load(string path, ILogger logger)
+    {
+        var file = new TokenFile(path, hasScopes: true);
+        file.Warnings.ForEach(warning => LogSuspectLine(logger, warning));
+        return file;
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "{Warning}", EventName = "LogSuspectLine")]
+    private static partial void LogSuspectLine(ILogger logger, string warning);
 
     private static bool IsLocal(HttpContext http) => http.Connection.RemoteIpAddress is { } remote
         && (IPAddress.IsLoopback(remote) || remote.Equals(http.Connection.LocalIpAddress));
@@ -166,7 +178,7 @@ internal sealed class ApiTokens(
         Caller caller = Caller.Of(http);
         if (!hasToken && token is not null && required?.NeedsToken != true && (scope is null || token.HasScope(scope)))
         {
-            http.Features.Set(caller with { HasGlobalPriority = token.HasScope("priority") });
+            http.Features.Set(caller.WithToken(token));
             return caller.IsForwarded ? null : CheckOrigin(http.Request);
         }
 

@@ -1,56 +1,58 @@
-using System.Buffers.Binary;
 using System.Net;
-using System.Net.Sockets;
-using System.Text;
-using JobNode.Hashing;
+using JobNode.Api.Legacy;
 using JobNode.Jobs;
 using JobNode.Protocol;
-using JobNode.Security;
 using JobNode.Settings;
 
 namespace JobNode.Api;
 
 /// <summary>
-/// The client behind a request, and the unit of fair sharing. It is a connection feature derived from the remote address; a
-/// request overrides it if it carries a token or was forwarded.
+/// The client behind a request. It is a connection feature derived from the remote address; a request overrides it if it carries
+/// a token or was forwarded.
 /// </summary>
-/// <param name="Client">Hash bucket of the token name, or of the address if there is no token. Clients may collide.</param>
-/// <param name="Name">The token name or address, for display.</param>
-internal sealed record Caller(int Client, string Name)
+/// <param name="Name">The token's name, or the address if there is no token.</param>
+/// <param name="Bucket">See <see cref="LegacyBuckets"/>.</param>
+internal sealed record Caller(string Name, int Bucket)
 {
     /// <summary>Whether the caller's priorities also rank against other clients' jobs.</summary>
     public bool HasGlobalPriority { get; init; }
 
-    /// <summary>Whether bulk changes are restricted to the caller's own jobs.</summary>
-    public bool OwnJobsOnly { get; init; }
+    /// <summary>Whether bulk changes may include other clients' jobs. Without a token file, everybody is an operator.</summary>
+    public bool IsOperator { get; init; } = true;
+
+    /// <summary>Whether the caller has the scope "own", which hides other clients' jobs.</summary>
+    public bool IsConfined { get; init; }
 
     /// <summary>Whether another node authorized and forwarded the request.</summary>
     public bool IsForwarded { get; init; }
 
     public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
 
-    public static Caller Of(IPAddress? address)
-    {
-        address ??= IPAddress.None;
+    public static Caller Of(IPAddress? address) =>
+        new(Client.NameOf(address ?? IPAddress.None), LegacyBuckets.Of(address ?? IPAddress.None));
 
-        // A host can pick any IPv6 address in its /64, so the prefix identifies the client.
-        byte[] bytes = address.MapToIPv6().GetAddressBytes();
-        bool isNetwork = address is { IsIPv4MappedToIPv6: false, AddressFamily: AddressFamily.InterNetworkV6 };
-        return new(ClientIdOf(Convert.ToHexString(isNetwork ? bytes[..8] : bytes)), PeerAuthFailures.NameOf(address));
-    }
-
+    /// <summary>Applies a token. The line for anonymous callers grants its scopes, but no name.</summary>
     public Caller WithToken(TokenFile.Token token) => this with
     {
-        Client = ClientIdOf(token.Name),
-        Name = token.LogName,
+        Name = token.IsAnonymous ? Name : token.Name,
+        Bucket = token.IsAnonymous ? Bucket : LegacyBuckets.Of(token),
         HasGlobalPriority = token.HasScope("priority"),
-        OwnJobsOnly = !token.HasScope("admin"),
+        IsOperator = token.HasScope("admin"),
+        IsConfined = token.IsConfined,
     };
 
-    public ClientName ToClientName() => new() { Client = (uint)Client, Name = Name };
+    /// <summary>Returns a job, or null if it does not exist or is hidden from the caller.</summary>
+    public JobRecord? Find(JobTables tables, JobId id) =>
+        tables.Find(id) is { } job && (!IsConfined || tables.ClientNameOf(job) == Name) ? job : null;
 
-    private static int ClientIdOf(string name) =>
-        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(name)).Bytes) % Limits.MaxClients;
+    /// <summary>Adds the caller to a cancellation or an acknowledgement.</summary>
+    public Command Sign(Command command)
+    {
+        (command.Caller, command.IsConfined) = (Name, IsConfined);
+        return command;
+    }
+
+    public ClientName ToClientName() => new() { Client = (uint)Bucket, Name = Name };
 }
 
 /// <summary>Endpoint metadata. With <c>NeedsToken</c>, a scope granted to anonymous callers does not suffice.</summary>

@@ -12,6 +12,13 @@ internal static class HttpContextExtensions
     }
 
     /// <summary>
+    /// Yields between the reads of a long scan. The state lock is not fair, so a thread that reacquires it immediately would starve
+    /// the waiters.
+    /// </summary>
+    public static Task YieldLockAsync(this HttpContext http, bool isFirst) =>
+        isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);
+
+    /// <summary>
     /// Throws if the client has closed the connection. If this process was suspended, a request may be minutes old, and Kestrel
     /// notices the close only after dispatching it.
     /// </summary>

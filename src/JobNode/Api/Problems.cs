@@ -115,6 +115,13 @@ internal static class Problems
 
     public static Problem Forbidden(string detail) => new("forbidden", 403, "Not allowed", detail);
 
+    /// <param name="subject">Such as "These jobs belong".</param>
+    public static Problem NotOwner(string subject) =>
+        Forbidden($"{subject} to another client: this change needs a token with the admin scope.");
+
+    public static Problem Confined(string caller) =>
+        Forbidden($"This token has the scope own, which confines it to the jobs of {caller}: omit the other clients.");
+
     public static Problem JobUnknown(string id) => new("job-unknown", 404, "Job unknown",
         $"No job has the ID {id}: it never existed in this cluster, or it was pulled or cancelled and has since expired. "
         + "Check the ID.");
@@ -122,8 +129,9 @@ internal static class Problems
     public static Problem ProofUnknown(string id) => new("proof-unknown", 404, "Proof unknown",
         $"Job {id} has no proof: enqueue jobs with proof=true to get one.");
 
-    public static Problem BatchUnknown() => new("batch-unknown", 404, "Batch unknown",
-        "There is no batch with this name: GET /batches lists them all.");
+    /// <param name="reason">A sentence that names the batch.</param>
+    public static Problem BatchUnknown(string reason) =>
+        new("batch-unknown", 404, "Batch unknown", $"{reason} 'jobnode batches' and GET /batches list them all.");
 
     public static Problem MemberUnknown(string id) => new("member-unknown", 404, "Member unknown",
         $"No node has the ID {id}: GET /status lists the nodes.");
@@ -140,10 +148,8 @@ internal static class Problems
     public static Problem NotCompleted(string id) => new("not-completed", 409, "Job not completed",
         $"Job {id} has no result to prove: wait for it with GET /jobs/{id}?wait=30s, unless it was cancelled.");
 
-    /// <param name="names">The names of the clients that share a hash bucket.</param>
-    public static Problem ClientAmbiguous(string names) => new("client-ambiguous", 409, "Client ambiguous",
-        $"The cluster cannot tell the jobs of {names} apart, so nothing was changed. Select them by \"batch\" or \"search\", "
-        + "with a token that has the admin scope.");
+    public static Problem DryRunExpired() => new("dry-run-expired", 409, "Dry run expired",
+        "The leader no longer knows this dry run, because it is over ten minutes old or the leader has changed: repeat it.");
 
     public static Problem BodyTooLarge(long maxBytes) => new("body-too-large", 413, "Body too large",
         $"The body exceeds this node's limit of {maxBytes} bytes: send a smaller one, or start the nodes with a higher "
@@ -204,6 +210,11 @@ internal static class Problems
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
         $"The cluster has reached its limit of {Limits.MaxBatches} batches: pull the results of some, or group related jobs "
         + "into one batch.",
+        30);
+
+    public static Problem TooManyClients() => new("too-many-clients", 507, "Too many clients",
+        $"The cluster has reached its limit of {Limits.MaxClients} clients with jobs: try again once some jobs have expired, or "
+        + "let programs share a token name.",
         30);
 
     public static Problem TooManyPauses() => new("too-many-pauses", 507, "Too many pauses",

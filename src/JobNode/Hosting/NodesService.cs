@@ -58,7 +58,10 @@ internal sealed class NodesService(
     {
         using CancellationTokenSource linked = LinkToLeadership(context);
         await results.WaitLocallyAsync(
-            [.. request.BatchKeys.Select(key => key.ToUInt128())], TimeSpan.FromMilliseconds(request.WaitMs), linked.Token);
+            [.. request.BatchKeys.Select(key => key.ToUInt128())],
+            request.Owner,
+            TimeSpan.FromMilliseconds(request.WaitMs),
+            linked.Token);
         return new ResultsReply();
     }
 

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
@@ -60,23 +61,15 @@ internal readonly struct BatchRecord : ITableItem
     }
 }
 
-/// <summary>In-memory index of a batch: its jobs in enqueue order, per-state counts, and overall progress.</summary>
+/// <summary>In-memory index of a batch: its jobs in enqueue order, its totals, and those of each owner.</summary>
 internal sealed class Batch
 {
-    private readonly int[] _counts = new int[1 + (int)JobState.Cancelled];
-
     public SequenceQueue Jobs { get; } = new();
 
-    /// <summary>Total iterations, excluding cancelled jobs.</summary>
-    public Int128 Iterations { get; private set; }
+    public BatchTotals Totals { get; } = new();
 
-    /// <summary>The part of <see cref="Iterations"/> completed as of the latest checkpoints.</summary>
-    public Int128 IterationsDone { get; private set; }
-
-    /// <summary>The number of pending jobs that are paused.</summary>
-    public int Paused { get; private set; }
-
-    public int this[JobState state] => _counts[(int)state];
+    /// <summary>The totals of each client that has a retained job in the batch, by client number.</summary>
+    public Dictionary<int, BatchTotals> Parts { get; } = [];
 
     /// <summary>
     /// Adds a job to the counts (delta = 1) or subtracts it (delta = -1), and updates its state in <see cref="Jobs"/>.
@@ -84,12 +77,31 @@ internal sealed class Batch
     public void UpdateCounts(in JobRecord job, ulong sequence, int delta)
     {
         Jobs.SetState(sequence, delta > 0 ? job.State : JobState.None);
-        _counts[(int)job.State] += delta;
-        Paused += job.IsPaused ? delta : 0;
-        if (job.State != JobState.Cancelled)
+        Totals.UpdateCounts(job, delta);
+        PartOf(job.Client).UpdateCounts(job, delta);
+    }
+
+    /// <summary>Removes a job that has been subtracted from the counts, and keeps it in the totals.</summary>
+    public void Evict(in JobRecord job, ulong sequence, int slot)
+    {
+        Jobs.Remove(sequence, slot);
+        Totals.AddEvicted(job);
+        Parts[job.Client].AddEvicted(job);
+        if (Parts[job.Client].Retained == 0)
         {
-            Iterations += delta * (Int128)job.Iterations;
-            IterationsDone += delta * (Int128)(job.State == JobState.Pending ? job.Done : job.Iterations);
+            Parts.Remove(job.Client);
         }
     }
+
+    /// <summary>Copies the totals of the evicted jobs, for a snapshot.</summary>
+    public EvictedJobs[] CopyEvicted() => Totals.Evicted is null ? [] :
+    [
+        new(Totals.Evicted),
+        .. Parts.Where(part => part.Value.Evicted is not null)
+            .Select(part => new EvictedJobs(part.Value.Evicted) { Client = (uint)part.Key }),
+    ];
+
+    public void RestoreEvicted(EvictedJobs evicted) => (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+
+    private BatchTotals PartOf(int client) => CollectionsMarshal.GetValueRefOrAddDefault(Parts, client, out _) ??= new();
 }

@@ -14,21 +14,15 @@ internal static class Deliveries
     /// <summary>
     /// Whether a pull from these batches might find results. An expired lease counts, since the pull would requeue its results.
     /// </summary>
-    public static bool HasResults(this JobTables tables, UInt128[] batches, long nowMs)
+    public static bool HasResults(this JobTables tables, UInt128[] batches, Owner? owner, long nowMs)
     {
         bool hasResults = tables.Pulls.NextExpiry?.ExpiryMs <= nowMs;
         foreach (UInt128 batch in batches)
         {
-            hasResults = hasResults || tables.HasResults(batch);
+            hasResults = hasResults || ResultFilter.Of(tables, batch, owner).HasResults(tables);
         }
 
         return hasResults;
-    }
-
-    public static bool HasResults(this JobTables tables, UInt128 batch)
-    {
-        (SequenceQueue? queue, JobState state) = tables.ResultQueueOf(batch);
-        return queue?.TryNext(0, out _, out _, state, skipHidden: true) == true;
     }
 
     /// <summary>
@@ -61,7 +55,7 @@ internal static class Deliveries
 
         ulong emptyPull = existing?.EmptyPullId ?? 0;
         bool isFenced = existing is not null && emptyPull != pull.Again && (command.Lease is null || pull.IsOnce);
-        return isFenced || (pull.MayForget && !tables.HasResults(LegacyKeys.BatchKeysOf(pull), nowMs))
+        return isFenced || (pull.MayForget && !tables.HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner, nowMs))
             ? new Outcome { EmptyPull = emptyPull }
             : null;
     }
@@ -91,7 +85,8 @@ internal static class Deliveries
 
         ulong firstJob = (leaseMs is null ? tables.Pulled : tables.Leases.Active).Next;
         var outcome = new Outcome();
-        foreach (int slot in tables.FindResults(command))
+        var filter = ResultFilter.Of(tables, command.BatchKey.ToUInt128(), command.Owner);
+        foreach (int slot in filter.Find(tables, command.Newest).Take((int)command.Top))
         {
             if (leaseMs is null)
             {
@@ -119,7 +114,7 @@ internal static class Deliveries
                 FirstJob = firstJob,
                 JobCount = (uint)outcome.Jobs.Count,
                 Kind = leaseMs is null ? PullKind.Taken : PullKind.Leased,
-                Client = outcome.Jobs.Count == 0 ? default : tables.RecordConsumer(command.Client),
+                Client = outcome.Jobs.Count == 0 ? default : tables.Pulls.Consumers.Acquire(command.Client?.Name),
             });
             outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? tables.Pulls.Empty.Next : 0;
         }
@@ -128,8 +123,9 @@ internal static class Deliveries
     }
 
     /// <summary>Dequeues results regardless of who leases them. The outcome lists the jobs that this command dequeued.</summary>
-    public static Outcome Acknowledge(this JobTables tables, Acknowledgement command)
+    public static Outcome Acknowledge(this JobTables tables, Command request)
     {
+        Acknowledgement command = request.Acknowledgement;
         Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "an acknowledgement is within its limit");
         UInt128 key = command.Key.ToUInt128();
         Invariant.That(key != UInt128.Zero, "an acknowledgement has a key");
@@ -143,7 +139,7 @@ internal static class Deliveries
         var outcome = new Outcome();
         foreach (ByteString id in command.Jobs)
         {
-            int slot = tables.Jobs.Find(id.ToUInt128());
+            int slot = tables.FindSlot(id.ToUInt128(), request);
             if (slot >= 0 && tables.Jobs[slot].State == JobState.Completed)
             {
                 tables.MarkPulled(slot);
@@ -159,7 +155,7 @@ internal static class Deliveries
                 TimeMs = tables.LastTimeMs,
                 FirstJob = firstJob,
                 JobCount = (uint)outcome.Jobs.Count,
-                Client = tables.RecordConsumer(command.Client),
+                Client = tables.Pulls.Consumers.Acquire(command.Client?.Name),
             });
         }
 
@@ -199,41 +195,8 @@ internal static class Deliveries
         return null;
     }
 
-    /// <summary>
-    /// Returns the queue to scan for a batch's results (all results if the key is zero), and the state to match.
-    /// </summary>
-    private static (SequenceQueue? Queue, JobState State) ResultQueueOf(this JobTables tables, UInt128 batch) =>
-        batch == UInt128.Zero ? (tables.Completed, JobState.None) : (tables.Labels.FindBatch(batch)?.Jobs, JobState.Completed);
-
-    /// <summary>Lazily enumerates the results available to a pull. The caller claims each before requesting the next.</summary>
-    private static IEnumerable<int> FindResults(this JobTables tables, Pull command)
-    {
-        (SequenceQueue? queue, JobState state) = tables.ResultQueueOf(command.BatchKey.ToUInt128());
-        ulong cursor = queue is null ? 0 : command.Newest ? queue.End : queue.First;
-        for (uint budget = command.Top;
-            budget > 0 && queue?.TryStep(command.Newest, ref cursor, out int slot, state, skipHidden: true) == true;
-            budget--)
-        {
-            yield return slot;
-        }
-    }
-
     private static void MarkPulled(this JobTables tables, int slot) =>
         tables.Transition(slot, tables.Jobs[slot] with { State = JobState.Pulled });
-
-    /// <summary>Records the name of a client that receives results.</summary>
-    /// <returns>The value for <see cref="PullRecord.Client"/>.</returns>
-    private static ushort RecordConsumer(this JobTables tables, ClientName? client)
-    {
-        // Older versions ignore this field, so an invalid value must not fail an invariant.
-        if (client is not { Client: < Limits.MaxClients })
-        {
-            return 0;
-        }
-
-        tables.Consumers.Add((int)client.Client, client.Name);
-        return (ushort)(client.Client + 1);
-    }
 
     /// <summary>Rebuilds the outcome of a recorded pull. For a lease, includes only the results that it still holds.</summary>
     private static Outcome Replay(this JobTables tables, in PullRecord pull)

@@ -37,8 +37,12 @@ internal static class JobPages
         ulong position = from.Queue < first ? filter.Start.Position : from.Position;
         for (int ordinal = Math.Max(first, from.Queue); ordinal <= last; ordinal++, position = filter.Start.Position)
         {
-            if (batches is null && ordinal < PendingQueue.QueueCount && !filter.MatchesClient(PendingQueue.KeyOf(ordinal).Client))
+            if (batches is null && ordinal < PendingQueue.QueueCount
+                && (ordinal >= tables.Pending.IndexLimit || !filter.MatchesClient(PendingQueue.ClientOf(ordinal))))
             {
+                // Skip the client's other queues, or those of all remaining clients.
+                ordinal = ordinal >= tables.Pending.IndexLimit ? PendingQueue.QueueCount - 1
+                    : PendingQueue.IndexOf(PendingQueue.ClientOf(ordinal), priority: 0);
                 continue;
             }
 
@@ -62,7 +66,7 @@ internal static class JobPages
         return (jobs, null);
     }
 
-    /// <summary>Reads a page of the given jobs, skipping those no longer pending. The cursor is an index into the IDs.</summary>
+    /// <summary>Reads a page of the given jobs that match the filter. The cursor is an index into the IDs.</summary>
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from)
     {
@@ -76,7 +80,8 @@ internal static class JobPages
                 return (jobs, new PageCursor(0, (ulong)position));
             }
 
-            if (tables.Find(ids[position]) is { State: JobState.Pending } job
+            if (tables.Find(ids[position]) is { } job
+                && filter.MatchesState(job.State)
                 && filter.Batches?.Contains(tables.Labels.BatchOf(job.Id)) != false
                 && tables.Matches(job, filter, ref labelSlot))
             {
@@ -101,7 +106,7 @@ internal static class JobPages
                 return (jobs, new PageCursor(0, (ulong)job.EnqueuedMs, filter.IsNewestFirst ? job.Id + 1 : job.Id));
             }
 
-            if ((filter.State == JobState.None || filter.State == job.State) && tables.Matches(job, filter, ref labelSlot))
+            if (filter.MatchesState(job.State) && tables.Matches(job, filter, ref labelSlot))
             {
                 jobs.Add(job);
             }
@@ -121,22 +126,20 @@ internal static class JobPages
             return false;
         }
 
-        if (filter.Text.Length == 0 || filter.MatchesIdSuffix(job.Id))
+        if (filter.Search is null || filter.Search.MatchesId(job.Id))
         {
             return true;
         }
 
         labelSlot = tables.Labels.Records.FindAdjacent(labelSlot, filter.IsNewestFirst ? -1 : 1, job.Id);
-        return labelSlot >= 0 && (tables.Labels.NameContains(labelSlot, filter.Text)
-            || (filter.TextNfd.Length > 0 && tables.Labels.NameContains(labelSlot, filter.TextNfd)));
+        return labelSlot >= 0 && filter.Search.MatchesName(tables.Labels.ReadName(labelSlot, stackalloc char[Limits.MaxNameBytes]));
     }
 }
 
 /// <summary>Criteria for a job listing. The default matches every job.</summary>
 /// <param name="State">The state to match, or None for any.</param>
 /// <param name="Batches">All key forms of one batch (see <see cref="Legacy.LegacyKeys"/>), or null for any.</param>
-/// <param name="Text">A case-insensitive substring of the job name, or a suffix of the job ID.</param>
-/// <param name="TextNfd">The text in NFD, as in macOS file names, if that form differs.</param>
+/// <param name="Search">Text to find in the job's name or ID, or null for any.</param>
 /// <param name="Clients">The client numbers to match, or null for any.</param>
 /// <param name="IsNewestFirst">Whether to scan each queue backward.</param>
 /// <param name="IsPausedOnly">Whether to match only paused jobs.</param>
@@ -144,21 +147,18 @@ internal static class JobPages
 internal sealed record JobFilter(
     JobState State = JobState.None,
     UInt128[]? Batches = null,
-    string Text = "",
-    string TextNfd = "",
+    JobSearch? Search = null,
     int[]? Clients = null,
     bool IsNewestFirst = false,
     bool IsPausedOnly = false,
     bool IsChronological = false)
 {
-    private readonly (UInt128 Digits, UInt128 Mask) _idSuffix = JobId.ParseSuffix(Text);
-
     /// <summary>The cursor of the first page.</summary>
     public PageCursor Start => new(0, IsNewestFirst ? ulong.MaxValue : 0);
 
     public bool MatchesClient(int client) => Clients is null || Clients.Contains(client);
 
-    public bool MatchesIdSuffix(UInt128 id) => _idSuffix.Mask != 0 && (id & _idSuffix.Mask) == _idSuffix.Digits;
+    public bool MatchesState(JobState state) => State == JobState.None || State == state;
 }
 
 /// <summary>A position in a job listing. Clients treat its text form as opaque.</summary>
@@ -175,15 +175,16 @@ internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Jo
         if (parts.Length is not (2 or 3)
             || !int.TryParse(parts[0], out int queue)
             || !ulong.TryParse(parts[1], out ulong position)
-            || queue is < 0 or >= JobTables.JobQueueCount
+            || queue is < 0 or >= JobTables.TotalQueueCount
+            || JobTables.IndexOfQueue(queue) >= JobTables.JobQueueCount
             || (parts.Length == 3 && !UInt128.TryParse(parts[2], out job)))
         {
             return false;
         }
 
-        cursor = new PageCursor(queue, position, job);
+        cursor = new PageCursor(JobTables.IndexOfQueue(queue), position, job);
         return true;
     }
 
-    public override string ToString() => Job == default ? $"{Queue}-{Position}" : $"{Queue}-{Position}-{Job}";
+    public override string ToString() => $"{JobTables.NumberOfQueue(Queue)}-{Position}{(Job == default ? "" : $"-{Job}")}";
 }

@@ -5,9 +5,6 @@ namespace JobNode.Jobs;
 /// <summary>Read-only queries. Job listings are in <see cref="JobPages"/>.</summary>
 internal static class JobQueries
 {
-    /// <summary>The maximum number of batches per read, about a millisecond of work.</summary>
-    public const int BatchesPerRead = 2_500;
-
     /// <summary>Returns null if the job never existed or has been evicted.</summary>
     public static JobRecord? Find(this JobTables tables, JobId id)
     {
@@ -19,69 +16,43 @@ internal static class JobQueries
     {
         Labels labels = tables.Labels;
         int slot = labels.Records.Find(job);
-        int batch = slot < 0 ? -1 : labels.Batches.Find(labels.Records[slot].Batch);
-        return new JobLabel(
-            slot < 0 ? "" : labels.NameOf(labels.Records[slot]),
-            batch < 0 ? "" : labels.Batches[batch].Name.ToString(labels.Batches[batch].NameOverflow));
+        return slot < 0 ? new JobLabel("", "")
+            : new JobLabel(labels.NameOf(labels.Records[slot]), tables.BatchNameOf(labels.Records[slot].Batch));
     }
 
-    /// <summary>Returns the client numbers with this name. There can be several if the client's token is unnamed.</summary>
-    public static int[] FindClients(this JobTables tables, string name) =>
-        [.. Enumerable.Range(0, Limits.MaxClients).Where(client => tables.Producers.Of(client).Contains(name))];
+    /// <summary>Returns the slot of a job, or -1 if it does not exist or the request is confined to another client.</summary>
+    public static int FindSlot(this JobTables tables, UInt128 id, Command request) => tables.Jobs.Find(id) is >= 0 and int slot
+        && (!request.IsConfined || !tables.Clients.AreNamed || tables.ClientNameOf(tables.Jobs[slot]) == request.Caller)
+            ? slot
+            : -1;
 
-    /// <summary>Lists the clients that have pending jobs or unpulled results.</summary>
-    public static List<(int Number, string? Name, int Pending, int Completed)> ReadClients(this JobTables tables)
+    /// <summary>Whether a client has a job in any state, either in a batch or, if its key is zero, at all.</summary>
+    public static bool HasJobsOf(this JobTables tables, string client, UInt128 batch)
     {
-        ILookup<int, int> pending = tables.Pending.Used.ToLookup(
-            queue => PendingQueue.KeyOf(queue).Client, queue => tables.Pending[queue]!.Count);
-        return
-        [
-            .. Enumerable.Range(0, Limits.MaxClients)
-                .Where(client => tables.OutstandingOf(client) > 0)
-                .Select(client => (client, tables.Producers.Describe(client), pending[client].Sum(), tables.CompletedOf(client))),
-        ];
-    }
-
-    /// <summary>Sums, per batch, the iterations that running jobs have computed since their last checkpoint.</summary>
-    public static Dictionary<UInt128, double> SumByBatch(
-        this JobTables tables, IEnumerable<(JobId Id, double Iterations)> sinceCheckpoints)
-    {
-        var done = new Dictionary<UInt128, double>();
-        foreach ((JobId id, double iterations) in sinceCheckpoints)
+        foreach (int number in tables.Clients.NumbersOf(client))
         {
-            if (tables.Find(id) is { State: JobState.Pending })
+            if (batch == UInt128.Zero || tables.Labels.FindBatch(batch)?.Parts.ContainsKey(number) == true)
             {
-                UInt128 key = tables.Labels.BatchOf(id.Value);
-                done[key] = done.GetValueOrDefault(key) + iterations;
+                return true;
             }
         }
 
-        return done;
+        return false;
     }
 
-    /// <summary>
-    /// Reads up to <see cref="BatchesPerRead"/> slots of the batch table. Each batch's progress includes the uncheckpointed
-    /// iterations from <see cref="SumByBatch"/>.
-    /// </summary>
-    public static List<(BatchRecord Record, Batch Batch, double Done)> ReadBatches(
-        this JobTables tables, int firstSlot, Dictionary<UInt128, double> sinceCheckpoints)
-    {
-        var batches = new List<(BatchRecord, Batch, double)>();
-        for (int slot = firstSlot; slot < Math.Min(firstSlot + BatchesPerRead, tables.Labels.Batches.SlotCount); slot++)
-        {
-            ref readonly BatchRecord record = ref tables.Labels.Batches[slot];
-            if (tables.Labels.FindBatch(record.Key) is { } batch)
-            {
-                double done = (double)batch.IterationsDone + sinceCheckpoints.GetValueOrDefault(record.Key);
-                batches.Add((record, batch, done));
-            }
-        }
+    public static string BatchNameOf(this JobTables tables, UInt128 key) =>
+        tables.Labels.Batches.Find(key) is >= 0 and int slot
+            ? tables.Labels.Batches[slot].Name.ToString(tables.Labels.Batches[slot].NameOverflow)
+            : "";
 
-        return batches;
-    }
+    /// <summary>Groups by batch the iterations that running jobs have computed since their last checkpoint.</summary>
+    public static ILookup<UInt128, (int Client, double Iterations)> GroupByBatch(
+        this JobTables tables, IEnumerable<(JobId Id, double Iterations)> sinceCheckpoints) => sinceCheckpoints
+        .Where(job => tables.Find(job.Id) is { State: JobState.Pending })
+        .ToLookup(job => tables.Labels.BatchOf(job.Id.Value), job => ((int)tables.Find(job.Id)!.Value.Client, job.Iterations));
 
     /// <summary>Returns the name of the client that enqueued a job, or null if unknown.</summary>
-    public static string? ClientNameOf(this JobTables tables, in JobRecord job) => tables.Producers.Describe(job.Client);
+    public static string? ClientNameOf(this JobTables tables, in JobRecord job) => tables.Clients.NameOf(job.Client);
 
     /// <summary>
     /// Finds the pull or acknowledgement that dequeued a result, or the lease that holds it. Returns null if there is none or it
@@ -95,8 +66,7 @@ internal static class JobQueries
             : null;
 
     /// <summary>Returns the name of the client that received a pull's results, or null if unknown.</summary>
-    public static string? ClientNameOf(this JobTables tables, in PullRecord pull) =>
-        pull.Client == 0 ? null : tables.Consumers.Describe(pull.Client - 1);
+    public static string? ClientNameOf(this JobTables tables, in PullRecord pull) => tables.Pulls.Consumers.NameOf(pull.Client);
 
     /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
     public static string? ClientNameOf(this JobTables tables, Batch batch) =>
@@ -114,18 +84,16 @@ internal static class JobQueries
     /// <returns>True if the end of the queue was reached.</returns>
     public static bool ReadPending(this JobTables tables, PendingCursor cursor, int queue, int max, List<JobRecord> results)
     {
-        for (int remaining = max; remaining > 0; remaining--)
+        ulong next = cursor[queue];
+        int remaining = max;
+        for (; remaining > 0 && tables.Pending[queue]!.TryNext(next, out ulong sequence, out int slot, skipHidden: true); remaining--)
         {
-            if (!tables.Pending[queue]!.TryNext(cursor[queue], out ulong sequence, out int slot, skipHidden: true))
-            {
-                return true;
-            }
-
             results.Add(tables.Jobs[slot]);
-            cursor[queue] = sequence + 1;
+            next = sequence + 1;
         }
 
-        return false;
+        cursor[queue] = next;
+        return remaining > 0;
     }
 }
 
@@ -135,7 +103,11 @@ internal readonly record struct JobLabel(string Name, string Batch);
 /// <summary>A reader's position in every pending queue. It survives removals, and new jobs always appear after it.</summary>
 internal sealed class PendingCursor
 {
-    private readonly ulong[] _next = new ulong[PendingQueue.QueueCount];
+    private readonly Dictionary<int, ulong> _next = [];
 
-    public ref ulong this[int queue] => ref _next[queue];
+    public ulong this[int queue]
+    {
+        get => _next.GetValueOrDefault(queue);
+        set => _next[queue] = value;
+    }
 }

@@ -9,6 +9,7 @@ internal readonly record struct JobRecord : ITableItem
     private const byte OvertakesBit = 0x80;
     private const byte ProofBit = 0x40;
     private const byte PausedBit = 0x20;
+    private const byte OperatorBit = 0x10;
 
     /// <summary>Target spacing of proof points: just under a second of work for one core.</summary>
     private const ulong IterationsPerPoint = 5_000_000;
@@ -40,12 +41,12 @@ internal readonly record struct JobRecord : ITableItem
     /// </summary>
     public int KeySlot { get; init; }
 
-    /// <summary>The number of the client that enqueued the job, less than <see cref="Limits.MaxClients"/>.</summary>
+    /// <summary>The number of the client that enqueued the job (see <see cref="Clients"/>).</summary>
     public ushort Client { get; init; }
 
     private byte StateByte { get; init; }
 
-    /// <summary>Packs the priority with <see cref="OvertakesBit"/>, <see cref="ProofBit"/> and <see cref="PausedBit"/>.</summary>
+    /// <summary>The priority in the low four bits, and the flags above it.</summary>
     private byte PriorityByte { get; init; }
 
     public JobState State
@@ -56,8 +57,8 @@ internal readonly record struct JobRecord : ITableItem
 
     public int Priority
     {
-        get => PriorityByte & (PausedBit - 1);
-        init => PriorityByte = (byte)((PriorityByte & -PausedBit) | value);
+        get => PriorityByte & (OperatorBit - 1);
+        init => PriorityByte = (byte)((PriorityByte & -OperatorBit) | value);
     }
 
     /// <summary>Whether the priority applies across clients, not only among the client's own jobs.</summary>
@@ -78,10 +79,14 @@ internal readonly record struct JobRecord : ITableItem
     }
 
     /// <summary>A paused job is not scheduled until it is resumed. Only pending jobs can be paused.</summary>
-    public bool IsPaused
+    public bool IsPaused => (PriorityByte & PausedBit) != 0;
+
+    public Hold Hold
     {
-        get => (PriorityByte & PausedBit) != 0;
-        init => PriorityByte = (byte)(value ? PriorityByte | PausedBit : PriorityByte & ~PausedBit);
+        get => !IsPaused ? Hold.None : (PriorityByte & OperatorBit) == 0 ? Hold.Owner : Hold.Operator;
+        init => PriorityByte = (byte)((PriorityByte & ~(PausedBit | OperatorBit))
+            | (value == Hold.None ? 0 : PausedBit)
+            | (value == Hold.Operator ? OperatorBit : 0));
     }
 
     public int MaxProofPoints => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.MaxProofPoints);
@@ -92,6 +97,15 @@ internal readonly record struct JobRecord : ITableItem
     public int Weight => HasProof ? 1 + MaxProofPoints : 1;
 
     UInt128 ITableItem.Key => Id;
+
+    /// <summary>Whether a change by somebody of this rank would modify the job, which must be pending.</summary>
+    public bool IsChangedBy(Change change, Hold rank) => change.Kind switch
+    {
+        ChangeKind.Cancel => true,
+        ChangeKind.Pause => Hold < rank,
+        ChangeKind.Resume => IsPaused && Hold <= rank,
+        _ => Priority != change.Priority,
+    };
 
     public UInt128 Hash() => new StateHash(StateHash.ItemKind.Job)
         .Add(Id)
@@ -115,6 +129,7 @@ internal readonly record struct JobRecord : ITableItem
         Overtakes = Overtakes,
         HasProof = HasProof,
         IsPaused = IsPaused,
+        IsHeld = Hold == Hold.Operator,
         State = State,
         EnqueuedMs = EnqueuedMs,
         FinishedMs = FinishedMs,

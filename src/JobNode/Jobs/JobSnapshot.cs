@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -30,21 +31,29 @@ internal sealed class JobSnapshot
             Labels = (uint)tables.Labels.Records.Count,
             Leases = (uint)tables.Leases.Records.Count,
             ProofPoints = (uint)tables.Proofs.Points.Count,
+            HasNamedClients = tables.Clients.AreNamed,
+            FirstPendingSequence = tables.Pending.FirstSequence,
         };
         _header.Quarantined.Add(tables.Quarantined);
         _header.Queues.Add(tables.UsedQueues.Select(index => new QueueRange
         {
-            Number = (uint)index,
+            Number = (uint)JobTables.NumberOfQueue(index),
             First = tables.QueueAt(index)!.First,
             Next = tables.QueueAt(index)!.Next,
         }));
         _header.Pauses.Add(tables.Pauses.All);
-        _header.Clients.Add(tables.Producers.All);
-        _header.Consumers.Add(tables.Consumers.All);
+        _header.Clients.Add(tables.Clients.Buckets?.All
+            ?? tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
+        _header.Cancellations.Add(tables.Cancellations.All);
+
+        // Older versions reject higher numbers.
+        int maxConsumers = tables.Clients.AreNamed ? Limits.MaxClients : ClientBuckets.Count;
+        _header.Consumers.Add(tables.Pulls.Consumers.All.Where(consumer => consumer.Client < maxConsumers));
 
         FrozenChunks<KeyRecord> keys = tables.Keys.Freeze();
         FrozenChunks<LongName> longNames = tables.Labels.LongNames.Freeze();
-        Dictionary<UInt128, ulong> firstSequences = tables.Labels.FirstSequences;
+        Dictionary<UInt128, (ulong First, EvictedJobs[] Evicted)> batches = tables.Labels.BatchesByKey.ToDictionary(
+            batch => batch.Key, batch => (batch.Value.Jobs.First, batch.Value.CopyEvicted()));
         _sections =
         [
             ToMessages(tables.Jobs.Freeze(), record =>
@@ -68,14 +77,15 @@ internal sealed class JobSnapshot
                 FirstSequence = pull.FirstJob,
                 Jobs = pull.JobCount,
                 Kind = pull.Kind,
-                Client = pull.Client,
+                Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
             ToMessages(tables.Labels.Batches.Freeze(), batch => new SnapshotBatch
             {
                 Key = batch.Key.ToBytes(),
                 Name = batch.Name.ToString(batch.NameOverflow),
-                First = firstSequences[batch.Key],
+                First = batches[batch.Key].First,
                 Next = batch.NextSequence,
+                Evicted = { batches[batch.Key].Evicted },
             }),
             ToMessages(tables.Labels.Records.Freeze(), label => new SnapshotLabel
             {
@@ -153,37 +163,34 @@ internal sealed class JobSnapshot
             Require(tables.Pauses.Add(pause) == Code.Ok, "the pauses are invalid");
         }
 
-        foreach ((ClientName client, ClientNames names) in header.Clients.Select(client => (client, tables.Producers))
-            .Concat(header.Consumers.Select(client => (client, tables.Consumers))))
-        {
-            Require(client.Client < Limits.MaxClients, "a client number is out of bounds");
-            names.Add((int)client.Client, client.Name);
-        }
-
+        RestoreClients(tables, header);
         foreach (QueueRange range in header.Queues)
         {
             Require(range.Number < JobTables.TotalQueueCount, "a queue number is out of bounds");
-            int index = (int)range.Number;
+            int index = JobTables.IndexOfQueue((int)range.Number);
             (tables.QueueAt(index) ?? tables.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
         }
 
+        tables.Pending.FirstSequence = header.FirstPendingSequence;
         for (uint remaining = header.Jobs; remaining > 0; remaining--)
         {
             RestoreJob(tables, input);
         }
 
-        tables.Jobs.BuildIndex();
-        tables.Keys.BuildIndex();
+        tables.IndexRestoredJobs();
 
+        // Up to 0.11, several consumers could share a number.
+        Dictionary<uint, string> consumers = header.Consumers.GroupBy(consumer => consumer.Client + 1).ToDictionary(
+            names => names.Key, names => string.Join(" or ", names.Reverse().Select(consumer => consumer.Name)));
         for (uint remaining = header.Pulls; remaining > 0; remaining--)
         {
             SnapshotPull pull = input.ReadMessage(SnapshotPull.Parser);
             Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
-            Require(pull.Client <= Limits.MaxClients, "the client of a pull is out of bounds");
+            ushort consumer = tables.Pulls.Consumers.Acquire(consumers.GetValueOrDefault(pull.Client));
 
             // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
             var record = new PullRecord(
-                pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, (ushort)pull.Client);
+                pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, consumer);
             Require(tables.Pulls.Restore(record), "a pull has an invalid sequence number");
         }
 
@@ -192,7 +199,11 @@ internal sealed class JobSnapshot
         for (uint remaining = header.Batches; remaining > 0; remaining--)
         {
             SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
-            tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next);
+            Batch restored = tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next);
+            foreach (EvictedJobs evicted in batch.Evicted)
+            {
+                restored.RestoreEvicted(evicted);
+            }
         }
 
         int jobSlot = -1;
@@ -230,8 +241,25 @@ internal sealed class JobSnapshot
         }
 
         tables.Proofs.Points.BuildIndex();
+        Require(
+            tables.Labels.BatchesByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
+            "an owner of a batch has no jobs in it");
         Require(tables.Digest == header.Digest.ToUInt128(), "the digest does not match");
         return tables;
+    }
+
+    private static void RestoreClients(JobTables tables, SnapshotHeader header)
+    {
+        tables.Clients.Buckets = header.HasNamedClients ? null : new ClientBuckets(header.Clients);
+        foreach (ClientName client in header.HasNamedClients ? header.Clients : [])
+        {
+            tables.Clients.Add((int)client.Client, client.Name);
+        }
+
+        foreach (CancelledRun run in header.Cancellations)
+        {
+            tables.Cancellations.Add(run.First, run.Caller);
+        }
     }
 
     private static void RestoreJob(JobTables tables, MessageReader input)
@@ -244,7 +272,7 @@ internal sealed class JobSnapshot
         ulong iterations = input.Varint(Job.IterationsFieldNumber);
         Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
         Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
-        Require(client < Limits.MaxClients, "a client is out of bounds");
+        Require(client < (tables.Clients.AreNamed ? Limits.MaxClients : (uint)ClientBuckets.Count), "a client is out of bounds");
         Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
         var record = new JobRecord
         {
@@ -260,7 +288,9 @@ internal sealed class JobSnapshot
             Client = (ushort)client,
             Overtakes = input.Varint(Job.OvertakesFieldNumber) != 0,
             HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
-            IsPaused = input.Varint(Job.IsPausedFieldNumber) != 0,
+            Hold = input.Varint(Job.IsPausedFieldNumber) == 0 ? Hold.None
+                : input.Varint(Job.IsHeldFieldNumber) == 0 ? Hold.Owner
+                : Hold.Operator,
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();

@@ -1,3 +1,4 @@
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -31,6 +32,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private Outcome Apply(Command command, long timeMs)
     {
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
+        bool isNamed = Tables.Clients.AreNamed;
         return command.KindCase switch
         {
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
@@ -40,17 +42,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
             Command.KindOneofCase.Pull => Deliver(command.Pull),
             Command.KindOneofCase.Lease => Deliver(command.Lease.Pull, command.Lease.DurationMs),
-            Command.KindOneofCase.Acknowledgement => Tables.Acknowledge(command.Acknowledgement),
-            Command.KindOneofCase.Cancel => Result(Cancel(JobId.From(command.Cancel))),
-            Command.KindOneofCase.CancelBatch => CancelBatch(command.CancelBatch),
-            Command.KindOneofCase.Change => Change(command.Change),
-            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(command.Pause)),
-            Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(command.Resume)),
+            Command.KindOneofCase.Acknowledgement => Tables.Acknowledge(command),
+            Command.KindOneofCase.Cancel => Result(Cancel(JobId.From(command.Cancel), command)),
+            Command.KindOneofCase.CancelBatch => CancelBatch(command.CancelBatch, command),
+            Command.KindOneofCase.Change => Change(command),
+            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(
+                Pauses.Normalize(command.Pause, isNamed), isNamed ? Limits.MaxPauses : Limits.MaxLegacyPauses)),
+            Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(Pauses.Normalize(command.Resume, isNamed))),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
             Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
             Command.KindOneofCase.Release => Result(Release(command.Release)),
             Command.KindOneofCase.TurnBack => Tables.RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
+            Command.KindOneofCase.NameClients => Result(Tables.NameClients(command.NameClients)),
             _ => throw new InvariantException($"unknown command {command.KindCase} from a newer jobnode; upgrade this node"),
         };
     }
@@ -66,8 +70,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     {
         Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
         Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
-        Invariant.That(command.Client < Limits.MaxClients, "the client is within bounds");
-        Tables.Producers.Add((int)command.Client, command.ClientName);
+        Tables.Clients.Buckets?.Add((int)command.Client, command.ClientName);
         bool isComplete = command.Iterations == 1;
         UInt128 batch = command.BatchKey.ToUInt128();
         var job = new JobRecord
@@ -80,10 +83,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             FinishedMs = isComplete ? Tables.LastTimeMs : 0,
             State = isComplete ? JobState.Completed : JobState.Pending,
             Priority = (int)command.Priority,
-            Client = (ushort)command.Client,
             Overtakes = command.Overtakes,
             HasProof = hasProof,
-            IsPaused = !isComplete && Tables.Pauses.Covers((int)command.Client, batch),
+            Hold = isComplete ? Hold.None : Tables.Pauses.HoldOn(command, Tables.Clients.AreNamed),
         };
         if (Tables.Jobs.Find(job.Id) >= 0)
         {
@@ -100,9 +102,15 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
                 : Result(Code.KeyReused);
         }
 
-        if (command.ClientJobsMax > 0 && Tables.OutstandingOf(job.Client) >= command.ClientJobsMax)
+        Client? client = Tables.Clients.Find(command);
+        if (command.ClientJobsMax > 0 && client?.Outstanding >= command.ClientJobsMax)
         {
             return Result(Code.ClientFull);
+        }
+
+        if (client is null && Tables.Clients.Count >= Limits.MaxClients)
+        {
+            return new Outcome { Code = Code.QueueFull, TooManyClients = true };
         }
 
         if (batch != UInt128.Zero && Tables.Labels.Batches.Count >= Limits.MaxBatches && Tables.Labels.FindBatch(batch) is null)
@@ -118,7 +126,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             }
         }
 
-        Tables.Add(job, key, command.Name, command.Batch, batch);
+        // Only now, because an eviction may have removed the client.
+        Tables.Add(job with { Client = (ushort)Tables.Clients.Register(command) }, key, command.Name, command.Batch, batch);
         Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();
     }
@@ -209,7 +218,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     /// <summary>Cancels up to <c>Max</c> pending jobs of a batch. A lower count in the outcome means that none remain.</summary>
-    private Outcome CancelBatch(CancelBatch command)
+    private Outcome CancelBatch(CancelBatch command, Command request)
     {
         Invariant.That(command.Max is >= 1 and <= Limits.MaxJobsPerCommand, "a cancellation is within its limit");
         if (Tables.Labels.FindBatch(command.BatchKey.ToUInt128()) is not { } batch)
@@ -221,7 +230,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         for (ulong sequence = 0; outcome.Changed < command.Max
             && batch.Jobs.TryNext(sequence, out sequence, out int slot, JobState.Pending); outcome.Changed++)
         {
-            Cancel(new JobId(Tables.Jobs[slot].Id));
+            Cancel(new JobId(Tables.Jobs[slot].Id), request);
         }
 
         return outcome;
@@ -230,18 +239,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Applies a bulk change, skipping jobs that are no longer pending.</summary>
     /// <returns>The number of jobs now in the requested state, not the number modified, so a retry has the same
     /// outcome.</returns>
-    private Outcome Change(Change command)
+    private Outcome Change(Command request)
     {
-        Invariant.That(command.Jobs.Count <= Limits.MaxJobsPerCommand, "a change is within its limit");
-        Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
-        return new Outcome { Changed = (uint)command.Jobs.Count(id => Change(command, JobId.From(id))) };
+        Invariant.That(request.Change.Jobs.Count <= Limits.MaxJobsPerCommand, "a change is within its limit");
+        Invariant.That(request.Change.Priority <= Limits.MaxPriority, "the priority is within bounds");
+        return new Outcome { Changed = (uint)request.Change.Jobs.Count(id => Change(request, JobId.From(id))) };
     }
 
-    private bool Change(Change command, JobId id)
+    private bool Change(Command request, JobId id)
     {
+        Change command = request.Change;
         if (command.Kind == ChangeKind.Cancel)
         {
-            return Cancel(id) == Code.Ok;
+            return Cancel(id, request) == Code.Ok;
         }
 
         int slot = Tables.Jobs.Find(id.Value);
@@ -251,6 +261,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         }
 
         JobRecord job = Tables.Jobs[slot];
+        Hold rank = command.ByOperator && Tables.Clients.AreNamed ? Hold.Operator : Hold.Owner;
         if (command.Kind == ChangeKind.Priority)
         {
             if ((job.Priority, job.Overtakes) == ((int)command.Priority, command.Overtakes))
@@ -260,13 +271,13 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
             Tables.SetPriority(slot, (int)command.Priority, command.Overtakes);
         }
-        else if (job.IsPaused != (command.Kind == ChangeKind.Pause))
+        else if (job.IsChangedBy(command, rank))
         {
-            Tables.SetPaused(slot, !job.IsPaused);
+            Tables.SetHold(slot, command.Kind == ChangeKind.Pause ? rank : Hold.None);
         }
         else
         {
-            return true;
+            return job.IsPaused == (command.Kind == ChangeKind.Pause);
         }
 
         Emit(JobEventKind.Changed, id.Value);
@@ -274,9 +285,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     }
 
     /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok.</summary>
-    private Code Cancel(JobId id)
+    private Code Cancel(JobId id, Command request)
     {
-        int slot = Tables.Jobs.Find(id.Value);
+        int slot = Tables.FindSlot(id.Value, request);
         if (slot < 0)
         {
             return Code.UnknownJob;
@@ -288,6 +299,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
         }
 
+        Tables.Cancellations.Add(Tables.Cancelled.Next, request.Caller);
         Tables.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
         Emit(JobEventKind.Finished, job.Id);
         return Code.Ok;

@@ -1,5 +1,5 @@
-using System.Text;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -16,8 +16,10 @@ internal sealed class JobTables
     /// <summary>The job queues, plus the two pull queues and the queue of leased results.</summary>
     public const int TotalQueueCount = JobQueueCount + 3;
 
-    private readonly int[] _outstandingByClient = new int[Limits.MaxClients];
-    private readonly int[] _completedByClient = new int[Limits.MaxClients];
+    private const int SharedQueueCount = TotalQueueCount - PendingQueue.QueueCount;
+
+    /// <summary>In snapshots, digests and cursors, the shared queues follow the queues of the first 1,024 clients.</summary>
+    private const int FirstSharedNumber = ClientBuckets.Count * PendingQueue.QueuesPerClient;
 
     public JobTables() => ByEnqueueTime = new EnqueueTimeIndex(Jobs);
 
@@ -37,14 +39,9 @@ internal sealed class JobTables
 
     public Pauses Pauses { get; } = new();
 
-    /// <summary>Names of the clients that have enqueued jobs.</summary>
-    public ClientNames Producers { get; } = new();
+    public Clients Clients { get; } = new();
 
-    /// <summary>
-    /// Names of the clients that have received results. Kept apart from <see cref="Producers"/> because a bulk change can select
-    /// a producer by name only if no other producer shares its number.
-    /// </summary>
-    public ClientNames Consumers { get; } = new();
+    public Cancellations Cancellations { get; } = new();
 
     public PendingQueue Pending { get; } = new();
 
@@ -85,22 +82,31 @@ internal sealed class JobTables
     /// </summary>
     public UInt128 Digest =>
         Jobs.Digest + Keys.Digest + Pulls.Records.Digest + Labels.Digest + Leases.Records.Digest + Proofs.Points.Digest
-        + HashScalars();
+        + Clients.Digest + HashScalars();
 
     public UInt128 RecomputeDigest() =>
         Jobs.RecomputeDigest() + Keys.RecomputeDigest() + Pulls.Records.RecomputeDigest() + Labels.RecomputeDigest()
-        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + HashScalars();
+        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + Clients.Digest + HashScalars();
 
     /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
     public long FreeBytes => Jobs.FreeBytes + Keys.FreeBytes + Pulls.Records.FreeBytes + Labels.FreeBytes
         + Leases.Records.FreeBytes + Proofs.Points.FreeBytes;
 
-    /// <summary>The indexes of all queues that have ever been used.</summary>
+    /// <summary>The indexes of all queues that are part of the state.</summary>
     public IEnumerable<int> UsedQueues => Pending.Used.Concat(
-        Enumerable.Range(PendingQueue.QueueCount, TotalQueueCount - PendingQueue.QueueCount)
-            .Where(index => QueueAt(index)!.Next > 0));
+        Enumerable.Range(PendingQueue.QueueCount, SharedQueueCount).Where(index => QueueAt(index)!.Next > 0));
 
-    /// <summary>Returns the queue at an index, or null for a pending queue that has never been used.</summary>
+    /// <summary>Converts a queue's index to the number that is stored.</summary>
+    public static int NumberOfQueue(int index) => index < FirstSharedNumber ? index
+        : index < PendingQueue.QueueCount ? index + SharedQueueCount
+        : index - PendingQueue.QueueCount + FirstSharedNumber;
+
+    /// <summary>The inverse of <see cref="NumberOfQueue"/>.</summary>
+    public static int IndexOfQueue(int number) => number < FirstSharedNumber ? number
+        : number < FirstSharedNumber + SharedQueueCount ? number - FirstSharedNumber + PendingQueue.QueueCount
+        : number - SharedQueueCount;
+
+    /// <summary>Returns the queue at an index, or null for a pending queue that does not exist.</summary>
     public SequenceQueue? QueueAt(int index) => (index - PendingQueue.QueueCount) switch
     {
         < 0 => Pending[index],
@@ -111,12 +117,6 @@ internal sealed class JobTables
         4 => Pulls.Empty,
         _ => Leases.Active,
     };
-
-    /// <summary>The total <see cref="JobRecord.Weight"/> of a client's pending jobs and unpulled results.</summary>
-    public int OutstandingOf(int client) => _outstandingByClient[client];
-
-    /// <summary>The number of a client's unpulled results.</summary>
-    public int CompletedOf(int client) => _completedByClient[client];
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
     public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default)
@@ -129,6 +129,7 @@ internal sealed class JobTables
         job = job with { Sequence = QueueOf(job).Next };
         int slot = Jobs.Add(job);
         ByEnqueueTime.Add(slot);
+        Clients.AddJob(job.Client);
         Weight += job.Weight;
         if (job.HasProof)
         {
@@ -149,6 +150,7 @@ internal sealed class JobTables
 
         int slot = Jobs.Restore(job);
         ByEnqueueTime.Add(slot);
+        Clients.AddJob(job.Client);
         Weight += job.Weight;
         UpdateCounts(job, 1);
         bool isRestored = QueueOf(job).Restore(job.Sequence, slot);
@@ -158,6 +160,17 @@ internal sealed class JobTables
         }
 
         return isRestored;
+    }
+
+    /// <summary>Builds the indexes once all jobs have been restored.</summary>
+    public void IndexRestoredJobs()
+    {
+        Jobs.BuildIndex();
+        Keys.BuildIndex();
+        for (ulong cursor = 0; Completed.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+        {
+            Clients[Jobs[slot].Client].Results.Queue.Append(slot);
+        }
     }
 
     /// <summary>Stores a job with a new state and moves it to that state's queue.</summary>
@@ -175,7 +188,7 @@ internal sealed class JobTables
             Proofs.Add(job, before.Done);
         }
 
-        job = job with { IsPaused = false };
+        job = job with { Hold = Hold.None };
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
@@ -219,9 +232,9 @@ internal sealed class JobTables
     }
 
     /// <summary>Pauses or resumes a pending job without changing its queue position.</summary>
-    public void SetPaused(int slot, bool isPaused)
+    public void SetHold(int slot, Hold hold)
     {
-        Update(slot, Jobs[slot] with { IsPaused = isPaused });
+        Update(slot, Jobs[slot] with { Hold = hold });
         MarkPaused(Jobs[slot]);
     }
 
@@ -234,7 +247,7 @@ internal sealed class JobTables
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
-    /// <summary>Removes a finished job along with its idempotency key, label and proof.</summary>
+    /// <summary>Removes a finished job along with its idempotency key, label and proof, and its client with its last job.</summary>
     public void Evict(int slot)
     {
         JobRecord job = Jobs[slot];
@@ -251,9 +264,20 @@ internal sealed class JobTables
             Keys.Remove(job.KeySlot - 1);
         }
 
-        Labels.Remove(slot, job.Id);
+        Labels.Remove(slot, job);
         ByEnqueueTime.Remove(slot);
         Jobs.Remove(slot);
+        if (--Clients[job.Client].Jobs == 0 && Clients.AreNamed)
+        {
+            Forget(Clients[job.Client]);
+        }
+    }
+
+    /// <summary>Removes a client without jobs.</summary>
+    public void Forget(Client client)
+    {
+        Pending.RemoveClient(client.Number);
+        Clients.Remove(client);
     }
 
     /// <summary>
@@ -297,6 +321,11 @@ internal sealed class JobTables
             }
         }
 
+        foreach (BatchTotals totals in Labels.BatchesByKey.Values.SelectMany(batch => batch.Parts.Values.Append(batch.Totals)))
+        {
+            totals.RewindClock(timeMs);
+        }
+
         for (int i = 0; i < Quarantined.Count; i++)
         {
             // Replace rather than mutate: a snapshot being written may still reference the old message.
@@ -322,6 +351,15 @@ internal sealed class JobTables
     {
         UpdateCounts(job, 1);
         ulong sequence = QueueOf(job).Append(slot);
+        if (job.State == JobState.Pending)
+        {
+            Pending.OnAppended(job);
+        }
+        else if (job.State == JobState.Completed)
+        {
+            Clients[job.Client].Results.Queue.Append(slot);
+        }
+
         if (job.IsPaused)
         {
             MarkPaused(job with { Sequence = sequence });
@@ -340,7 +378,13 @@ internal sealed class JobTables
     {
         UpdateCounts(job, -1);
         QueueOf(job).Remove(job.Sequence, slot);
-        ulong leaseSequence = job.State == JobState.Completed ? Leases.Remove(slot, job.Id) : 0;
+        if (job.State != JobState.Completed)
+        {
+            return;
+        }
+
+        Clients[job.Client].Results.Remove(Jobs, slot);
+        ulong leaseSequence = Leases.Remove(slot, job.Id);
         if (leaseSequence > 0 && Pulls.FindByLease(leaseSequence - 1) is var pull && !Leases.HasActive(Pulls.Records[pull]))
         {
             Pulls.EndLease(pull);
@@ -351,13 +395,13 @@ internal sealed class JobTables
     {
         JobRecord job = Jobs[slot];
         Completed.SetState(job.Sequence, isLeased ? SequenceQueue.Hidden : JobState.None);
+        Clients[job.Client].Results.MarkLeased(Jobs, slot, isLeased);
         Labels.MarkLeased(job.Id, isLeased);
     }
 
     private void UpdateCounts(in JobRecord job, int delta)
     {
-        _outstandingByClient[job.Client] += job.State is JobState.Pending or JobState.Completed ? delta * job.Weight : 0;
-        _completedByClient[job.Client] += job.State == JobState.Completed ? delta : 0;
+        Clients[job.Client].UpdateCounts(job, delta);
         if (job.State == JobState.Pending)
         {
             Pending.UpdateCounts(job, delta);
@@ -380,14 +424,14 @@ internal sealed class JobTables
         StateHash hash = new StateHash(StateHash.ItemKind.Scalars).Add((ulong)LastTimeMs).Add(DifferentResults);
         foreach (Quarantine quarantine in Quarantined)
         {
-            hash = Encoding.UTF8.GetBytes(quarantine.Node + quarantine.Reason)
-                .Aggregate(hash.Add((ulong)quarantine.SinceMs), (state, value) => state.Add((ulong)value));
+            hash = hash.Add((ulong)quarantine.SinceMs).AddText(quarantine.Node + quarantine.Reason);
         }
 
+        hash = Clients.AreNamed ? hash.Add(Pending.FirstSequence) : hash;
         UInt128 sum = Pauses.AddToHash(hash).Finish();
         foreach (int index in UsedQueues)
         {
-            sum += new StateHash(StateHash.ItemKind.Queue).Add((ulong)index).Add(QueueAt(index)!.Next).Finish();
+            sum += new StateHash(StateHash.ItemKind.Queue).Add((ulong)NumberOfQueue(index)).Add(QueueAt(index)!.Next).Finish();
         }
 
         return sum;

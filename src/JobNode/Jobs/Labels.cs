@@ -22,8 +22,7 @@ internal sealed class Labels
 
     public UInt128 RecomputeDigest() => Records.RecomputeDigest() + LongNames.RecomputeDigest() + Batches.RecomputeDigest();
 
-    /// <summary>The sequence number of each batch's first job, by batch key.</summary>
-    public Dictionary<UInt128, ulong> FirstSequences => _batches.ToDictionary(pair => pair.Key, pair => pair.Value.Jobs.First);
+    public IReadOnlyDictionary<UInt128, Batch> BatchesByKey => _batches;
 
     /// <summary>Returns null if the batch has no jobs.</summary>
     public Batch? FindBatch(UInt128 key) => _batches.GetValueOrDefault(key);
@@ -34,10 +33,19 @@ internal sealed class Labels
     public string NameOf(in Label label) =>
         label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Overflow);
 
-    /// <summary>Case-insensitive substring match on the name of the label in a slot.</summary>
-    public bool NameContains(int slot, string text) => Records[slot].Name.HasOverflow
-        ? NameOf(Records[slot]).Contains(text, StringComparison.OrdinalIgnoreCase)
-        : Records[slot].Name.Contains(text);
+    /// <summary>Decodes the name of the label in a slot into a buffer of <see cref="Limits.MaxNameBytes"/> characters.</summary>
+    public Span<char> ReadName(int slot, Span<char> buffer)
+    {
+        ref readonly Label label = ref Records[slot];
+        if (!label.Name.HasOverflow)
+        {
+            return label.Name.ReadInline(buffer);
+        }
+
+        string name = NameOf(label);
+        name.CopyTo(buffer);
+        return buffer[..name.Length];
+    }
 
     /// <summary>Labels a new job and appends it to its batch. Does nothing if the job has neither a name nor a batch.</summary>
     public void Add(int jobSlot, UInt128 job, string name, UInt128 batchKey, string batch)
@@ -60,9 +68,9 @@ internal sealed class Labels
     }
 
     /// <summary>Removes a job's label, and its batch if this was the last job in it.</summary>
-    public void Remove(int jobSlot, UInt128 job)
+    public void Remove(int jobSlot, in JobRecord job)
     {
-        int slot = Records.Find(job);
+        int slot = Records.Find(job.Id);
         if (slot < 0)
         {
             return;
@@ -77,7 +85,7 @@ internal sealed class Labels
 
         if (FindBatch(key) is { } batch)
         {
-            batch.Jobs.Remove(sequence, jobSlot);
+            batch.Evict(job, sequence, jobSlot);
             if (batch.Jobs.Count == 0)
             {
                 _batches.Remove(key);

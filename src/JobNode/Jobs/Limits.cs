@@ -12,19 +12,13 @@ internal static class Limits
     /// <summary>The capacity of the cluster, including finished jobs that are still retained.</summary>
     public const int MaxJobs = 20_000_000;
 
-    /// <summary>
-    /// Clients are hashed by token or address into this many numbers. Clients that collide share one quota and one fair share of
-    /// the cluster.
-    /// </summary>
-    public const int MaxClients = 1024;
+    /// <summary>The number of clients that can have jobs at the same time. A job stores its client's number in 16 bits.</summary>
+    public const int MaxClients = 60_000;
 
     /// <summary>
     /// A full queue evicts pulled jobs early, but keeps them at least this long so that the pull can be retried.
     /// </summary>
     public const long MinPulledRetentionMs = 10 * 60 * 1000;
-
-    /// <summary>The number of names remembered per client number.</summary>
-    public const int MaxNamesPerClient = 4;
 
     /// <summary>The end of the year 9999, the latest time that .NET can represent.</summary>
     public const long MaxTimeMs = 253_402_300_799_999;
@@ -47,7 +41,10 @@ internal static class Limits
     public const int MaxEmptyPulls = 65_536;
 
     /// <summary>The maximum number of pause rules for clients and batches.</summary>
-    public const int MaxPauses = 100;
+    public const int MaxPauses = 10_000;
+
+    /// <summary>The same limit before clients are named.</summary>
+    public const int MaxLegacyPauses = 100;
 
     /// <summary>The maximum number of quarantined nodes. Beyond this, the oldest entry is dropped.</summary>
     public const int MaxQuarantined = 1000;

@@ -64,7 +64,7 @@ internal sealed class MessageReader(Stream source)
     /// <summary>Reads the next length prefix and buffers the entire message.</summary>
     private int ReadLength()
     {
-        const int MaxPrefixBytes = 3;
+        const int MaxPrefixBytes = 4;
         int length = 0;
         for (int i = 0, current = 0x80; current >= 0x80; i++)
         {

@@ -8,13 +8,15 @@ namespace JobNode.Jobs;
 /// </summary>
 internal sealed class PendingQueue
 {
+    public const int QueuesPerClient = Limits.MaxPriority + 1;
+
     /// <summary>Queues are indexed by client, then by descending priority.</summary>
     public const int QueueCount = Limits.MaxClients * QueuesPerClient;
 
-    private const int QueuesPerClient = Limits.MaxPriority + 1;
+    private readonly List<LinkedListNode<Entry>?> _byIndex = [];
 
-    private readonly SequenceQueue?[] _queues = new SequenceQueue?[QueueCount];
-    private readonly List<int> _used = [];
+    /// <summary>Ordered by <see cref="Entry.Version"/>, so that a reader finds new jobs without visiting every queue.</summary>
+    private readonly LinkedList<Entry> _byVersion = [];
 
     public int Count { get; private set; }
 
@@ -24,29 +26,79 @@ internal sealed class PendingQueue
     /// <summary>Iterations remaining as of the latest checkpoints, excluding paused jobs.</summary>
     public Int128 IterationsLeft { get; private set; }
 
-    /// <summary>The indexes of all queues that have ever been used.</summary>
-    public IReadOnlyList<int> Used => _used;
+    /// <summary>
+    /// The sequence number at which new queues start: past the end of every removed queue, so that cursors stay valid when a
+    /// client's number is reused.
+    /// </summary>
+    public ulong FirstSequence { get; set; }
 
-    /// <summary>Null if the queue was never used.</summary>
-    public SequenceQueue? this[int queue] => _queues[queue];
+    /// <summary>Counts appends on this node. Not replicated.</summary>
+    public long Version { get; private set; }
 
-    public static int IndexOf(in JobRecord job) => (job.Client * QueuesPerClient) + Limits.MaxPriority - job.Priority;
+    /// <summary>The indexes of all queues that exist, in no particular order.</summary>
+    public IEnumerable<int> Used => _byVersion.Select(entry => entry.Index);
 
-    public static (int Client, int Priority) KeyOf(int queue) =>
-        (queue / QueuesPerClient, Limits.MaxPriority - (queue % QueuesPerClient));
+    /// <summary>No queue has this index or a higher one.</summary>
+    public int IndexLimit => _byIndex.Count;
+
+    /// <summary>Null if the queue does not exist.</summary>
+    public SequenceQueue? this[int queue] => queue < _byIndex.Count ? _byIndex[queue]?.Value.Jobs : null;
+
+    public static int IndexOf(int client, int priority) => (client * QueuesPerClient) + Limits.MaxPriority - priority;
+
+    public static int IndexOf(in JobRecord job) => IndexOf(job.Client, job.Priority);
+
+    public static int ClientOf(int queue) => queue / QueuesPerClient;
+
+    /// <summary>Returns the indexes of the queues that were created or appended to after a <see cref="Version"/>.</summary>
+    public IEnumerable<int> ChangedSince(long version)
+    {
+        for (LinkedListNode<Entry>? node = _byVersion.Last; node?.Value.Version > version; node = node.Previous)
+        {
+            yield return node.Value.Index;
+        }
+    }
 
     public SequenceQueue GetOrCreate(int queue)
     {
-        if (_queues[queue] is null)
+        while (_byIndex.Count <= queue)
         {
-            _queues[queue] = new SequenceQueue();
-            _used.Add(queue);
+            _byIndex.Add(null);
         }
 
-        return _queues[queue]!;
+        if (_byIndex[queue] is null)
+        {
+            _byIndex[queue] = _byVersion.AddLast(new Entry(queue, new SequenceQueue(), ++Version));
+            this[queue]!.BeginRestore(FirstSequence, FirstSequence);
+        }
+
+        return this[queue]!;
     }
 
     public SequenceQueue QueueOf(in JobRecord job) => GetOrCreate(IndexOf(job));
+
+    /// <summary>Records that a job was appended to its queue.</summary>
+    public void OnAppended(in JobRecord job)
+    {
+        LinkedListNode<Entry> node = _byIndex[IndexOf(job)]!;
+        node.ValueRef.Version = ++Version;
+        _byVersion.Remove(node);
+        _byVersion.AddLast(node);
+    }
+
+    /// <summary>Removes the queues of a client without jobs.</summary>
+    public void RemoveClient(int client)
+    {
+        for (int queue = client * QueuesPerClient; queue < (client + 1) * QueuesPerClient; queue++)
+        {
+            if (this[queue] is { } jobs)
+            {
+                FirstSequence = Math.Max(FirstSequence, jobs.Next);
+                _byVersion.Remove(_byIndex[queue]!);
+                _byIndex[queue] = null;
+            }
+        }
+    }
 
     /// <summary>Adds a job and its remaining work to the totals (delta = 1) or subtracts them (delta = -1).</summary>
     public void UpdateCounts(in JobRecord job, int delta)
@@ -57,4 +109,6 @@ internal sealed class PendingQueue
         IterationsLeft += job.IsPaused ? 0 : delta * (Int128)(job.Iterations - job.Done);
         Invariant.That(Count > 0 || IterationsLeft == 0, "without jobs, there is no work left");
     }
+
+    private record struct Entry(int Index, SequenceQueue Jobs, long Version);
 }

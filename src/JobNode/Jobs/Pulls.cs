@@ -13,8 +13,7 @@ namespace JobNode.Jobs;
 /// <param name="FirstJob">The sequence number of its first job in the queue of pulled or leased jobs.</param>
 /// <param name="JobCount">The length of the range.</param>
 /// <param name="Kind">Whether the results were dequeued or leased, or the lease has ended.</param>
-/// <param name="Client">The receiving client's number plus 1, or 0 if unknown. Excluded from the hash because older versions
-/// ignore it.</param>
+/// <param name="Client">The receiver's number in <see cref="Pulls.Consumers"/>, or 0 if unknown. Excluded from the hash.</param>
 internal readonly record struct PullRecord(
     UInt128 Key, long TimeMs, ulong Sequence, ulong FirstJob, uint JobCount, PullKind Kind, ushort Client) : ITableItem
 {
@@ -48,6 +47,8 @@ internal sealed class Pulls
     private readonly SortedSet<(ulong FirstJob, UInt128 Pull)> _leasesBySequence = [];
 
     public Table<PullRecord> Records { get; } = new();
+
+    public Consumers Consumers { get; } = new();
 
     /// <summary>Pulls and acknowledgements that dequeued results, oldest first.</summary>
     public SequenceQueue NonEmpty { get; } = new();
@@ -145,6 +146,7 @@ internal sealed class Pulls
             QueueOf(pull).Remove(pull.Sequence, slot);
         }
 
+        Consumers.Release(pull.Client);
         Records.Remove(slot);
     }
 

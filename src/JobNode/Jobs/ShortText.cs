@@ -44,13 +44,8 @@ internal struct ShortText
         return Encoding.UTF8.GetString(buffer[.._length]);
     }
 
-    /// <summary>Case-insensitive substring match on the inline part only.</summary>
-    public readonly bool Contains(string text)
-    {
-        Span<char> name = stackalloc char[InlineBytes];
-        ReadOnlySpan<char> used = name[..Encoding.UTF8.GetChars(Inline, name)];
-        return used.Contains(text, StringComparison.OrdinalIgnoreCase);
-    }
+    /// <summary>Decodes the inline part without allocating.</summary>
+    public readonly Span<char> ReadInline(Span<char> buffer) => buffer[..Encoding.UTF8.GetChars(Inline, buffer)];
 }
 
 /// <summary>The bytes of a <see cref="ShortText"/> that do not fit inline.</summary>

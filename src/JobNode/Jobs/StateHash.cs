@@ -1,6 +1,7 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using System.Text;
 using JobNode.Jobs.Collections;
 
 namespace JobNode.Jobs;
@@ -44,6 +45,7 @@ internal readonly struct StateHash
         LongName = 9,
         Lease = 10,
         ProofPoint = 11,
+        Client = 12,
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -67,6 +69,8 @@ internal readonly struct StateHash
 
         return hash;
     }
+
+    public StateHash AddText(string text) => Encoding.UTF8.GetBytes(text).Aggregate(this, (hash, value) => hash.Add((ulong)value));
 
     public UInt128 Finish()
     {

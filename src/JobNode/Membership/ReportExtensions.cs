@@ -5,6 +5,9 @@ namespace JobNode.Membership;
 
 internal static class ReportExtensions
 {
+    /// <summary>Every node receives the list once a second.</summary>
+    private const int MaxListedPauses = 100;
+
     /// <summary>Returns a copy without the workers, whose number is unbounded.</summary>
     public static Report Summarize(this Report report)
     {
@@ -43,7 +46,8 @@ internal static class ReportExtensions
         report.Pulled = (ulong)tables.Pulled.Count;
         report.Cancelled = (ulong)tables.Cancelled.Count;
         report.Paused = (ulong)tables.Pending.PausedCount;
-        report.PausedWork = string.Join("; ", tables.Pauses.All.Select(pause => pause.Name));
+        report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))
+            + (tables.Pauses.All.Count > MaxListedPauses ? $"; and {tables.Pauses.All.Count - MaxListedPauses} more" : "");
     }
 
     public static Totals ToTotals(this IReadOnlyCollection<Member> members)

@@ -29,8 +29,11 @@ internal static class LogProtocol
     /// <summary>Command.jump_ms.</summary>
     public const uint TimeJumps = 5;
 
+    /// <summary>The NameClients command, and all fields that it enables.</summary>
+    public const uint NamedClients = 6;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
-    public const uint Current = 5;
+    public const uint Current = 6;
 
     /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
     /// learner).</summary>
@@ -47,7 +50,7 @@ internal static class LogProtocol
     }
 
     public static uint RequiredBy(JobTables tables) =>
-        tables.UsesPauses ? BulkChanges : tables.UsesLeases ? LeasesAndProofs : 0;
+        tables.Clients.AreNamed ? NamedClients : tables.UsesPauses ? BulkChanges : tables.UsesLeases ? LeasesAndProofs : 0;
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>

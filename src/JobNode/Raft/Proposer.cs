@@ -183,7 +183,14 @@ internal sealed class Proposer(
 
             Outcome[] outcomes = await proposed.Task;
             LogMetrics.Commit.Record(time.GetElapsedTime(startedAt).TotalSeconds);
-            int next = entry.Commands is [{ HasJumpMs: true }, ..] ? 1 : 0;
+
+            // The leader's own commands come first.
+            int next = outcomes.Length;
+            foreach (Proposal proposal in _inFlight)
+            {
+                next -= proposal.Commands.Count;
+            }
+
             foreach (Proposal proposal in _inFlight)
             {
                 proposal.TrySetResult(new ArraySegment<Outcome>(outcomes, next, proposal.Commands.Count));
@@ -223,6 +230,12 @@ internal sealed class Proposer(
     private Entry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
+        if (tables.Clients.Buckets is { } buckets
+            && (voters.Supports(LogProtocol.NamedClients) || voters is { IsSoleVoter: true, Learner: null }))
+        {
+            entry.Commands.Add(ClientNaming.CreateCommand(buckets));
+        }
+
         foreach (Proposal proposal in _inFlight)
         {
             for (int i = 0; i < proposal.Commands.Count; i++)

@@ -6,40 +6,17 @@ internal static class Assignment
     /// <summary>Assigns ready jobs until the workers are full: by rank, then by fair share among the clients.</summary>
     public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs)
     {
-        if (!jobs.Clients.Any(client => client.PeekBest(hasRoomForShort: true, hasRoomForLong: true) is not null))
+        if (jobs.Shares.Peek(hasRoomForShort: true, hasRoomForLong: true) is null)
         {
             return;
         }
 
         var shortCapacity = new Capacity(workers, isShort: true);
         var longCapacity = new Capacity(workers, isShort: false);
-        var clients = new PriorityQueue<ClientQueues, (int Rank, long InFlight, long LastServed)>();
-        foreach (ClientQueues client in jobs.Clients)
+        while (jobs.Shares.Peek(shortCapacity.First is not null, longCapacity.First is not null) is { } job)
         {
-            Enqueue(client);
-        }
-
-        while (clients.TryDequeue(out ClientQueues? client, out (int Rank, long InFlight, long LastServed) turn))
-        {
-            // Capacity may have shrunk since the client was enqueued, so its next job may have another rank.
-            if (FindNext(client) is { } job && -job.Rank == turn.Rank)
-            {
-                jobs.Take(job);
-                (job.IsShort ? shortCapacity : longCapacity).Assign(job);
-            }
-
-            Enqueue(client);
-        }
-
-        DispatchedJob? FindNext(ClientQueues client) =>
-            client.PeekBest(shortCapacity.First is not null, longCapacity.First is not null);
-
-        void Enqueue(ClientQueues client)
-        {
-            if (FindNext(client) is { } next)
-            {
-                clients.Enqueue(client, (-next.Rank, client.InFlight, client.LastServed));
-            }
+            jobs.Take(job);
+            (job.IsShort ? shortCapacity : longCapacity).Assign(job);
         }
     }
 
@@ -48,7 +25,7 @@ internal static class Assignment
     /// </summary>
     public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
-        if (!jobs.NextLong.Any())
+        if (jobs.NextLong is null)
         {
             return;
         }
@@ -95,7 +72,7 @@ internal static class Assignment
     /// </summary>
     public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
     {
-        if (workers.Count < 2 || jobs.NextLong.Any() || workers.Any(worker => worker.Revoked.Count > 0))
+        if (workers.Count < 2 || jobs.NextLong is not null || workers.Any(worker => worker.Revoked.Count > 0))
         {
             return;
         }
@@ -138,7 +115,7 @@ internal static class Assignment
     /// </summary>
     private static DispatchedJob? FindPreemptor(LoadedJobs jobs, DispatchedJob running)
     {
-        DispatchedJob? next = jobs.NextLong.MinBy(job => (-job.Rank, job.Client.InFlight, job.Client.LastServed));
+        DispatchedJob? next = jobs.NextLong;
         if (next is null
             || next.Rank > running.Rank
             || (next.Rank == running.Rank && next.Client.InFlight < running.Client.InFlight))

@@ -99,7 +99,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     {
         // A long job is preemptible, so it counts as a single time slice.
         long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceIterations);
-        client.InFlight += (worker is null ? 0 : work) - (Worker is null ? 0 : work);
+        client.UpdateInFlight(work, (worker is null ? 0 : 1) - (Worker is null ? 0 : 1));
         (Worker, _doneWhenAssigned) = (worker, Done);
     }
 

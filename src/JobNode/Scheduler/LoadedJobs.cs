@@ -8,6 +8,7 @@ namespace JobNode.Scheduler;
 internal sealed class LoadedJobs
 {
     private const int BlocksPerLoad = 128;
+    private const int ClientsPerRefill = 256;
 
     /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
@@ -16,24 +17,29 @@ internal sealed class LoadedJobs
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
 
+    /// <summary>The clients whose queues may need a refill. The others are not visited, however many there are.</summary>
+    private readonly Queue<ClientQueues> _stale = [];
+
+    /// <summary>The <see cref="PendingQueue.Version"/> at the last refill.</summary>
+    private long _version;
+
+    public FairShares Shares { get; } = new();
+
     /// <summary>Counts assignments; the logical clock for <see cref="ClientQueues.LastServed"/>.</summary>
     public long Served { get; private set; }
 
     public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
-    public IReadOnlyCollection<ClientQueues> Clients => _clients.Values;
-
-    /// <summary>The next long job of each client.</summary>
-    public IEnumerable<DispatchedJob> NextLong =>
-        _clients.Values.Select(client => client.PeekBest(hasRoomForShort: false, hasRoomForLong: true)).OfType<DispatchedJob>();
+    /// <summary>The long job that would get the next free lane, or null.</summary>
+    public DispatchedJob? NextLong => Shares.Peek(hasRoomForShort: false, hasRoomForLong: true);
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
     /// <summary>Dequeues a ready job and marks its client as the most recently served.</summary>
     public void Take(DispatchedJob job)
     {
-        job.Withdraw();
         job.Client.LastServed = ++Served;
+        job.Withdraw();
     }
 
     /// <summary>Adds a job without making it ready.</summary>
@@ -76,25 +82,57 @@ internal sealed class LoadedJobs
     /// <returns>False if another call is needed: the smallest job may be behind a million others.</returns>
     public bool Refill(JobTables tables)
     {
-        bool isDone = true;
-        int[] queues = [.. tables.Pending.Used.Where(queue => tables.Pending[queue]!.Count > 0)];
-        int lowWatermark = Math.Max(
-            SchedulingPolicy.ReadyLowWatermark / Math.Max(1, queues.Length), SchedulingPolicy.MinReadyPerQueue);
-        foreach (int queue in queues)
+        foreach (int queue in tables.Pending.ChangedSince(_version))
         {
-            _read.Clear();
-            isDone &= tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read);
-            foreach (JobRecord job in _read)
-            {
-                QueueOf(job).Unloaded.Add(SortKey.Of(job));
-            }
+            OnChanged(ClientOf(PendingQueue.ClientOf(queue)));
+        }
 
-            (int client, int priority) = PendingQueue.KeyOf(queue);
-            foreach (bool isShort in (ReadOnlySpan<bool>)[true, false])
+        _version = tables.Pending.Version;
+        bool isDone = _stale.Count <= ClientsPerRefill;
+        for (int left = Math.Min(_stale.Count, ClientsPerRefill); left > 0; left--)
+        {
+            ClientQueues client = _stale.Dequeue();
+            client.IsStale = false;
+
+            // A client that keeps many jobs in flight needs as many ready ones, however many clients are idle.
+            int lowWatermark = Math.Clamp(
+                (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * client.Assigned),
+                SchedulingPolicy.MinReadyPerQueue,
+                SchedulingPolicy.ReadyLowWatermark);
+            for (int priority = 0; priority <= Limits.MaxPriority; priority++)
             {
-                RunQueue waiting = ClientOf(client).QueueOf(isShort, priority);
-                isDone &= Load(tables, tables.Pending[queue]!, waiting, lowWatermark);
-                while (waiting.TakeOverdue(tables, tables.Pending[queue]!) is { } overdue)
+                if (!Refill(tables, client, priority, lowWatermark))
+                {
+                    OnChanged(client);
+                    isDone = false;
+                }
+            }
+        }
+
+        return isDone;
+    }
+
+    private bool Refill(JobTables tables, ClientQueues client, int priority, int lowWatermark)
+    {
+        int queue = PendingQueue.IndexOf(client.Number, priority);
+        if (tables.Pending[queue] is not { Count: > 0 } pending)
+        {
+            return true;
+        }
+
+        _read.Clear();
+        bool isDone = tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read);
+        foreach (JobRecord job in _read)
+        {
+            client.QueueOf(SchedulingPolicy.IsShort(job.Iterations), priority).Unloaded.Add(SortKey.Of(job));
+        }
+
+        foreach (bool isShort in (ReadOnlySpan<bool>)[true, false])
+        {
+            if (client.FindQueue(isShort, priority) is { } waiting)
+            {
+                isDone &= Load(tables, pending, waiting, lowWatermark);
+                while (waiting.TakeOverdue(tables, pending) is { } overdue)
                 {
                     Load(overdue).MakeOverdue();
                 }
@@ -105,7 +143,18 @@ internal sealed class LoadedJobs
     }
 
     private ClientQueues ClientOf(int number) =>
-        CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new ClientQueues();
+        CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new ClientQueues(number, OnChanged);
+
+    private void OnChanged(ClientQueues client)
+    {
+        if (!client.IsStale)
+        {
+            client.IsStale = true;
+            _stale.Enqueue(client);
+        }
+
+        Shares.OnChanged(client);
+    }
 
     /// <summary>
     /// Loads jobs while the queue is below its low watermark or they outrank a ready job, then unloads the surplus.
@@ -121,12 +170,12 @@ internal sealed class LoadedJobs
         SortKey last = queue.LastUnstarted?.ReadyKey ?? default;
         for (int blocks = 0; blocks < BlocksPerLoad && _read.Count < lowWatermark && IsWanted(); blocks++)
         {
-            queue.Unloaded.TakeSmallest(tables, pending, _read);
+            queue.Unloaded.TakeSmallest(tables, pending, _read, lowWatermark);
         }
 
         _read.ForEach(job => Load(job));
         _read.Clear();
-        while (queue.ReadyCount > (2 * lowWatermark) + SizeIndex.BlockSize && queue.LastUnstarted is { } surplus)
+        while (queue.ReadyCount > 2 * lowWatermark && queue.LastUnstarted is { } surplus)
         {
             surplus.Withdraw();
             Remove(surplus);

@@ -12,7 +12,7 @@ namespace JobNode.Scheduler;
 /// to the front once credit ≥ <see cref="SchedulingPolicy.AgingFactor"/> × its remaining work. A backlog without arrivals
 /// earns no credit and stays in SRPT order.
 /// </remarks>
-internal sealed class RunQueue(bool isShort)
+internal sealed class RunQueue(ClientQueues client, bool isShort)
 {
     private static readonly Comparer<DispatchedJob> _order =
         Comparer<DispatchedJob>.Create((one, other) => one.ReadyKey.CompareTo(other.ReadyKey));
@@ -37,16 +37,31 @@ internal sealed class RunQueue(bool isShort)
     /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
     public DispatchedJob? LastUnstarted => _ready.Reverse().FirstOrDefault(job => job.IsUnstarted);
 
-    public void Add(DispatchedJob job) => Invariant.That(_ready.Add(job), "ready jobs have distinct keys");
+    public void Add(DispatchedJob job)
+    {
+        Invariant.That(_ready.Add(job), "ready jobs have distinct keys");
+        client.OnChanged();
+    }
 
-    public void Remove(DispatchedJob job) => _ready.Remove(job);
+    public void Remove(DispatchedJob job)
+    {
+        _ready.Remove(job);
+        client.OnChanged();
+    }
 
     /// <summary>Adds the work done on a finished or canceled job to the aging credit.</summary>
-    public void Credit(DispatchedJob job) =>
+    public void Credit(DispatchedJob job)
+    {
         _credit += job.Sequence < _horizon ? 0 : (double)(job.IsFinished ? job.Iterations : job.Done) - job.InitialDone;
+        client.OnChanged();
+    }
 
     /// <summary>Rewinds the aging cursor to a job that it may have skipped while the job was paused.</summary>
-    public void Rewind(ulong sequence) => _oldest = Math.Min(_oldest, sequence);
+    public void Rewind(ulong sequence)
+    {
+        _oldest = Math.Min(_oldest, sequence);
+        client.OnChanged();
+    }
 
     /// <summary>Returns the oldest job if the credit covers its cost, and deducts that cost.</summary>
     public JobRecord? TakeOverdue(JobTables tables, SequenceQueue pending)
@@ -80,6 +95,8 @@ internal sealed class RunQueue(bool isShort)
             return job;
         }
 
+        // Continue the scan in the next refill.
+        client.OnChanged();
         return null;
     }
 }

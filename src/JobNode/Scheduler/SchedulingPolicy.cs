@@ -27,8 +27,8 @@ internal static class SchedulingPolicy
     /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>
     public const int ReadyLowWatermark = 4_096;
 
-    /// <summary><see cref="ReadyLowWatermark"/> is divided among all queues, but each gets at least this many jobs.</summary>
-    public const int MinReadyPerQueue = 16;
+    /// <summary><see cref="ReadyLowWatermark"/> is divided among all clients, but a queue gets at least this many.</summary>
+    public const int MinReadyPerQueue = 2;
 
     public const int JobsPerRead = 2_048;
 

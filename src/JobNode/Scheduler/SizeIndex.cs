@@ -36,9 +36,10 @@ internal sealed class SizeIndex
     }
 
     /// <summary>
-    /// Moves the smallest jobs of the first block to a list. Yields none if they have all finished or been paused.
+    /// Moves the smallest jobs of the first block to a list, until that has <paramref name="max"/>. Yields none if they have all
+    /// finished or been paused.
     /// </summary>
-    public void TakeSmallest(JobTables tables, SequenceQueue pending, List<JobRecord> into)
+    public void TakeSmallest(JobTables tables, SequenceQueue pending, List<JobRecord> into, int max)
     {
         ulong smallest = Min!.Value.Left;
         bool isOpen = IsOpenFirst;
@@ -54,7 +55,7 @@ internal sealed class SizeIndex
             }
 
             SortKey job = SortKey.Of(tables.Jobs[slot]);
-            if (job.Left <= smallest)
+            if (job.Left <= smallest && into.Count < max)
             {
                 into.Add(tables.Jobs[slot]);
             }

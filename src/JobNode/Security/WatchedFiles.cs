@@ -67,7 +67,7 @@ internal sealed partial class WatchedFiles<T>(
 
     private static string FingerprintOf(string[] paths) => string.Join('|', paths.Select(UnixFile.FingerprintOf));
 
-    [LoggerMessage(5002, LogLevel.Information, "Reloaded the {Subject}", EventName = "LogRead")]
+    [LoggerMessage(5002, LogLevel.Information, "Reloaded the changed {Subject}", EventName = "LogRead")]
     private partial void LogRead(string subject);
 
     [LoggerMessage(5003, LogLevel.Warning, "Cannot reload the {Subject}, so the old one stays in use: {Reason}",

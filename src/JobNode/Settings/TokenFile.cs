@@ -1,6 +1,7 @@
-using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
+using JobNode.Hashing;
+using JobNode.Jobs;
 
 namespace JobNode.Settings;
 
@@ -12,9 +13,10 @@ internal sealed partial class TokenFile
 {
     private const string Anonymous = "*";
 
-    private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "admin"];
+    private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "own", "admin"];
 
-    private readonly List<Token> _tokens = [];
+    /// <summary>In file order, by the hash of the secret: the time that a lookup takes then says nothing about any secret.</summary>
+    private readonly OrderedDictionary<Digest512, Token> _tokens = [];
     private readonly Token? _anonymous;
 
     /// <exception cref="IOException">The file is invalid. The message names the line but never includes a token.</exception>
@@ -51,22 +53,27 @@ internal sealed partial class TokenFile
             if (scopes.Length == 0 || scopes.Except(KnownScopes).Any())
             {
                 throw new IOException(
-                    $"{path}, line {i + 1}: expected TOKEN SCOPE[,SCOPE] [name]; the scopes are enqueue, pull, priority and "
-                    + "admin");
+                    $"{path}, line {i + 1}: expected TOKEN SCOPE[,SCOPE] [name]; the scopes are enqueue, pull, priority, own "
+                    + "and admin");
             }
 
-            if (token == Anonymous)
+            if (token == Anonymous && scopes.Contains("admin"))
             {
-                _anonymous = !scopes.Contains("admin") ? new Token([], scopes, "everybody", "everybody") : throw new IOException(
+                throw new IOException(
                     $"{path}, line {i + 1}: callers without a token cannot have the scope admin; give it to a token");
-                continue;
             }
 
-            string name = string.Join(
-                ' ', line.Groups["name"].Value.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
-            _tokens.Add(name.Length > 0
-                ? new Token(Encoding.ASCII.GetBytes(token), scopes, name, name)
-                : new Token(Encoding.ASCII.GetBytes(token), scopes, token, $"the token in line {i + 1}"));
+            string[] words = line.Groups["name"].Value.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+            var entry = new Token(token == Anonymous ? "" : token, scopes, string.Join(' ', words));
+            entry = Check(entry, hasScopes ? $"{path}, line {i + 1}" : null);
+            if (entry.IsAnonymous)
+            {
+                _anonymous = entry;
+            }
+            else
+            {
+                _tokens[Hash(token)] = entry;
+            }
         }
 
         if (_tokens.Count == 0)
@@ -75,9 +82,12 @@ internal sealed partial class TokenFile
         }
     }
 
-    public string First => Encoding.ASCII.GetString(_tokens[0].Secret);
+    /// <summary>Lines that are valid, but probably not what was meant.</summary>
+    public List<string> Warnings { get; } = [];
 
-    public IEnumerable<string> All => _tokens.Select(token => Encoding.ASCII.GetString(token.Secret));
+    public string First => _tokens.GetAt(0).Value.Secret;
+
+    public IEnumerable<string> All => _tokens.Values.Select(token => token.Secret);
 
     /// <summary>
     /// Parses a standalone token, or returns null if it is not a valid bearer token. The length is not limited, because a proxy's
@@ -90,22 +100,39 @@ internal sealed partial class TokenFile
     }
 
     /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
-    public Token? Find(string presented)
+    public Token? Find(string presented) => presented.Length == 0 ? _anonymous : _tokens.GetValueOrDefault(Hash(presented));
+
+    private static Digest512 Hash(string secret) => BodyHasher.Hash(Encoding.UTF8.GetBytes(secret));
+
+    /// <summary>Warns of likely mistakes, and merges the entry with an earlier line for the same token.</summary>
+    /// <param name="entry">The line's entry.</param>
+    /// <param name="location">The file and line, or null in a file without scopes.</param>
+    private Token Check(Token entry, string? location)
     {
-        if (presented.Length == 0)
+        if (location is null)
         {
-            return _anonymous;
+            return entry;
         }
 
-        byte[] secret = Encoding.UTF8.GetBytes(presented);
-        Token? found = null;
-        // Compare against every token, to avoid a timing side channel.
-        foreach (Token token in _tokens)
+        string first = entry.Label.Split(' ', ',')[0].ToLowerInvariant();
+        if (KnownScopes.Contains(first) && (first == "own" ? !entry.IsConfined : !entry.HasScope(first)))
         {
-            found = CryptographicOperations.FixedTimeEquals(token.Secret, secret) ? token : found;
+            Warnings.Add($"{location}: \"{first}\" is read as part of the client's name. If it is a scope, join the scopes with "
+                + $"commas: {string.Join(',', entry.Scopes)},{first}");
         }
 
-        return found;
+        if (entry.Scopes.Contains("own") && !entry.IsConfined)
+        {
+            Warnings.Add($"{location}: the scope own has no effect together with admin; remove one of them");
+        }
+
+        if (Find(entry.Secret) is not { } earlier)
+        {
+            return entry;
+        }
+
+        Warnings.Add($"{location}: an earlier line has the same token, so it gets the scopes of both; merge the lines");
+        return new Token(entry.Secret, [.. earlier.Scopes.Union(entry.Scopes)], entry.Label.Length > 0 ? entry.Label : earlier.Label);
     }
 
     // The b64token character set of RFC 6750, section 2.1.
@@ -122,9 +149,19 @@ internal sealed partial class TokenFile
         InputParser.RegexTimeoutMs)]
     private static partial Regex LineRegex();
 
-    /// <summary>One entry of the file. An unnamed token uses its secret as Name, so logs must use LogName instead.</summary>
-    public sealed record Token(byte[] Secret, string[] Scopes, string Name, string LogName)
+    /// <summary>One entry of the file.</summary>
+    /// <param name="Secret">Empty for anonymous callers.</param>
+    /// <param name="Scopes">In lowercase.</param>
+    /// <param name="Label">The name on its line; may be empty.</param>
+    public sealed record Token(string Secret, string[] Scopes, string Label)
     {
+        /// <summary>The client's name. Without a label it derives from the secret, so that it is the same on every node.</summary>
+        public string Name { get; } = Label.Length > 0 ? Label : $"token-{Hash(Secret).ToString()[..12]}";
+
+        public bool IsAnonymous => Secret.Length == 0;
+
+        public bool IsConfined => Scopes.Contains("own") && !Scopes.Contains("admin");
+
         public bool HasScope(string scope) => Scopes.Contains(scope) || Scopes.Contains("admin");
     }
 }

@@ -26,9 +26,9 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
     private long _sequence;
 
     /// <param name="http">A request that has passed <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
-    /// <param name="change">Performs the change, using the propose function passed to it.</param>
+    /// <param name="change">Performs the change with the propose function passed to it, unless told of a replay.</param>
     /// <exception cref="LeaderLostException">The request must be retried on the next leader.</exception>
-    public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, Task<IResult>> change)
+    public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, bool, Task<IResult>> change)
     {
         CancellationToken leaderToken = raft.LeadershipToken;
         UInt128 key = Query.ParseKey(http.Request.Headers[JobEndpoints.KeyHeader], $"change {KeyScope(http.Request)}");
@@ -46,11 +46,11 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
             if (key != 0 && jobs.Read(tables => tables.Pulls.Records.Find(key) >= 0))
             {
                 http.Response.Headers[JobEndpoints.ReplayedHeader] = "true";
-                return await change(_ => Task.FromResult(new Outcome()));
+                return await change(_ => Task.FromResult(new Outcome()), true);
             }
 
-            IResult result = await change(async command => (await ProposeAsync([command]))[0]);
-            if (key != 0)
+            IResult result = await change(async command => (await ProposeAsync([command]))[0], false);
+            if (key != 0 && result is not Problem)
             {
                 ByteString keyBytes = key.ToBytes();
                 await ProposeAsync([new Command { Pull = new Pull { Key = keyBytes, BatchKey = keyBytes, Top = 1 } }]);

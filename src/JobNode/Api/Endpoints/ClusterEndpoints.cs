@@ -48,7 +48,7 @@ internal static class ClusterEndpoints
 
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         routes.MapPost("/members/{id}/release", (HttpContext http, string id, ChangeSequencer sequencer, EventLog log) =>
-                sequencer.RunAsync(http, propose => ReleaseAsync(http, id, propose, log)))
+                sequencer.RunAsync(http, (propose, _) => ReleaseAsync(http, id, propose, log)))
             .RequireScope("admin")
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReleaseMember")

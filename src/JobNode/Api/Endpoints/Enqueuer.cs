@@ -24,7 +24,7 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         }
 
         Caller caller = Caller.Of(http);
-        job.Client = (uint)caller.Client;
+        job.Client = (uint)caller.Bucket;
         job.ClientName = caller.Name;
         job.Overtakes = caller.HasGlobalPriority && job.Priority > 0;
         job.ClientJobsMax = (uint)(options.MaxClientJobs ?? Math.Max(1, options.MaxJobs / 2));
@@ -34,6 +34,7 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         {
             Code.KeyReused => throw new ProblemException(Problems.IdempotencyKeyReused()),
             Code.TooManyBatches => throw new ProblemException(Problems.TooManyBatches()),
+            Code.QueueFull when outcome.TooManyClients => throw new ProblemException(Problems.TooManyClients()),
             Code.QueueFull => throw new ProblemException(Problems.QueueFull()),
             Code.ClientFull => throw new ProblemException(Problems.TooManyJobs((int)job.ClientJobsMax, isPerClient: true)),
             Code.Duplicate when outcome.Id != job.Id => (JobId.From(outcome.Id).ToString(), true),

@@ -32,8 +32,7 @@ internal static class JobEndpoints
             .Produces<CancelledJob>();
 
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
-        routes.MapDelete("/batches/{name}", (HttpContext http, string name, ChangeSequencer sequencer, EventLog log) =>
-                sequencer.RunAsync(http, propose => CancelBatchAsync(http, propose, log)))
+        routes.MapDelete("/batches/{name}", CancelBatchAsync)
             .RequireScope("enqueue", needsToken: true)
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("CancelBatch")
@@ -44,11 +43,19 @@ internal static class JobEndpoints
             .WithName("ListJobs")
             .WithSummary("List jobs")
             .Produces<JobPage>();
-        routes.MapGet("/batches", ListBatchesAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        routes.MapGet("/batches", (HttpContext http, string? client, BatchViews views) => views.ListAsync(http, client))
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListBatches")
             .WithSummary("List batches")
             .Produces<List<BatchView>>();
-        routes.MapGet("/clients", ListClients).AddEndpointFilter(proxy.RunOnLeaderAsync)
+        routes.MapGet(
+                "/batches/{name}", (HttpContext http, string name, string? client, BatchViews views) => views.GetAsync(http, client))
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
+            .WithName("ReadBatch")
+            .WithSummary("Get a batch")
+            .Produces<BatchView>();
+        routes.MapGet("/clients", (HttpContext http, BatchViews views) => views.ListClients(http))
+            .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListClients")
             .WithSummary("List clients with jobs")
             .WithDescription("Lists clients that have unfinished jobs or unpulled results.")
@@ -111,10 +118,16 @@ internal static class JobEndpoints
             : new JsonResponse(new EnqueuedJob(id));
     }
 
-    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router)
+    private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router, ProtocolGate gate)
     {
         JobId job = Query.ParseJobId(id);
-        Outcome outcome = await router.SendAsync(new Command { Cancel = job.ToBytes() }, http.RequestAborted);
+        Caller caller = Caller.Of(http);
+        if (caller.IsConfined)
+        {
+            await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
+        }
+
+        Outcome outcome = await router.SendAsync(caller.Sign(new Command { Cancel = job.ToBytes() }), http.RequestAborted);
         return outcome.Code switch
         {
             Code.UnknownJob => Problems.JobUnknown(id),
@@ -123,9 +136,19 @@ internal static class JobEndpoints
         };
     }
 
-    private static async Task<IResult> CancelBatchAsync(HttpContext http, Func<Command, Task<Outcome>> propose, EventLog log)
+    private static Task<IResult> CancelBatchAsync(
+        HttpContext http, string name, ChangeSequencer sequencer, BulkChanges bulk, ReplicatedJobs jobs, EventLog log)
     {
-        string name = Query.LastPathSegment(http);
+        name = Query.LastPathSegment(http);
+        return Caller.Of(http).IsConfined
+            ? bulk.RunAsync(http, new Selection { Batch = name }, new BulkOptions(), new Change { Kind = ChangeKind.Cancel })
+            : sequencer.RunAsync(http, (propose, _) => CancelWholeBatchAsync(http, name, propose, jobs, log));
+    }
+
+    /// <summary>Uses a command that voters of 0.6, which lack bulk changes, support too.</summary>
+    private static async Task<IResult> CancelWholeBatchAsync(
+        HttpContext http, string name, Func<Command, Task<Outcome>> propose, ReplicatedJobs jobs, EventLog log)
+    {
         long cancelled = 0;
         bool exists = false;
         foreach (UInt128 key in LegacySpellings.BatchKeys(name))
@@ -133,6 +156,7 @@ internal static class JobEndpoints
             var command = new Command
             {
                 CancelBatch = new CancelBatch { BatchKey = key.ToBytes(), Max = Limits.MaxJobsPerCommand },
+                Caller = Caller.Of(http).Name,
             };
             Outcome outcome;
             do
@@ -146,69 +170,13 @@ internal static class JobEndpoints
 
         if (!exists)
         {
-            return Problems.BatchUnknown();
+            return Problems.BatchUnknown(jobs.Read(tables => BatchViews.DescribeUnknown(tables, name, client: null)));
         }
 
-        string jobs = $"{HumanFormat.Count(cancelled, "job")} of batch {name}";
-        log.Add(http, $"cancelled {jobs}");
-        return new JsonResponse(new Done($"{jobs} cancelled."));
+        string subject = $"{HumanFormat.Count(cancelled, "job")} of batch {name}";
+        log.Add(http, $"cancelled {subject}");
+        return new JsonResponse(new Done($"{subject} cancelled."));
     }
-
-    private static async Task<JsonResponse> ListBatchesAsync(
-        HttpContext http, ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta)
-    {
-        IReadOnlyCollection<(JobId, double)> unsaved =
-            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), http.RequestAborted) ?? [];
-        (Dictionary<UInt128, double> unsavedByBatch, int end) = jobs.Read(
-            tables => (tables.SumByBatch(unsaved), tables.Labels.Batches.SlotCount));
-        var parts = new List<(BatchView View, double Done, double Iterations)>();
-        for (int slot = 0; slot < end; slot += JobQueries.BatchesPerRead)
-        {
-            await YieldLockAsync(isFirst: slot == 0, http);
-            parts.AddRange(jobs.Read(tables => tables.ReadBatches(slot, unsavedByBatch).ConvertAll(found => (
-                new BatchView(
-                    found.Record.Name.ToString(found.Record.NameOverflow),
-                    found.Batch[JobState.Pending],
-                    found.Batch[JobState.Completed],
-                    found.Batch[JobState.Pulled],
-                    found.Batch[JobState.Cancelled],
-                    Progress: 1,
-                    found.Batch.Paused,
-                    tables.ClientNameOf(found.Batch),
-                    found.Batch[JobState.Pending] == 0 ? null : eta.OfBatch(found.Record.Key)),
-                found.Done,
-                (double)found.Batch.Iterations))));
-        }
-
-        return new JsonResponse(parts.GroupBy(part => LegacySpellings.DisplayName(part.View.Name))
-            .Select(batch => new BatchView(
-                batch.Key,
-                batch.Sum(part => part.View.Pending),
-                batch.Sum(part => part.View.Completed),
-                batch.Sum(part => part.View.Pulled),
-                batch.Sum(part => part.View.Cancelled),
-                batch.All(part => part.View.Pending == 0) ? 1
-                    : batch.Sum(part => part.Done) / batch.Sum(part => part.Iterations),
-                batch.Sum(part => part.View.Paused),
-                batch.Last().View.Client,
-                batch.Max(part => part.View.EtaSeconds)))
-            .OrderBy(batch => batch.Name, StringComparer.Ordinal)
-            .ToList());
-    }
-
-    private static JsonResponse ListClients(ReplicatedJobs jobs, EtaService eta) => new(
-        jobs.Read(tables => tables.ReadClients()).ConvertAll(client => new ClientView(
-            client.Name,
-            client.Pending,
-            client.Completed,
-            client.Pending == 0 ? null : eta.OfClient(client.Number))));
-
-    /// <summary>
-    /// Yields between the reads of a long scan. The lock is not fair, so a thread that reacquires it immediately would starve the
-    /// waiters.
-    /// </summary>
-    private static Task YieldLockAsync(bool isFirst, HttpContext http) =>
-        isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);
 
     private static async Task<JsonResponse> ListAsync(
         HttpContext http,
@@ -219,6 +187,7 @@ internal static class JobEndpoints
         string? cursor,
         string? client,
         string? order,
+        string? id,
         ReplicatedJobs jobs,
         SchedulerService scheduler,
         EtaService eta)
@@ -232,13 +201,14 @@ internal static class JobEndpoints
                 "\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
         }
 
-        var selection = new Selection { State = state, Batch = batch, Search = search, Client = client };
+        Selection selection = new Selection { State = state, Batch = batch, Search = search, Client = client, Id = id }
+            .WithOwner(http, jobs);
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
         var found = new List<LabeledJob>();
         PageCursor? next = cursor is null ? reader.Start : from;
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
         {
-            await YieldLockAsync(isFirst: scanned == 0, http);
+            await http.YieldLockAsync(isFirst: scanned == 0);
             next = jobs.Read(tables =>
             {
                 (List<JobRecord> page, PageCursor? nextCursor) = reader.Read(tables, count - found.Count, next.Value);
@@ -276,21 +246,22 @@ internal static class JobEndpoints
             job = Query.ParseJobId(id);
         }
 
-        if (timeout > TimeSpan.Zero)
+        Caller caller = Caller.Of(http);
+        if (timeout > TimeSpan.Zero && jobs.Read(tables => caller.Find(tables, job)) is not null)
         {
             await waiters.WaitAsync(job, timeout, http.RequestAborted);
         }
 
-        LabeledJob? found = jobs.Read(tables => tables.Find(job) is { } record ? WithLabels(tables, record) : null);
+        LabeledJob? found = jobs.Read(tables => caller.Find(tables, job) is { } record ? WithLabels(tables, record) : null);
         return found is not null
             ? new JsonResponse((await ToViewsAsync([found], scheduler, eta, http.RequestAborted))[0])
             : Problems.JobUnknown(id);
     }
 
-    private static IResult GetProof(string id, ReplicatedJobs jobs)
+    private static IResult GetProof(HttpContext http, string id, ReplicatedJobs jobs)
     {
         JobId job = Query.ParseJobId(id);
-        return jobs.Read<IResult>(tables => tables.Find(job) switch
+        return jobs.Read<IResult>(tables => Caller.Of(http).Find(tables, job) switch
         {
             null => Problems.JobUnknown(id),
             { HasProof: false } => Problems.ProofUnknown(id),

@@ -14,19 +14,21 @@ internal static class JobHistory
         JobId job = Query.ParseJobId(id);
         IReadOnlyList<(long TimeMs, string Node)> assignments =
             await scheduler.QueryAsync(dispatcher => dispatcher.History.Of(job), http.RequestAborted) ?? [];
-        return jobs.Read(tables => tables.Find(job) is { } record ? BuildSteps(tables, record, assignments) : null) is { } steps
-            ? new JsonResponse(steps)
-            : Problems.JobUnknown(id);
+        return jobs.Read<IResult>(tables => Caller.Of(http).Find(tables, job) is { } record
+            ? new JsonResponse(BuildSteps(tables, record, assignments))
+            : Problems.JobUnknown(id));
     }
 
     private static List<PastStep> BuildSteps(
         JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
-        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Sent{By(tables.ClientNameOf(job))}") };
+        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Enqueued{By(tables.ClientNameOf(job))}") };
         steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
-            steps.Add(Step(job.FinishedMs, job.State == JobState.Cancelled ? "Cancelled" : "Finished"));
+            steps.Add(Step(
+                job.FinishedMs,
+                job.State == JobState.Cancelled ? $"Cancelled{By(tables.Cancellations.CallerOf(job.Sequence))}" : "Completed"));
         }
 
         if (tables.FindPull(job) is { } pull)

@@ -16,7 +16,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     /// <summary>Path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
 
-    /// <summary>Names the original caller of a forwarded request, for the event log.</summary>
+    /// <summary>Names the original caller of a forwarded request, who may have no token.</summary>
     private const string CallerHeader = "Jobnode-Caller";
 
     /// <summary>Status returned for a forwarded request if this node is not the leader.</summary>
@@ -103,7 +103,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
             Version = System.Net.HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
         };
-        foreach (string header in (string[])["Accept", "Authorization"])
+        foreach (string header in (string[])["Accept", "Authorization", Ownership.PreferHeader])
         {
             request.Headers.TryAddWithoutValidation(header, (IEnumerable<string?>)http.Request.Headers[header]);
         }
@@ -131,6 +131,7 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
             http.Response.ContentLength = response.Content.Headers.ContentLength;
             foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
                 header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+                    || header.Key.Equals(Ownership.AppliedHeader, StringComparison.OrdinalIgnoreCase)
                     || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
             {
                 http.Response.Headers[name] = values.ToArray();

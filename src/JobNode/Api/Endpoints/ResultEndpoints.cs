@@ -44,6 +44,7 @@ internal static class ResultEndpoints
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         string? lease,
         string? wait,
+        string? client,
         CommandRouter router,
         ProtocolGate gate,
         ResultWaiters waiters,
@@ -61,16 +62,26 @@ internal static class ResultEndpoints
             await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
         }
 
-        UInt128 clientKey = Query.ParseKey(key, "pull");
+        Owner? owner = client is not null && string.IsNullOrWhiteSpace(client)
+            ? throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."))
+            : Ownership.Parse(http, client);
+        if (owner is { IsPreference: false })
+        {
+            await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
+        }
+
+        Caller caller = Caller.Of(http);
+        UInt128 clientKey = Query.ParseKey(key, KeyScope("pull", caller));
         var pull = new Pull
         {
             Key = clientKey.ToBytes(),
             Top = count,
             Newest = isNewest,
             BatchKey = batches[^1].ToBytes(),
-            Client = Caller.Of(http).ToClientName(),
+            Client = caller.ToClientName(),
+            Owner = owner,
         };
-        LegacySpellings.AddTo(pull, key, batch);
+        LegacySpellings.AddTo(pull, caller.IsConfined ? null : key, batch);
         var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
             : Query.Unquote(key)!.StartsWith(PullOperation.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
             : PullKeyKind.Reusable);
@@ -102,7 +113,8 @@ internal static class ResultEndpoints
         async Task WaitAsync(TimeSpan remaining)
         {
             using var cts = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, lifetime.ApplicationStopping);
-            await waiters.WaitAsync(batches, remaining, cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await waiters.WaitAsync(batches, owner, remaining, cts.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         JsonResponse ToResponse(Outcome outcome) => new(outcome.Jobs.Select(job => new PulledJob(
@@ -151,17 +163,21 @@ internal static class ResultEndpoints
             return new JsonResponse(new List<string>());
         }
 
+        Caller caller = Caller.Of(http);
         var command = new Acknowledgement
         {
-            Key = (Query.ParseKey(key, "ack") is var clientKey && clientKey == 0 ? NewKey() : clientKey).ToBytes(),
-            Client = Caller.Of(http).ToClientName(),
+            Key = (Query.ParseKey(key, KeyScope("ack", caller)) is var clientKey && clientKey == 0 ? NewKey() : clientKey).ToBytes(),
+            Client = caller.ToClientName(),
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
             Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."))));
-        await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
-        Outcome outcome = await router.SendAsync(new Command { Acknowledgement = command }, http.RequestAborted);
+        await gate.RequireAsync(caller.IsConfined ? LogProtocol.NamedClients : LogProtocol.LeasesAndProofs, http.RequestAborted);
+        Outcome outcome = await router.SendAsync(caller.Sign(new Command { Acknowledgement = command }), http.RequestAborted);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }
+
+    /// <summary>A confined caller has keys of its own, or it could replay another client's pull and read the results.</summary>
+    private static string KeyScope(string operation, Caller caller) => caller.IsConfined ? $"{operation} {caller.Name}" : operation;
 
     private static UInt128 NewKey() => JobId.Create(DateTimeOffset.UnixEpoch).Value;
 }

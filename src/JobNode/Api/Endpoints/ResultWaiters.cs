@@ -18,8 +18,8 @@ internal sealed class ResultWaiters : IDisposable
 
     private readonly Lock _lock = new();
 
-    /// <summary>FIFO queues of waiters by batch key; zero means any batch. A waiter may be in several queues.</summary>
-    private readonly Dictionary<UInt128, LinkedList<Waiter>> _waiting = [];
+    /// <summary>FIFO queues of waiters by what they may pull. A waiter may be in several queues.</summary>
+    private readonly Dictionary<ResultFilter, LinkedList<Waiter>> _waiting = [];
     private readonly ReplicatedJobs _jobs;
     private readonly LeaderClient _leader;
     private readonly EntryClock _clock;
@@ -36,11 +36,12 @@ internal sealed class ResultWaiters : IDisposable
 
     /// <summary>Waits until a pull is likely to find results, or the timeout expires.</summary>
     /// <param name="batches">Batch keys; zero means any batch.</param>
+    /// <param name="owner">The client whose results are wanted, or null.</param>
     /// <param name="timeout">How long to wait.</param>
     /// <param name="token">Cancels the wait with an exception.</param>
-    public async Task WaitAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
+    public async Task WaitAsync(UInt128[] batches, Owner? owner, TimeSpan timeout, CancellationToken token)
     {
-        var request = new ResultsRequest { WaitMs = (uint)timeout.TotalMilliseconds };
+        var request = new ResultsRequest { WaitMs = (uint)timeout.TotalMilliseconds, Owner = owner };
         request.BatchKeys.Add(batches.Select(batch => batch.ToBytes()));
         using var noLeader = new TimeoutTokenSource(timeout, _time, token);
         try
@@ -60,20 +61,20 @@ internal sealed class ResultWaiters : IDisposable
         async ValueTask<bool> WaitAtAsync(Leader leader, CancellationToken _)
         {
             await (leader.IsSelf
-                ? WaitLocallyAsync(batches, timeout, token)
+                ? WaitLocallyAsync(batches, owner, timeout, token)
                 : leader.Rpc.AwaitResultsAsync(request, cancellationToken: token).ResponseAsync);
             return true;
         }
     }
 
     /// <summary>Waits on this node, which should be the leader.</summary>
-    public async Task WaitLocallyAsync(UInt128[] batches, TimeSpan timeout, CancellationToken token)
+    public async Task WaitLocallyAsync(UInt128[] batches, Owner? owner, TimeSpan timeout, CancellationToken token)
     {
-        Waiter waiter = Add(batches);
+        Waiter waiter = Add(_jobs.Read(tables => Array.ConvertAll(batches, batch => ResultFilter.Of(tables, batch, owner))));
         try
         {
             // Check after registering to avoid a lost wakeup.
-            if (!HasResults(batches))
+            if (!HasResults(batches, owner))
             {
                 await waiter.Signal.Task.WaitAsync(timeout, _time, token);
             }
@@ -90,7 +91,7 @@ internal sealed class ResultWaiters : IDisposable
 
     public void Dispose() => _timer.Dispose();
 
-    private Waiter Add(UInt128[] batches)
+    private Waiter Add(ResultFilter[] filters)
     {
         lock (_lock)
         {
@@ -100,14 +101,14 @@ internal sealed class ResultWaiters : IDisposable
                 _timer.Change(PollInterval, PollInterval);
             }
 
-            foreach (UInt128 batch in batches)
+            foreach (ResultFilter filter in filters)
             {
-                if (!_waiting.TryGetValue(batch, out LinkedList<Waiter>? queue))
+                if (!_waiting.TryGetValue(filter, out LinkedList<Waiter>? queue))
                 {
-                    _waiting[batch] = queue = [];
+                    _waiting[filter] = queue = [];
                 }
 
-                waiter.Nodes.Add((batch, queue.AddLast(waiter)));
+                waiter.Nodes.Add((filter, queue.AddLast(waiter)));
             }
 
             return waiter;
@@ -118,13 +119,13 @@ internal sealed class ResultWaiters : IDisposable
     {
         lock (_lock)
         {
-            foreach ((UInt128 batch, LinkedListNode<Waiter> node) in waiter.Nodes)
+            foreach ((ResultFilter filter, LinkedListNode<Waiter> node) in waiter.Nodes)
             {
                 LinkedList<Waiter> queue = node.List!;
                 queue.Remove(node);
                 if (queue.Count == 0)
                 {
-                    _waiting.Remove(batch);
+                    _waiting.Remove(filter);
                 }
             }
 
@@ -152,38 +153,44 @@ internal sealed class ResultWaiters : IDisposable
             return;
         }
 
-        UInt128[] batches = _jobs.Read(tables => changes
+        ResultFilter[] results = _jobs.Read(tables => changes
             .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedCompleted)
-            .Where(change => tables.Find(change.Id) is { State: JobState.Completed })
-            .Select(change => tables.Labels.BatchOf(change.Id.Value))
+            .Select(change => tables.Find(change.Id).GetValueOrDefault())
+            .Where(job => job.State == JobState.Completed)
+            .Select(job => new ResultFilter(tables.Labels.BatchOf(job.Id), tables.Clients[job.Client].Name))
             .ToArray());
         lock (_lock)
         {
-            foreach (UInt128 batch in batches)
+            foreach (ResultFilter result in results)
             {
-                Waiter? first = FirstOf(default);
-                Waiter? firstOfBatch = FirstOf(batch);
-                Wake(first is null || firstOfBatch?.Number < first.Number ? firstOfBatch : first);
+                Waiter? first = null;
+                foreach (ResultFilter filter in (ReadOnlySpan<ResultFilter>)
+                    [result, result with { Batch = 0 }, result with { Client = null }, default])
+                {
+                    Waiter? next = _waiting.GetValueOrDefault(filter)?.First?.Value;
+                    first = first is null || next?.Number < first.Number ? next : first;
+                }
+
+                Wake(first);
             }
         }
-
-        Waiter? FirstOf(UInt128 batch) => _waiting.GetValueOrDefault(batch)?.First?.Value;
     }
 
     /// <summary>Wakes every pull that has matching results or, after losing leadership, every pull.</summary>
     private void WakeAll(bool onlyForResults)
     {
-        UInt128[] batches;
+        ResultFilter[] filters;
         lock (_lock)
         {
-            batches = [.. _waiting.Keys];
+            filters = [.. _waiting.Keys];
         }
 
-        foreach (UInt128 batch in batches.Where(batch => !onlyForResults || HasResults([batch])))
+        foreach (ResultFilter filter in filters.Where(filter =>
+            !onlyForResults || HasResults([filter.Batch], filter.Client is null ? null : new Owner { Name = filter.Client })))
         {
             lock (_lock)
             {
-                while (_waiting.GetValueOrDefault(batch)?.First is { } next)
+                while (_waiting.GetValueOrDefault(filter)?.First is { } next)
                 {
                     Wake(next.Value);
                 }
@@ -200,14 +207,15 @@ internal sealed class ResultWaiters : IDisposable
         }
     }
 
-    private bool HasResults(UInt128[] batches) => _jobs.Read(tables => tables.HasResults(batches, _clock.NowMs(tables)));
+    private bool HasResults(UInt128[] batches, Owner? owner) =>
+        _jobs.Read(tables => tables.HasResults(batches, owner, _clock.NowMs(tables)));
 
     /// <param name="number">Arrival order: lower numbers have waited longer.</param>
     private sealed class Waiter(long number)
     {
         public long Number => number;
 
-        public List<(UInt128 Batch, LinkedListNode<Waiter> Node)> Nodes { get; } = [];
+        public List<(ResultFilter Filter, LinkedListNode<Waiter> Node)> Nodes { get; } = [];
 
         public TaskCompletionSource Signal { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }

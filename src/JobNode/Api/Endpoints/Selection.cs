@@ -8,9 +8,12 @@ using Microsoft.AspNetCore.Mvc;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>A job filter, in the query parameters of <c>GET /jobs</c>.</summary>
+/// <summary>A job filter, in the query parameters of <c>GET /jobs</c> and of the bulk changes.</summary>
 internal sealed record Selection
 {
+    /// <summary>Fits into a request line of 8 KB.</summary>
+    private const int MaxIds = 100;
+
     private const string Running = "running";
     private const string Paused = "paused";
 
@@ -26,12 +29,44 @@ internal sealed record Selection
     [FromQuery(Name = "client")]
     public string? Client { get; init; }
 
-    public bool IsEmpty => string.IsNullOrEmpty(State + Batch + Search + Client);
+    /// <summary>Job IDs, separated by commas.</summary>
+    [FromQuery(Name = "id")]
+    public string? Id { get; init; }
 
     /// <summary>A phrase to follow a job count, such as " of client a in batch b".</summary>
-    public string Description => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
+    public string Describe() => (string.IsNullOrEmpty(Client) ? "" : $" of client {Client}")
         + (string.IsNullOrEmpty(Batch) ? "" : $" in batch {Batch}")
-        + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name");
+        + (string.IsNullOrEmpty(Search) ? "" : JobId.TryParse(Search, out _) ? $" {Search}" : $" with \"{Search}\" in the name")
+        + (ParseIds() is [var only] ? $" with the ID {only}" : "");
+
+    /// <summary>Returns the jobs that are named by ID, or null.</summary>
+    /// <exception cref="ProblemException">An ID is invalid.</exception>
+    public JobId[]? ParseIds()
+    {
+        if (Id is null)
+        {
+            return null;
+        }
+
+        string[] texts = Id.Split(',', StringSplitOptions.TrimEntries);
+        return texts.Length > MaxIds
+            ? throw new ProblemException(Problems.PageInvalid($"\"id\" has {texts.Length} IDs: send at most {MaxIds} per request."))
+            : [.. texts.Select(Parse).Distinct()];
+
+        static JobId Parse(string text) => JobId.TryParse(text, out JobId id) ? id : throw new ProblemException(
+            Problems.JobIdInvalid($"'{Query.Excerpt(text)}' is not a job ID: send the whole UUID that the enqueue returned."));
+    }
+
+    /// <summary>Returns the keys of the selected batch, or null.</summary>
+    public UInt128[]? ParseBatch() => string.IsNullOrEmpty(Batch) ? null : LegacySpellings.BatchKeys(Batch);
+
+    /// <summary>Returns a copy whose <see cref="Client"/> follows the rule of <see cref="Ownership"/>.</summary>
+    public Selection WithOwner(HttpContext http, ReplicatedJobs jobs, bool allClients = false)
+    {
+        Owner? owner = Ownership.Parse(http, Client, ignorePreference: allClients || ParseIds() is not null);
+        UInt128[]? batches = ParseBatch();
+        return this with { Client = jobs.Read(tables => Ownership.Resolve(owner, tables, batches, http.Response)) };
+    }
 
     /// <exception cref="ProblemException">The state or order is invalid.</exception>
     public async Task<JobReader> CreateReaderAsync(
@@ -40,8 +75,8 @@ internal sealed record Selection
         string? state = State?.ToLowerInvariant();
         JobState jobState = state switch
         {
-            null or Running => JobState.None,
-            "pending" or Paused => JobState.Pending,
+            null => JobState.None,
+            "pending" or Running or Paused => JobState.Pending,
             "completed" => JobState.Completed,
             "pulled" => JobState.Pulled,
             "cancelled" => JobState.Cancelled,
@@ -49,32 +84,38 @@ internal sealed record Selection
                 Problems.PageInvalid("\"state\" must be pending, running, paused, completed, pulled or cancelled.")),
         };
         (bool isNewestFirst, bool isOneList) = Query.ParseListOrder(order);
-        UInt128[]? batches = string.IsNullOrEmpty(Batch) ? null : LegacySpellings.BatchKeys(Batch);
-        string text = UnicodeNfc.Compose(Search ?? "");
-        string decomposed = UnicodeNfc.Decompose(text);
+        UInt128[]? batches = ParseBatch();
         var filter = new JobFilter(
             jobState,
             isNewestFirst ? batches?.Reverse().ToArray() : batches,
-            text,
-            decomposed == text ? "" : decomposed,
-            string.IsNullOrEmpty(Client) ? null : jobs.Read(tables => tables.FindClients(Client)),
+            string.IsNullOrEmpty(Search) ? null : new JobSearch(Search),
+            Client is null ? null : jobs.Read(tables => tables.Clients.NumbersOf(Client)),
             isNewestFirst,
             state == Paused,
             isOneList);
-        JobId[]? running = state == Running
-            ? await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [] : null;
-        return new JobReader(filter, isNewestFirst ? running?.Reverse().ToArray() : running);
+        JobId[]? ids = ParseIds();
+        if (state == Running)
+        {
+            JobId[] running = await scheduler.QueryAsync(dispatcher => dispatcher.ListRunning(), token) ?? [];
+            ids = ids is null ? running : [.. ids.Intersect(running)];
+        }
+
+        return new JobReader(filter, isNewestFirst ? ids?.Reverse().ToArray() : ids, Client);
     }
 }
 
 /// <summary>Reads the selected jobs in pages.</summary>
 /// <param name="Filter">Which jobs to read.</param>
-/// <param name="Running">The IDs of the running jobs if only those are selected; otherwise null.</param>
-internal sealed record JobReader(JobFilter Filter, JobId[]? Running)
+/// <param name="Ids">The only jobs to consider, or null.</param>
+/// <param name="Client">The selected client's name, or null.</param>
+internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
 {
-    public PageCursor Start => Running is null ? Filter.Start : default;
+    public PageCursor Start => Ids is null ? Filter.Start : default;
 
-    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from) => Running is null
-        ? tables.ReadPage(Filter, limit, from)
-        : tables.ReadPage(Running, Filter, limit, from);
+    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from)
+    {
+        // Between two pages, a client may be forgotten and its number given to another.
+        JobFilter filter = Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };
+        return Ids is null ? tables.ReadPage(filter, limit, from) : tables.ReadPage(Ids, filter, limit, from);
+    }
 }

@@ -48,7 +48,8 @@ internal static class LegacyKeys
         if (pull is not null)
         {
             // Drain the results stored under a legacy key first.
-            pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(batch => tables.HasResults(batch.ToUInt128()), pull.BatchKey);
+            pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(
+                batch => ResultFilter.Of(tables, batch.ToUInt128(), pull.Owner).HasResults(tables), pull.BatchKey);
             pull.OldBatchKeys.Clear();
         }
     }

@@ -37,13 +37,12 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         _jobsPerGroup = Math.Max(_jobsPerGroup, 1 + (tables.Pending.Count / MaxGroups));
         for (int left = JobsPerRead; left > 0 && _queueIndex < _queues.Length; left--)
         {
-            int queue = _queues[_queueIndex];
-
-            // Skip paused jobs: they occupy no lane and have no ETA.
-            if (tables.Pending[queue]!.TryNext(_sequence, out ulong sequence, out int slot, skipHidden: true))
+            // Skip paused jobs: they occupy no lane and have no ETA. The queue may have been removed since the last read.
+            if (tables.Pending[_queues[_queueIndex]] is { } queue
+                && queue.TryNext(_sequence, out ulong sequence, out int slot, skipHidden: true))
             {
                 _sequence = sequence + 1;
-                Add(tables.Jobs[slot], tables.Pending[queue]!.Count);
+                Add(tables.Jobs[slot], queue.Count);
             }
             else
             {

@@ -23,8 +23,8 @@ internal sealed partial class EtaService(
     /// <summary>Estimates when a pending job starts and ends, in seconds from now.</summary>
     public JobEta OfJob(in JobRecord job) => scheduler.Eta?.OfJob(job, Now) ?? JobEta.Unknown;
 
-    /// <summary>Estimates the seconds until a batch completes.</summary>
-    public double? OfBatch(UInt128 key) => (scheduler.Eta?.OfBatch(key, Now) ?? JobEta.Unknown).SecondsToEnd;
+    /// <summary>Estimates the seconds until a batch, or one client's part of it, completes.</summary>
+    public double? OfBatch(UInt128 key, int? client) => (scheduler.Eta?.OfBatch(key, Now, client) ?? JobEta.Unknown).SecondsToEnd;
 
     /// <summary>Estimates the seconds until all of a client's jobs complete.</summary>
     public double? OfClient(int client) => (scheduler.Eta?.OfClient(client, Now) ?? JobEta.Unknown).SecondsToEnd;

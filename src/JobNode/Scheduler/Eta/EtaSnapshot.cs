@@ -11,7 +11,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <summary>Keeps each read under the lock below a millisecond.</summary>
     private const int JobsPerRead = 2_048;
 
-    private readonly Dictionary<UInt128, double> _batches = [];
+    /// <summary>By batch key and client; null stands for the whole batch.</summary>
+    private readonly Dictionary<(UInt128 Batch, int? Client), double> _batches = [];
     private readonly Dictionary<int, double> _clients = backlog.Groups
         .Where(group => !double.IsNaN(group.End))
         .GroupBy(group => group.Client)
@@ -50,8 +51,9 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public JobEta OfJob(in JobRecord job, TimeSpan now) =>
         At(backlog.KeyOf(job), job.Sequence, job.Iterations).After(SecondsTo(now));
 
-    /// <summary>Estimates when a batch completes.</summary>
-    public JobEta OfBatch(UInt128 key, TimeSpan now) => Until(_batches.GetValueOrDefault(key, double.NaN), now);
+    /// <summary>Estimates when a batch, or one client's part of it, completes.</summary>
+    public JobEta OfBatch(UInt128 key, TimeSpan now, int? client = null) =>
+        Until(_batches.GetValueOrDefault((key, client), double.NaN), now);
 
     /// <summary>Estimates when all of a client's jobs complete.</summary>
     public JobEta OfClient(int client, TimeSpan now) => Until(_clients.GetValueOrDefault(client, double.NaN), now);
@@ -79,7 +81,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
             }
             else if (tables.Jobs[slot] is { IsPaused: false } job && OfJob(job, at).End is var end && !double.IsNaN(end))
             {
-                _batches[key] = Math.Max(end, _batches.GetValueOrDefault(key, end));
+                _batches[(key, null)] = Math.Max(end, _batches.GetValueOrDefault((key, null), end));
+                _batches[(key, job.Client)] = Math.Max(end, _batches.GetValueOrDefault((key, job.Client), end));
             }
         }
 

@@ -133,8 +133,7 @@ internal sealed class LegacyBackup
             ReadJob(tables);
         }
 
-        tables.Jobs.BuildIndex();
-        tables.Keys.BuildIndex();
+        tables.IndexRestoredJobs();
         for (; pulls > 0; pulls--)
         {
             var pull = new PullRecord

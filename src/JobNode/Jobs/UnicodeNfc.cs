@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 
-namespace JobNode.Api.Parsing;
+namespace JobNode.Jobs;
 
 /// <summary>
 /// Unicode normalization (UAX #15), needed because macOS sends file names decomposed. .NET's implementation requires ICU, which
@@ -24,6 +24,28 @@ internal static partial class UnicodeNfc
 
     private static readonly Dictionary<char, (char, char)> _decompositions = Pairs.Chunk(3).ToDictionary(
         pair => pair[2], pair => (pair[0], pair[1]));
+
+    /// <summary>Maps accented Latin, Greek and Cyrillic letters to their base letters, including those with a stroke.</summary>
+    private static readonly Dictionary<char, char> _baseLetters = _decompositions.Keys
+        .Where(letter => IsAccent(_decompositions[letter].Item2))
+        .Select(letter => (letter, DecomposeToList(letter.ToString())[0]))
+        .Concat("øØłŁđĐı".Zip("oOlLdDi"))
+        .ToDictionary();
+
+    /// <summary>Removes accents in place, for searching.</summary>
+    public static Span<char> RemoveAccents(Span<char> text)
+    {
+        int length = 0;
+        foreach (char c in text)
+        {
+            if (!IsAccent(c))
+            {
+                text[length++] = char.IsAscii(c) ? c : _baseLetters.GetValueOrDefault(c, c);
+            }
+        }
+
+        return text[..length];
+    }
 
     public static string Compose(string text)
     {
@@ -55,6 +77,8 @@ internal static partial class UnicodeNfc
 
     /// <summary>Normalizes to NFD, the form that macOS uses.</summary>
     public static string Decompose(string text) => new(CollectionsMarshal.AsSpan(DecomposeToList(text)));
+
+    private static bool IsAccent(char c) => c is >= FirstCombiningMark and <= '\u036f';
 
     private static List<char> DecomposeToList(string text)
     {

@@ -1,0 +1,157 @@
+using JobNode.Api;
+using JobNode.Forwarding;
+using JobNode.Protocol;
+using static JobNode.Tests.Api.OneNode;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>Several clients on one cluster.</summary>
+public sealed class SharedClusterTests
+{
+    private const string Own = "Prefer: own-jobs";
+    private const string Unknown = "0198c0de-0000-7000-8000-000000000000";
+
+    [Fact]
+    public async Task Clients_pull_their_own_results_and_a_consumer_pulls_anybodys()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync(nodes: 3);
+        string first = await shared.EnqueueAsync("production", "iterations=1&batch=photos");
+        string second = await shared.EnqueueAsync("dev", "iterations=1&batch=photos");
+        Assert.Equal([second], await shared.PullAsync("dev", "batch=photos", Own));
+        Assert.Empty(await shared.PullAsync("dev", "", Own));
+        Assert.Empty(await shared.PullAsync("consumer", "client=dev"));
+        Assert.Equal([second], (await shared.ListAsync("dev", "", Own)).Select(job => job.Id));
+
+        Task<string[]> waiting = shared.PullAsync("dev", "wait=60s", Own);
+        await shared.EnqueueAsync("production", "iterations=1");
+        string third = await shared.EnqueueAsync("dev", "iterations=1");
+        Assert.Equal([third], await waiting);
+        Assert.Equal([first], await shared.PullAsync("consumer", "batch=photos", Own));
+    }
+
+    [Fact]
+    public async Task A_batch_knows_its_owners_and_its_state_and_keeps_its_totals_when_jobs_expire()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        await shared.EnqueueAsync("dev", "iterations=1&batch=night");
+        await shared.EnqueueAsync("dev", "iterations=1&batch=night");
+        await shared.PullAsync("dev");
+        Assert.Equal("done", (await ReadAsync()).State);
+
+        await shared.EnqueueAsync("dev", "iterations=2&batch=night");
+        await shared.EnqueueAsync("production", "iterations=2&batch=night");
+        await shared.ChangeAsync("dev", "pause?batch=night");
+        await shared.Cluster.Get<CommandRouter>(0).SendAsync(
+            new Command { Expire = new Expire { FinishedBeforeMs = long.MaxValue, Max = 100 } }, default);
+        (BatchView whole, BatchView own) = (await ReadAsync(), await ReadAsync(Own));
+        Assert.Equal(2, (await shared.ListAsync("op")).Count);
+        Assert.Equal(["dev", "production"], whole.Owners);
+        Assert.Equal(("running", 4, 2, 4 / 6.0), (whole.State, whole.Total, whole.Pulled, whole.Progress));
+        Assert.Equal(("paused", 3, 2, 3 / 4.0), (own.State, own.Total, own.Pulled, own.Progress));
+
+        await shared.ChangeAsync("op", "cancel?batch=night");
+        Assert.Equal("cancelled", (await ReadAsync()).State);
+        await AssertProblemAsync(await shared.SendAsync("dev", "GET /batches/nigth"), 404, "batch-unknown", "mean \"night\"");
+
+        Task<BatchView> ReadAsync(params string[] headers) =>
+            shared.ReadAsync("dev", "GET /batches/night", ApiJson.Default.BatchView, headers);
+    }
+
+    [Fact]
+    public async Task An_operators_pause_covers_a_clients_first_job_and_only_an_operator_lifts_it()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        Assert.Contains("has no jobs", (await shared.ChangeAsync("op", "pause?client=production")).Detail, StringComparison.Ordinal);
+        string id = await shared.EnqueueAsync("production");
+        await shared.EnqueueAsync("dev");
+        foreach (string selection in (string[])["state=paused", $"id={id}", "client=production"])
+        {
+            await AssertProblemAsync(await shared.SendAsync("production", $"POST /jobs/resume?{selection}"), 403, "forbidden", "operator");
+        }
+
+        string later = await shared.EnqueueAsync("production");
+        Assert.Equal([id, later], (await shared.ListAsync("op", "state=paused")).Select(job => job.Id));
+        Assert.Equal(2, (await shared.ChangeAsync("op", "resume?client=production")).Jobs);
+    }
+
+    [Fact]
+    public async Task An_action_that_names_a_missing_or_foreign_job_or_has_an_empty_value_changes_nothing()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        (string own, string foreign) = (await shared.EnqueueAsync("dev"), await shared.EnqueueAsync("production"));
+        await RejectAsync($"pause?id={own},{Unknown}", 404, "job-unknown");
+        await RejectAsync($"pause?id={own},{foreign}", 403, "forbidden");
+        await RejectAsync($"pause?id={own[..^1]}", 400, "job-id-invalid");
+        await RejectAsync("cancel?state=pending&allClients=true", 403, "forbidden");
+        await RejectAsync("cancel?state=pending&dryRunId=0123", 409, "dry-run-expired");
+        string dryRun = (await shared.ChangeAsync("dev", "pause?state=pending&dryRun=true")).DryRunId!;
+        await RejectAsync($"cancel?state=pending&dryRunId={dryRun}", 400, "parameter-invalid");
+        foreach (string empty in (string[])["client=", "batch=", "search=%20", "id=", "dryRun=", "dryRunId=", "priority="])
+        {
+            await RejectAsync($"priority?state=pending&{empty}", 400, "page-invalid");
+        }
+
+        Assert.All(await shared.ListAsync("op"), job => Assert.Equal(("pending", false), (job.State, job.Paused)));
+
+        async Task RejectAsync(string call, int status, string type) =>
+            await AssertProblemAsync(await shared.SendAsync("dev", $"POST /jobs/{call}"), status, type);
+    }
+
+    [Fact]
+    public async Task An_action_that_matches_nothing_says_why_and_a_cancellation_names_its_caller()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        string id = await shared.EnqueueAsync("dev", "iterations=9&batch=photos");
+        await ExplainAsync("dev", "cancel?batch=phtos", "did you mean \"photos\"");
+        await ExplainAsync("production", "cancel?batch=photos", "only jobs of other clients");
+        await ExplainAsync("op", "cancel?client=dve", "did you mean \"dev\"");
+        await ExplainAsync("dev", "resume?batch=photos", "No matching job is paused");
+
+        Assert.Equal(1, (await shared.ChangeAsync("production", "cancel?batch=photos&allClients=true")).Jobs);
+        List<PastStep> steps = await shared.ReadAsync("dev", $"GET /jobs/{id}/history", ApiJson.Default.ListPastStep);
+        Assert.Equal(["Enqueued by dev", "Cancelled by production"], steps.Select(step => step.Text));
+
+        async Task ExplainAsync(string caller, string call, string reason) =>
+            Assert.Contains(reason, (await shared.ChangeAsync(caller, call)).Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_scope_own_hides_the_jobs_of_other_clients_from_every_route()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync(nodes: 3);
+        await shared.EnqueueAsync("dev", "iterations=1");
+        await shared.PullAsync("dev", "", "Idempotency-Key: theirs");
+        string pending = await shared.EnqueueAsync("dev", "iterations=9&batch=both");
+        string result = await shared.EnqueueAsync("dev", "iterations=1&batch=theirs&proof=true");
+        string own = await shared.EnqueueAsync("guest", "iterations=9&batch=both");
+        string[] hidden =
+        [
+            $"GET /jobs/{result}", $"GET /jobs/{result}/history", $"GET /jobs/{result}/proof", $"GET /jobs/{pending}?wait=5m",
+            $"DELETE /jobs/{pending}", $"POST /jobs/cancel?id={pending}",
+        ];
+        foreach (string request in hidden)
+        {
+            await AssertProblemAsync(await shared.SendAsync("guest", request), 404, "job-unknown");
+        }
+
+        string[] forbidden =
+        [
+            "GET /jobs?client=dev", "GET /batches?client=dev", "POST /pullCompleted?top=1&client=dev",
+            "POST /jobs/cancel?batch=both&allClients=true",
+        ];
+        foreach (string request in forbidden)
+        {
+            await AssertProblemAsync(await shared.SendAsync("guest", request), 403, "forbidden", "scope own");
+        }
+
+        await AssertProblemAsync(await shared.SendAsync("guest", "GET /batches/theirs"), 404, "batch-unknown");
+        Assert.Equal([own], (await shared.ListAsync("guest", $"id={own},{pending}")).Select(job => job.Id));
+        Assert.Equal(["guest"], Assert.Single(await shared.ReadAsync("guest", "GET /batches", ApiJson.Default.ListBatchView)).Owners);
+        Assert.Equal("guest", Assert.Single(await shared.ReadAsync("guest", "GET /clients", ApiJson.Default.ListClientView)).Name);
+        Assert.Empty(await shared.PullAsync("guest", "batch=theirs"));
+        Assert.Empty(await shared.PullAsync("guest", "", "Idempotency-Key: theirs"));
+        Assert.Empty((await shared.SendAsync("guest", "POST /ack", $"[\"{result}\"]")).Read(ApiJson.Default.ListString));
+        (await shared.SendAsync("guest", "DELETE /batches/both")).EnsureSuccessStatusCode();
+        Assert.Equal([own], (await shared.ListAsync("op", "state=cancelled")).Select(job => job.Id));
+    }
+}

@@ -1,0 +1,86 @@
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Settings;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>Says what a bulk change did or would do, and why it matched nothing.</summary>
+/// <param name="selection">The selection, with the client that it resolved to.</param>
+/// <param name="change">The change.</param>
+/// <param name="hasRule">Whether it also applies to jobs that are enqueued later.</param>
+internal sealed class BulkSummary(Selection selection, Change change, bool hasRule)
+{
+    private long _matched;
+
+    /// <summary>Jobs that the caller may not resume, because an operator paused them.</summary>
+    private long _held;
+
+    /// <summary>Jobs that match now, but that the dry run did not count.</summary>
+    public long LeftAlone { get; set; }
+
+    private string Verb => change.Kind switch
+    {
+        ChangeKind.Cancel => "cancelled",
+        ChangeKind.Pause => "paused",
+        ChangeKind.Resume => "resumed",
+        _ => $"moved to priority {change.Priority}",
+    };
+
+    /// <summary>Counts the unfinished jobs that match, for a caller of the given rank.</summary>
+    public void Count(List<JobRecord> page, Hold rank)
+    {
+        _matched += page.Count;
+        _held += change.Kind == ChangeKind.Resume ? page.Count(job => job.Hold > rank) : 0;
+    }
+
+    public string ToEvent(long changed) =>
+        change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {Subject(changed)}" : $"{Verb} {Subject(changed)}";
+
+    /// <exception cref="ProblemException">The only jobs to resume were paused by an operator.</exception>
+    public string Describe(JobTables tables, long changed, bool isDryRun)
+    {
+        string held = $"An operator paused {HumanFormat.Count(_held, "job")}: resuming that needs a token with the admin scope.";
+        if (changed == 0 && _held > 0)
+        {
+            throw new ProblemException(Problems.Forbidden(held));
+        }
+
+        string?[] sentences =
+        [
+            $"{Subject(changed)}{(isDryRun ? " would be" : "")} {Verb}.",
+            changed == 0 && LeftAlone == 0 ? ExplainNoMatch(tables) : null,
+            _held > 0 ? held : null,
+            LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}: repeat the request for those."
+                : null,
+            hasRule && change.Kind == ChangeKind.Pause ? $"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused."
+                : null,
+        ];
+        return string.Join(' ', sentences.OfType<string>());
+    }
+
+    private string Subject(long count) => $"{HumanFormat.Count(count, "job")}{selection.Describe()}";
+
+    private string ExplainNoMatch(JobTables tables)
+    {
+        if (_matched > 0)
+        {
+            return change.Kind == ChangeKind.Resume ? "No matching job is paused." : $"Every matching job is already {Verb}.";
+        }
+
+        UInt128[]? batches = selection.ParseBatch();
+        if (batches?.All(batch => tables.Labels.FindBatch(batch) is null) == true)
+        {
+            return BatchViews.DescribeUnknown(tables, selection.Batch!, selection.Client);
+        }
+
+        if (selection.Client is not { } client || (batches ?? [0]).Any(batch => tables.HasJobsOf(client, batch)))
+        {
+            return "No unfinished job matches.";
+        }
+
+        return batches is not null ? "The batch has only jobs of other clients."
+            : Spelling.FindNearest(client, tables.Clients.All.Select(known => known.Name)) is { } nearest && change.ByOperator
+                ? $"There is no such client; did you mean \"{nearest}\"?"
+            : "That client has no jobs.";
+    }
+}
