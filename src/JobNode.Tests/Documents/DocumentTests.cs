@@ -62,7 +62,8 @@ public sealed partial class DocumentTests
             .Where(method => method.ReturnType == typeof(Problem))
             .Select(method => (Problem)method.Invoke(null, [.. method.GetParameters()
                 .Select(parameter => Convert.ChangeType(0, parameter.ParameterType))])!)
-            .Select(problem => $"/problems/{problem.Name}");
+            .Select(problem => $"/problems/{problem.Name}")
+            .Append("/problems/client-ambiguous");
         string http = Pages[Repository.PathOf("docs/http.md")];
         Assert.Equal(types.Order(), ProblemTypes().Matches(http).Select(match => match.Value).Distinct().Order());
     }
