@@ -31,6 +31,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.4")]
     [InlineData("0.6")]
     [InlineData("0.8")]
+    [InlineData("0.11")]
+    [InlineData("0.12")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -42,6 +44,8 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.4")]
     [InlineData("0.6")]
     [InlineData("0.8")]
+    [InlineData("0.11")]
+    [InlineData("0.12")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -52,6 +56,8 @@ public sealed class FormatTests : IDisposable
     [Theory]
     [InlineData("0.6", 0, 0)]
     [InlineData("0.8", 5, 1)]
+    [InlineData("0.11", 1, 1)]
+    [InlineData("0.12", 1, 1)]
     public async Task Leases_proofs_and_pauses_are_kept(string version, int pausedJobs, int pausedBatches)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -73,6 +79,8 @@ public sealed class FormatTests : IDisposable
     [Theory]
     [InlineData("0.6")]
     [InlineData("0.8")]
+    [InlineData("0.11")]
+    [InlineData("0.12")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -87,6 +95,21 @@ public sealed class FormatTests : IDisposable
         Assert.Equal(
             (await File.ReadAllLinesAsync(Sample($"{version}.jobs"))).Where(IsPending),
             cluster.JobsOf(0).Read(ListJobs).Where(IsPending));
+    }
+
+    /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>
+    [Theory]
+    [InlineData("0.11", "ana,dev or production")]
+    [InlineData("0.12", "ana,dev,production")]
+    public async Task A_node_names_the_clients_of_an_older_directory(string version, string names)
+    {
+        Unpack(version);
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { DataDirectory = DataPath });
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        Assert.Equal(
+            ["127.0.0.1", .. names.Split(',')],
+            cluster.JobsOf(0).Read(tables => tables.Clients.All.Select(client => client.Name).Order().ToArray()));
     }
 
     [Theory]
