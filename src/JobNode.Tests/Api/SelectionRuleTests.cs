@@ -58,7 +58,8 @@ public sealed class SelectionRuleTests
             {
                 (string client, string batch) = (random.GetItems(Clients, 1)[0], random.GetItems(Batches, 1)[0]);
                 string name = $"draft{random.Next(2)}";
-                jobs.Add(new ModelJob(await shared.EnqueueAsync(client, $"iterations=9&batch={batch}&name={name}"), client, batch, name)
+                string id = await shared.EnqueueAsync(client, $"iterations=9&batch={batch}&name={name}");
+                jobs.Add(new ModelJob(id, client, batch, name)
                 {
                     Hold = rules.Where(rule => (rule.Client ?? client) == client && (rule.Batch ?? batch) == batch)
                         .Select(rule => rule.ByOperator ? 2 : 1).DefaultIfEmpty().Max(),
@@ -112,8 +113,8 @@ public sealed class SelectionRuleTests
         {
             bool mayChangeOthers = Caller == "op" || (Caller != "guest" && Verb == "cancel" && this["id"] is not null);
             ModelJob[] inBatch = [.. jobs.Where(job => (this["batch"] ?? job.Batch) == job.Batch)];
-            string? owner = this["client"]
-                ?? (!mayChangeOthers || (PrefersOwn && this["id"] is null && inBatch.Any(job => job.Client == Caller)) ? Caller : null);
+            bool isOwn = !mayChangeOthers || (PrefersOwn && this["id"] is null && inBatch.Any(job => job.Client == Caller));
+            string? owner = this["client"] ?? (isOwn ? Caller : null);
             ModelJob[] matches = [.. inBatch.Where(job => !job.IsCancelled
                 && (owner ?? job.Client) == job.Client
                 && (this["search"] ?? job.Name) == job.Name

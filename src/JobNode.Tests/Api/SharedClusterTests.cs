@@ -61,12 +61,14 @@ public sealed class SharedClusterTests
     public async Task An_operators_pause_covers_a_clients_first_job_and_only_an_operator_lifts_it()
     {
         await using SharedCluster shared = await SharedCluster.StartAsync();
-        Assert.Contains("has no jobs", (await shared.ChangeAsync("op", "pause?client=production")).Detail, StringComparison.Ordinal);
+        ChangedJobs paused = await shared.ChangeAsync("op", "pause?client=production");
+        Assert.Contains("has no jobs", paused.Detail, StringComparison.Ordinal);
         string id = await shared.EnqueueAsync("production");
         await shared.EnqueueAsync("dev");
         foreach (string selection in (string[])["state=paused", $"id={id}", "client=production"])
         {
-            await AssertProblemAsync(await shared.SendAsync("production", $"POST /jobs/resume?{selection}"), 403, "forbidden", "operator");
+            await AssertProblemAsync(
+                await shared.SendAsync("production", $"POST /jobs/resume?{selection}"), 403, "forbidden", "operator");
         }
 
         string later = await shared.EnqueueAsync("production");
@@ -146,8 +148,9 @@ public sealed class SharedClusterTests
 
         await AssertProblemAsync(await shared.SendAsync("guest", "GET /batches/theirs"), 404, "batch-unknown");
         Assert.Equal([own], (await shared.ListAsync("guest", $"id={own},{pending}")).Select(job => job.Id));
-        Assert.Equal(["guest"], Assert.Single(await shared.ReadAsync("guest", "GET /batches", ApiJson.Default.ListBatchView)).Owners);
-        Assert.Equal("guest", Assert.Single(await shared.ReadAsync("guest", "GET /clients", ApiJson.Default.ListClientView)).Name);
+        BatchView batch = Assert.Single(await shared.ReadAsync("guest", "GET /batches", ApiJson.Default.ListBatchView));
+        ClientView client = Assert.Single(await shared.ReadAsync("guest", "GET /clients", ApiJson.Default.ListClientView));
+        Assert.Equal(("guest", "guest"), (Assert.Single(batch.Owners!), client.Name));
         Assert.Empty(await shared.PullAsync("guest", "batch=theirs"));
         Assert.Empty(await shared.PullAsync("guest", "", "Idempotency-Key: theirs"));
         Assert.Empty((await shared.SendAsync("guest", "POST /ack", $"[\"{result}\"]")).Read(ApiJson.Default.ListString));

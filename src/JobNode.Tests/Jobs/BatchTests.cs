@@ -90,7 +90,8 @@ public sealed class BatchTests
         double Progress(params (int Id, double Iterations)[] running)
         {
             (UInt128 key, Batch batch) = Assert.Single(_machine.Tables.Labels.BatchesByKey);
-            double unsaved = _machine.Tables.GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
+            double unsaved = _machine.Tables
+                .GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
                 .Sum(job => job.Iterations);
             return (batch.Totals.IterationsDone + unsaved) / batch.Totals.Iterations;
         }

@@ -90,7 +90,8 @@ public sealed class ClientTests
 
         Enqueue("ana", iterations: 1);
         long before = ScanSteps();
-        Outcome outcome = Apply(new Command { Pull = new Pull { Key = Number(1), Top = 10, Owner = new Owner { Name = "ana" } } });
+        var pull = new Pull { Key = Number(1), Top = 10, Owner = new Owner { Name = "ana" } };
+        Outcome outcome = Apply(new Command { Pull = pull });
         Assert.Equal([Number(1), Number(5_002)], outcome.Jobs.Select(job => job.Id));
         Assert.InRange(ScanSteps() - before, 0, 20);
 

@@ -359,8 +359,8 @@ public sealed class JobStateMachineTests
         int batch = random.Next(4);
         BatchTotals? totals = tables.Labels.FindBatch((UInt128)batch)?.Totals;
         EvictedJobs evicted = totals?.Evicted ?? new();
-        Assert.True(
-            model.TotalOf(Number(batch)) == (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled, where);
+        long total = (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled;
+        Assert.True(model.TotalOf(Number(batch)) == total, where);
         Assert.True(!tables.Clients.AreNamed || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
         int[]? clients = random.Next(2) == 0 ? null : [random.Next(3)];
         Job[] wanted = [.. (batch == 0 ? jobs : model.InBatch(Number(batch)))

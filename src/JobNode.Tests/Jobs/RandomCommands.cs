@@ -35,7 +35,7 @@ internal sealed class RandomCommands(int seed)
     {
         NameClients = new NameClients
         {
-            Names = { Enumerable.Range(0, 3).Select(bucket => new ClientName { Client = (uint)bucket, Name = $"client{bucket}" }) },
+            Names = { Enumerable.Range(0, 3).Select(i => new ClientName { Client = (uint)i, Name = $"client{i}" }) },
         },
     };
 

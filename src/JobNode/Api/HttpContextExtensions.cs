@@ -12,8 +12,8 @@ internal static class HttpContextExtensions
     }
 
     /// <summary>
-    /// Yields between the reads of a long scan. The state lock is not fair, so a thread that reacquires it immediately would starve
-    /// the waiters.
+    /// Yields between the reads of a long scan. The state lock is not fair, so a thread that reacquires it immediately would
+    /// starve the waiters.
     /// </summary>
     public static Task YieldLockAsync(this HttpContext http, bool isFirst) =>
         isFirst ? Task.CompletedTask : Task.Delay(TimeSpan.FromMilliseconds(1), http.Time, http.RequestAborted);

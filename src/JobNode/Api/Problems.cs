@@ -115,13 +115,6 @@ internal static class Problems
 
     public static Problem Forbidden(string detail) => new("forbidden", 403, "Not allowed", detail);
 
-    /// <param name="subject">Such as "These jobs belong".</param>
-    public static Problem NotOwner(string subject) =>
-        Forbidden($"{subject} to another client: this change needs a token with the admin scope.");
-
-    public static Problem Confined(string caller) =>
-        Forbidden($"This token has the scope own, which confines it to the jobs of {caller}: omit the other clients.");
-
     public static Problem JobUnknown(string id) => new("job-unknown", 404, "Job unknown",
         $"No job has the ID {id}: it never existed in this cluster, or it was pulled or cancelled and has since expired. "
         + "Check the ID.");

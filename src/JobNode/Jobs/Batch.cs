@@ -101,7 +101,8 @@ internal sealed class Batch
             .Select(part => new EvictedJobs(part.Value.Evicted) { Client = (uint)part.Key }),
     ];
 
-    public void RestoreEvicted(EvictedJobs evicted) => (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+    public void RestoreEvicted(EvictedJobs evicted) =>
+        (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
 
     private BatchTotals PartOf(int client) => CollectionsMarshal.GetValueRefOrAddDefault(Parts, client, out _) ??= new();
 }

@@ -25,7 +25,7 @@ internal sealed class Client(int number)
 
     public ClientResults Results { get; } = new();
 
-    /// <summary>Returns the name of an address. A host can pick any IPv6 address in its /64, so the prefix is the client.</summary>
+    /// <summary>Names an address. A host can pick any IPv6 address in its /64, so the prefix is the client.</summary>
     public static string NameOf(IPAddress address) =>
         address.IsIPv4MappedToIPv6 ? address.MapToIPv4().ToString()
         : address.AddressFamily != AddressFamily.InterNetworkV6 || IPAddress.IsLoopback(address) ? address.ToString()

@@ -12,7 +12,8 @@ internal sealed class Consumers
     private readonly Dictionary<string, int> _indexes = [];
     private readonly Stack<int> _free = [];
 
-    public IEnumerable<ClientName> All => _indexes.Select(entry => new ClientName { Client = (uint)entry.Value, Name = entry.Key });
+    public IEnumerable<ClientName> All =>
+        _indexes.Select(entry => new ClientName { Client = (uint)entry.Value, Name = entry.Key });
 
     public string? NameOf(ushort number) => number == 0 ? null : _entries[number - 1].Name;
 

@@ -132,7 +132,8 @@ internal static class JobPages
         }
 
         labelSlot = tables.Labels.Records.FindAdjacent(labelSlot, filter.IsNewestFirst ? -1 : 1, job.Id);
-        return labelSlot >= 0 && filter.Search.MatchesName(tables.Labels.ReadName(labelSlot, stackalloc char[Limits.MaxNameBytes]));
+        return labelSlot >= 0
+            && filter.Search.MatchesName(tables.Labels.ReadName(labelSlot, stackalloc char[Limits.MaxNameBytes]));
     }
 }
 

@@ -86,8 +86,9 @@ internal static class JobQueries
     {
         ulong next = cursor[queue];
         int remaining = max;
-        for (; remaining > 0 && tables.Pending[queue]!.TryNext(next, out ulong sequence, out int slot, skipHidden: true); remaining--)
+        while (remaining > 0 && tables.Pending[queue]!.TryNext(next, out ulong sequence, out int slot, skipHidden: true))
         {
+            remaining--;
             results.Add(tables.Jobs[slot]);
             next = sequence + 1;
         }

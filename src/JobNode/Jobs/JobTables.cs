@@ -247,7 +247,7 @@ internal sealed class JobTables
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
-    /// <summary>Removes a finished job along with its idempotency key, label and proof, and its client with its last job.</summary>
+    /// <summary>Removes a finished job with its idempotency key, label and proof, and a client with its last job.</summary>
     public void Evict(int slot)
     {
         JobRecord job = Jobs[slot];

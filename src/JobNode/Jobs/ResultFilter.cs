@@ -14,7 +14,7 @@ internal readonly record struct ResultFilter(UInt128 Batch, string? Client)
         owner is null || !tables.Clients.AreNamed || (owner.IsPreference && !tables.HasJobsOf(owner.Name, batch)) ? null
             : owner.Name);
 
-    /// <summary>Lazily enumerates the slots of the available results. The caller may claim each before it takes the next.</summary>
+    /// <summary>Lazily enumerates the slots of the results. The caller may claim each before it takes the next.</summary>
     public IEnumerable<int> Find(JobTables tables, bool isNewestFirst)
     {
         (SequenceQueue? queue, JobState state, bool hasOtherBatches) = QueueOf(tables);

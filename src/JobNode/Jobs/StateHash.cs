@@ -70,7 +70,8 @@ internal readonly struct StateHash
         return hash;
     }
 
-    public StateHash AddText(string text) => Encoding.UTF8.GetBytes(text).Aggregate(this, (hash, value) => hash.Add((ulong)value));
+    public StateHash AddText(string text) =>
+        Encoding.UTF8.GetBytes(text).Aggregate(this, (hash, value) => hash.Add((ulong)value));
 
     public UInt128 Finish()
     {

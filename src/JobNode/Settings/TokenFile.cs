@@ -15,7 +15,7 @@ internal sealed partial class TokenFile
 
     private static readonly string[] KnownScopes = ["enqueue", "pull", "priority", "own", "admin"];
 
-    /// <summary>In file order, by the hash of the secret: the time that a lookup takes then says nothing about any secret.</summary>
+    /// <summary>In file order, by the hash of the secret, so that the time of a lookup reveals nothing about it.</summary>
     private readonly OrderedDictionary<Digest512, Token> _tokens = [];
     private readonly Token? _anonymous;
 
@@ -132,7 +132,8 @@ internal sealed partial class TokenFile
         }
 
         Warnings.Add($"{location}: an earlier line has the same token, so it gets the scopes of both; merge the lines");
-        return new Token(entry.Secret, [.. earlier.Scopes.Union(entry.Scopes)], entry.Label.Length > 0 ? entry.Label : earlier.Label);
+        string label = entry.Label.Length > 0 ? entry.Label : earlier.Label;
+        return new Token(entry.Secret, [.. earlier.Scopes.Union(entry.Scopes)], label);
     }
 
     // The b64token character set of RFC 6750, section 2.1.
@@ -155,7 +156,7 @@ internal sealed partial class TokenFile
     /// <param name="Label">The name on its line; may be empty.</param>
     public sealed record Token(string Secret, string[] Scopes, string Label)
     {
-        /// <summary>The client's name. Without a label it derives from the secret, so that it is the same on every node.</summary>
+        /// <summary>The client's name. Without a label it derives from the secret, so all nodes agree on it.</summary>
         public string Name { get; } = Label.Length > 0 ? Label : $"token-{Hash(Secret).ToString()[..12]}";
 
         public bool IsAnonymous => Secret.Length == 0;

@@ -15,7 +15,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     /// <summary>About a millisecond of work under the state lock.</summary>
     public const int BatchesPerRead = 1_000;
 
-    /// <summary>Says that a batch does not exist, and suggests the nearest of a client's batches, or of all if that is null.</summary>
+    /// <summary>Says that a batch does not exist, and suggests the nearest one, among a client's if that is given.</summary>
     public static string DescribeUnknown(JobTables tables, string name, string? client)
     {
         IEnumerable<string> names = tables.Labels.BatchesByKey.Keys
@@ -55,7 +55,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             .ToList()));
     }
 
-    /// <summary>Merges the parts of one batch. It has several only if older versions stored its name or client in several ways.</summary>
+    /// <summary>Merges the parts of a batch whose name or client older versions stored in several ways.</summary>
     private static BatchView Merge(string name, Part[] parts)
     {
         (int pending, int paused) = (parts.Sum(part => part.View.Pending), parts.Sum(part => part.View.Paused));
@@ -116,6 +116,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             return null;
         }
 
+        IEnumerable<int> owners = batch.Parts.Keys.Where(owner => !hideOthers || owner == client);
         var view = new BatchView(
             tables.BatchNameOf(key),
             totals[JobState.Pending],
@@ -126,10 +127,11 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             totals.Paused,
             client is null ? tables.ClientNameOf(batch) : tables.Clients.NameOf(client.Value),
             totals[JobState.Pending] == 0 ? null : eta.OfBatch(key, client),
-            Owners: [.. batch.Parts.Keys.Where(owner => !hideOthers || owner == client).Select(tables.Clients.NameOf).OfType<string>()],
+            Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
             Expired: totals.Evicted?.Unpulled ?? 0,
             EnqueuedAt: Query.ToIso(totals.LastEnqueuedMs));
-        double done = totals.IterationsDone + unsaved.Where(job => (client ?? job.Client) == job.Client).Sum(job => job.Iterations);
+        double done = totals.IterationsDone
+            + unsaved.Where(job => (client ?? job.Client) == job.Client).Sum(job => job.Iterations);
         return new Part(view, done, totals.Iterations, totals.LastCompletedMs, totals.LastCancelledMs);
     }
 

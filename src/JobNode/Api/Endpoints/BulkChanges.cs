@@ -1,10 +1,10 @@
+using System.Runtime.CompilerServices;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;
-using JobNode.Settings;
 
 namespace JobNode.Api.Endpoints;
 
@@ -49,62 +49,56 @@ internal sealed class BulkChanges(
             await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
         }
 
-        var summary = new BulkSummary(selection, change, hasRule: rule is not null);
+        var plan = new Plan(reader, change, rule, new BulkSummary(selection, change, hasRule: rule is not null));
         if (isDryRun)
         {
             var found = new List<JobId>();
-            await ScanAsync(reader, change, summary, Collect, http.RequestAborted);
-            string detail = jobs.Read(tables => summary.Describe(tables, found.Count, isDryRun: true));
-            return new JsonResponse(new ChangedJobs(found.Count, detail, dryRuns.Add(new DryRun(request, selection, [.. found]))));
-
-            Task Collect(JobId[] page)
+            await foreach (JobId[] page in ScanAsync(reader, change, plan.Summary, http.RequestAborted))
             {
                 found.AddRange(page);
-                return Task.CompletedTask;
             }
+
+            string detail = jobs.Read(tables => plan.Summary.Describe(tables, found.Count, isDryRun: true));
+            string id = dryRuns.Add(new DryRun(request, selection, [.. found]));
+            return new JsonResponse(new ChangedJobs(found.Count, detail, id));
         }
 
         return await sequencer.RunAsync(http, async (propose, isReplay) =>
+            isReplay ? new JsonResponse(new ChangedJobs(0, "This request was already carried out."))
+            : options.DryRunId is not null && counted is null ? Problems.DryRunExpired()
+            : await ApplyAsync(http, plan, counted?.Jobs, propose));
+    }
+
+    /// <summary>Changes the jobs that a dry run has counted or, if there was none, those that match now.</summary>
+    private async Task<IResult> ApplyAsync(HttpContext http, Plan plan, JobId[]? counted, Func<Command, Task<Outcome>> propose)
+    {
+        (JobReader matching, Change change, Pause? rule, BulkSummary summary) = plan;
+        if (rule is not null
+            && await propose(change.Kind == ChangeKind.Pause ? new Command { Pause = rule } : new Command { Resume = rule })
+                is { Code: Code.TooManyPauses })
         {
-            if (isReplay)
-            {
-                return new JsonResponse(new ChangedJobs(0, "This request was already carried out."));
-            }
+            return Problems.TooManyPauses();
+        }
 
-            if (options.DryRunId is not null && counted is null)
-            {
-                return Problems.DryRunExpired();
-            }
+        long changed = 0;
+        await foreach (JobId[] page in counted is null ? ScanAsync(matching, change, summary, http.RequestAborted)
+            : ScanAsync(new JobReader(new JobFilter(JobState.Pending), counted, Client: null), change, null, http.RequestAborted))
+        {
+            var part = new Change(change) { Jobs = { page.Select(id => id.ToBytes()) } };
+            changed += (await propose(new Command { Change = part, Caller = Caller.Of(http).Name })).Changed;
+        }
 
-            if (rule is not null
-                && await propose(change.Kind == ChangeKind.Pause ? new Command { Pause = rule } : new Command { Resume = rule })
-                    is { Code: Code.TooManyPauses })
-            {
-                return Problems.TooManyPauses();
-            }
-
-            long changed = 0;
-            JobReader scope = counted is null ? reader : new JobReader(new JobFilter(JobState.Pending), counted.Jobs, Client: null);
-            await ScanAsync(scope, change, counted is null ? summary : null, ApplyAsync, http.RequestAborted);
-            if (counted is not null)
-            {
-                await ScanAsync(reader, change, summary, CountLeftAlone, http.RequestAborted);
-            }
-
-            string detail = jobs.Read(tables => summary.Describe(tables, changed, isDryRun: false));
-            log.Add(http, summary.ToEvent(changed));
-            return new JsonResponse(new ChangedJobs(changed, detail));
-
-            async Task ApplyAsync(JobId[] page) => changed += (await propose(
-                new Command { Change = new Change(change) { Jobs = { page.Select(id => id.ToBytes()) } }, Caller = caller.Name }))
-                .Changed;
-
-            Task CountLeftAlone(JobId[] page)
+        if (counted is not null)
+        {
+            await foreach (JobId[] page in ScanAsync(matching, change, summary, http.RequestAborted))
             {
                 summary.LeftAlone += page.Length;
-                return Task.CompletedTask;
             }
-        });
+        }
+
+        string detail = jobs.Read(tables => summary.Describe(tables, changed, isDryRun: false));
+        log.Add(http, summary.ToEvent(changed));
+        return new JsonResponse(new ChangedJobs(changed, detail));
     }
 
     /// <summary>The rule for jobs that are enqueued later, if the selection is a client, a batch, or everything paused.</summary>
@@ -142,39 +136,41 @@ internal sealed class BulkChanges(
         Caller caller = Caller.Of(http);
         JobId[]? ids = selection.ParseIds();
 
-        // The enqueue scope has always allowed cancelling any job by its ID, and any batch by its name.
-        bool mayChangeOthers = caller.IsOperator || (kind == ChangeKind.Cancel && !caller.IsConfined
-            && (ids is not null || (allClients && selection.Batch is not null && selection with { Batch = null } == new Selection())));
+        // The enqueue scope allows cancelling any job by its ID, and any batch by its name.
+        bool namesJobs = ids is not null || (allClients && selection == new Selection { Batch = selection.Batch });
+        bool mayChangeOthers = caller.IsOperator || (kind == ChangeKind.Cancel && namesJobs && !caller.IsConfined);
         foreach (JobId id in ids ?? [])
         {
             (bool exists, string? owner) = jobs.Read(
                 tables => caller.Find(tables, id) is { } job ? (true, tables.ClientNameOf(job)) : default);
             if (!exists || (!mayChangeOthers && owner != caller.Name))
             {
-                throw new ProblemException(exists ? Problems.NotOwner($"Job {id} belongs") : Problems.JobUnknown($"{id}"));
+                throw exists ? Ownership.Forbid(caller, $"Job {id} belongs") : new ProblemException(Problems.JobUnknown($"{id}"));
             }
         }
 
         selection = selection.WithOwner(http, jobs, allClients);
         return mayChangeOthers ? selection
             : !allClients && (selection.Client ?? caller.Name) == caller.Name ? selection with { Client = caller.Name }
-            : throw new ProblemException(caller.IsConfined ? Problems.Confined(caller.Name) : Problems.NotOwner("These jobs belong"));
+            : throw Ownership.Forbid(caller, "These jobs belong");
     }
 
-    /// <summary>Passes each page of the jobs that the change would modify to an action, and counts the rest.</summary>
-    private async Task ScanAsync(
-        JobReader reader, Change change, BulkSummary? summary, Func<JobId[], Task> action, CancellationToken token)
+    /// <summary>Yields the jobs that a change would modify, a page at a time, and counts all matches in the summary.</summary>
+    private async IAsyncEnumerable<JobId[]> ScanAsync(
+        JobReader reader, Change change, BulkSummary? summary, [EnumeratorCancellation] CancellationToken token)
     {
+        Hold rank = change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? Hold.Operator : Hold.Owner;
         for (PageCursor? next = reader.Start; next is not null; await Task.Delay(TimeSpan.FromMilliseconds(1), time, token))
         {
             (List<JobRecord> page, next) = jobs.Read(tables => reader.Read(tables, Limits.MaxJobsPerCommand, next.Value));
-            Hold rank = change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? Hold.Operator : Hold.Owner;
             JobId[] ids = [.. page.Where(job => job.IsChangedBy(change, rank)).Select(job => new JobId(job.Id))];
             summary?.Count(page, rank);
             if (ids.Length > 0)
             {
-                await action(ids);
+                yield return ids;
             }
         }
     }
+
+    private sealed record Plan(JobReader Reader, Change Change, Pause? Rule, BulkSummary Summary);
 }

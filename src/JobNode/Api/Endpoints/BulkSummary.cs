@@ -33,8 +33,9 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         _held += change.Kind == ChangeKind.Resume ? page.Count(job => job.Hold > rank) : 0;
     }
 
-    public string ToEvent(long changed) =>
-        change.Kind == ChangeKind.Priority ? $"gave priority {change.Priority} to {Subject(changed)}" : $"{Verb} {Subject(changed)}";
+    public string ToEvent(long changed) => change.Kind == ChangeKind.Priority
+        ? $"gave priority {change.Priority} to {Subject(changed)}"
+        : $"{Verb} {Subject(changed)}";
 
     /// <exception cref="ProblemException">The only jobs to resume were paused by an operator.</exception>
     public string Describe(JobTables tables, long changed, bool isDryRun)
@@ -50,7 +51,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
             $"{Subject(changed)}{(isDryRun ? " would be" : "")} {Verb}.",
             changed == 0 && LeftAlone == 0 ? ExplainNoMatch(tables) : null,
             _held > 0 ? held : null,
-            LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}: repeat the request for those."
+            LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request."
                 : null,
             hasRule && change.Kind == ChangeKind.Pause ? $"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused."
                 : null,

@@ -10,7 +10,7 @@ internal sealed class DryRuns(TimeProvider time)
 {
     public static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
 
-    /// <summary>Bounds the number of dry runs: each counts as at least this many jobs against <see cref="Limits.MaxJobs"/>.</summary>
+    /// <summary>Each dry run counts as at least this many jobs against <see cref="Limits.MaxJobs"/>.</summary>
     private const int MinWeight = 1_000;
 
     /// <summary>Guards all fields.</summary>

@@ -49,7 +49,8 @@ internal static class JobEndpoints
             .WithSummary("List batches")
             .Produces<List<BatchView>>();
         routes.MapGet(
-                "/batches/{name}", (HttpContext http, string name, string? client, BatchViews views) => views.GetAsync(http, client))
+                "/batches/{name}",
+                (HttpContext http, string name, string? client, BatchViews views) => views.GetAsync(http, client))
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadBatch")
             .WithSummary("Get a batch")

@@ -23,7 +23,7 @@ internal static class Ownership
         string? name = string.IsNullOrEmpty(client) ? null : Client.Normalize(client);
         if (caller.IsConfined && name is not null && name != caller.Name)
         {
-            throw new ProblemException(Problems.Confined(caller.Name));
+            throw Forbid(caller, "These jobs belong");
         }
 
         return name is not null || caller.IsConfined ? new Owner { Name = name ?? caller.Name }
@@ -54,6 +54,13 @@ internal static class Ownership
         response.Headers[AppliedHeader] = OwnJobs;
         return owner.Name;
     }
+
+    /// <summary>Refuses a request for the jobs of another client.</summary>
+    /// <param name="caller">Who asked.</param>
+    /// <param name="subject">Such as "These jobs belong".</param>
+    public static ProblemException Forbid(Caller caller, string subject) => new(Problems.Forbidden(caller.IsConfined
+        ? $"This token has the scope own, which confines it to the jobs of {caller.Name}: omit the other clients."
+        : $"{subject} to another client: this change needs a token with the admin scope."));
 
     private static bool PrefersOwnJobs(HttpRequest request) =>
         request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(OwnJobs, StringComparer.OrdinalIgnoreCase);

@@ -164,9 +164,10 @@ internal static class ResultEndpoints
         }
 
         Caller caller = Caller.Of(http);
+        UInt128 clientKey = Query.ParseKey(key, KeyScope("ack", caller));
         var command = new Acknowledgement
         {
-            Key = (Query.ParseKey(key, KeyScope("ack", caller)) is var clientKey && clientKey == 0 ? NewKey() : clientKey).ToBytes(),
+            Key = (clientKey == 0 ? NewKey() : clientKey).ToBytes(),
             Client = caller.ToClientName(),
         };
         command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
@@ -177,7 +178,8 @@ internal static class ResultEndpoints
     }
 
     /// <summary>A confined caller has keys of its own, or it could replay another client's pull and read the results.</summary>
-    private static string KeyScope(string operation, Caller caller) => caller.IsConfined ? $"{operation} {caller.Name}" : operation;
+    private static string KeyScope(string operation, Caller caller) =>
+        caller.IsConfined ? $"{operation} {caller.Name}" : operation;
 
     private static UInt128 NewKey() => JobId.Create(DateTimeOffset.UnixEpoch).Value;
 }

@@ -50,7 +50,7 @@ internal sealed record Selection
 
         string[] texts = Id.Split(',', StringSplitOptions.TrimEntries);
         return texts.Length > MaxIds
-            ? throw new ProblemException(Problems.PageInvalid($"\"id\" has {texts.Length} IDs: send at most {MaxIds} per request."))
+            ? throw new ProblemException(Problems.PageInvalid($"\"id\" has {texts.Length} IDs: send at most {MaxIds}."))
             : [.. texts.Select(Parse).Distinct()];
 
         static JobId Parse(string text) => JobId.TryParse(text, out JobId id) ? id : throw new ProblemException(

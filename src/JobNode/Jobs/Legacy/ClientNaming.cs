@@ -11,7 +11,7 @@ internal static class ClientNaming
     {
         NameClients = new NameClients
         {
-            Names = { buckets.All.Select(known => new ClientName { Client = known.Client, Name = Client.Normalize(known.Name) }) },
+            Names = { buckets.All.Select(known => new ClientName(known) { Name = Client.Normalize(known.Name) }) },
         },
     };
 
