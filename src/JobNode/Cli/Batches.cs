@@ -1,5 +1,5 @@
 using JobNode.Api;
-using JobNode.Api.Parsing;
+using JobNode.Jobs;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
