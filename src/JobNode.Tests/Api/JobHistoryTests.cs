@@ -21,7 +21,7 @@ public sealed class JobHistoryTests
         string id = (await SendAsync(HttpMethod.Put, "/enqueue?iterations=1500000")).Read(ApiJson.Default.EnqueuedJob).Id;
         await SendAsync(HttpMethod.Get, $"/jobs/{id}?wait=5m");
         string node = cluster.Api(0, "").Authority;
-        Assert.Equal(["Sent by 127.0.0.1", $"Assigned to {node}", "Finished"], await ReadHistoryAsync());
+        Assert.Equal(["Enqueued by 127.0.0.1", $"Assigned to {node}", "Completed"], await ReadHistoryAsync());
         await SendAsync(HttpMethod.Post, "/pullCompleted?top=1&lease=60s");
         Assert.Equal("Returns to the queue unless 127.0.0.1 acknowledges it", (await ReadHistoryAsync())[^1]);
         await SendAsync(HttpMethod.Post, "/ack", $"[\"{id}\"]");

@@ -1,4 +1,4 @@
-// Needed while a voter of version 0.11 or older is in the cluster.
+// Needed for voters of versions up to 0.11.
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
