@@ -72,6 +72,7 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
     [InlineData("cancel|--client=|--yes")]
     [InlineData("pause|--search| |--batch|b")]
     [InlineData("pause|")]
+    [InlineData("pause|--batch|--yes")]
     [InlineData("resume|--batch=|--state=paused")]
     [InlineData("pull|--batch|")]
     [InlineData("pull|--client|")]

@@ -141,7 +141,10 @@ internal sealed record JobSelection
         Option<string?> flag = Flags.Text(name, valueName, description);
         flag.Validators.Add(result =>
         {
-            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
+            // Without quotes, the variable vanishes and the next flag becomes the value.
+            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
+            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
+                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
             {
                 result.AddError($"{name} is empty. Specify a value, or omit the flag.");
             }

@@ -35,6 +35,11 @@ internal sealed class JobWaiter(
     /// <exception cref="CliException">The job is unknown or cancelled, or the wait has timed out.</exception>
     public async Task<JobView> WaitAsync(int index, CancellationToken cancellation)
     {
+        if (_rounds == 0)
+        {
+            Report();
+        }
+
         Entry job = _jobs[index];
         while (!job.IsSettled && !_hasGivenUp)
         {
@@ -137,7 +142,7 @@ internal sealed class JobWaiter(
         bar.Show(
             _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs done{(isPaused ? ", paused" : "")}"
                 : isPaused ? "Paused"
-                : _jobs[0].View?.State == "pending" ? "Queued" : "Running",
+                : _jobs[0].View?.State == "running" ? "Running" : "Waiting",
             (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
             fresh.Max(view => view.EtaSeconds));
         if (isPaused && !_hasReportedPause)
