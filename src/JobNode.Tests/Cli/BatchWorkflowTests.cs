@@ -80,7 +80,7 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
     {
         await node.EnqueueAsync("ana", batch, 1, iterations: 1);
         await node.EnqueueAsync("bob", batch, 1);
-        CliRun run = await node.RunAsync("ana", $"wait --batch {batch}");
+        CliRun run = await node.RunAsync("ana", $"wait --batch {batch} --timeout 0");
         Assert.Equal((0, ""), (run.Code, run.Output));
         Assert.Contains("1 of 1 job done", run.Errors, StringComparison.Ordinal);
 
@@ -89,7 +89,7 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
         Assert.Contains("1 of 2 jobs done", run.Errors, StringComparison.Ordinal);
 
         await node.RunAsync("bob", $"cancel --batch {batch}");
-        Assert.Equal(1, (await node.RunAsync("bob", $"wait --batch {batch}")).Code);
+        Assert.Equal(1, (await node.RunAsync("bob", $"wait --batch {batch} --timeout 0")).Code);
     }
 
     [Fact]
