@@ -47,6 +47,7 @@ internal static class ApiServices
             .AddSingleton<ResultWaiters>()
             .AddSingleton<LeaderProxy>()
             .AddSingleton<StatusView>()
+            .AddSingleton<VoterReadiness>()
             .AddSingleton<EventHistory>()
             .AddHostedSingleton<EventLog>()
             .AddHostedSingleton<EventHistorySync>()
@@ -61,7 +62,9 @@ internal static class ApiServices
             // Health checkers send HEAD (Kestrel omits the body) or, like HAProxy, OPTIONS. Treat both as GET.
             http.Request.Method = HttpMethods.IsHead(http.Request.Method)
                 || (HttpMethods.IsOptions(http.Request.Method) && http.Request.Headers.Origin.Count == 0
-                    && http.Request.Path.Value is "/" or "/livez" or "/readyz") ? HttpMethods.Get : http.Request.Method;
+                    && http.Request.Path.Value is "/" or "/livez" or "/readyz" or "/readyz/voter")
+                ? HttpMethods.Get
+                : http.Request.Method;
             return next(http);
         });
         app.UseWhen(http => http.Request.Headers.Origin.Count > 0, pages => pages.UseCors());

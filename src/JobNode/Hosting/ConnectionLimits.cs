@@ -35,7 +35,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
         }
 
         http.Response.Headers.Connection = "close";
-        return http.Request.Path.Value is "/livez" or "/readyz" or "/status"
+        return http.Request.Path.Value is "/livez" or "/readyz" or "/readyz/voter" or "/status"
             ? next(http)
             : Problems.TooManyConnections().ExecuteAsync(http);
     }

@@ -39,6 +39,12 @@ internal static class ClusterEndpoints
             .WithName("CheckReady")
             .WithSummary("Check that this node can accept jobs")
             .Produces<string>(contentType: "text/plain");
+        routes.MapGet("/readyz/voter", (VoterReadiness voter) =>
+                voter.FindNotReadyReason() is { } reason ? Problems.NotReady(reason) : Results.Text("ready\n"))
+            .AllowAnonymous()
+            .WithName("CheckVoter")
+            .WithSummary("Check that this node votes and has caught up, or is not needed as a voter")
+            .Produces<string>(contentType: "text/plain");
         routes.MapLegacy();
         routes.MapPost("/drain", Drain).RequireScope("admin")
             .WithName("Drain")

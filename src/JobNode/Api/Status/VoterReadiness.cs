@@ -1,0 +1,50 @@
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Settings;
+using JobNode.Storage;
+
+namespace JobNode.Api.Status;
+
+/// <summary>
+/// Decides whether a rolling restart may move on to the next voter. Plain readiness only shows that this node can reach the
+/// leader. If the opposite direction fails, as it does with stale DNS, this node adds nothing to the quorum.
+/// </summary>
+internal sealed class VoterReadiness(
+    StatusView status, RaftNode raft, RaftLog log, VoterSet voters, ClusterMonitor monitor, NodeOptions options)
+{
+    /// <summary>Latched, because under load a healthy follower is often a few entries behind.</summary>
+    private volatile bool _hasCaughtUp;
+
+    /// <returns>Null if this node is ready, and either votes and has caught up or is not needed as a voter.</returns>
+    public string? FindNotReadyReason()
+    {
+        if (status.Describe().Node.State != "ready")
+        {
+            return status.NotReadyReason;
+        }
+
+        Member[] members = [.. monitor.Report?.Members.Where(member => member.IsVoter) ?? []];
+        if (members.FirstOrDefault(member => member.IsLeader) is not { } leader)
+        {
+            return "This node has not heard from the leader yet.";
+        }
+
+        if (!voters.IsVoter || members.FirstOrDefault(member => VoterName.Of(member) == voters.Self) is not { } self)
+        {
+            bool isNeeded = members.Length < RaftSettings.BootstrapVoters
+                || members.Any(member => member.IsUnreachable || member.Draining);
+            return isNeeded && !options.ComputeOnly ? "A voter is missing, and this node has not been promoted yet." : null;
+        }
+
+        // Raft learns the leader only from a message that the leader has sent.
+        if (raft.Leader != VoterName.Of(leader))
+        {
+            return $"The leader has not reached this voter yet: check that {self.Address} resolves to this node and is open.";
+        }
+
+        _hasCaughtUp |= log.LastIndex >= leader.LogIndex;
+        return _hasCaughtUp && self.Lag == 0 ? null : "This voter is still catching up with the leader's log.";
+    }
+}
