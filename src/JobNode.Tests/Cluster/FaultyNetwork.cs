@@ -69,9 +69,12 @@ internal sealed class FaultyNetwork(int seed)
     /// <summary>Cuts only the link between these two nodes.</summary>
     public void Cut(int one, int other)
     {
-        _links.GetOrAdd((one, other), _ => new CancellationTokenSource()).Cancel();
-        _links.GetOrAdd((other, one), _ => new CancellationTokenSource()).Cancel();
+        CutOneWay(one, other);
+        CutOneWay(other, one);
     }
+
+    /// <summary>Fails the connections that one node opens to another, as stale DNS does.</summary>
+    public void CutOneWay(int from, int to) => _links.GetOrAdd((from, to), _ => new CancellationTokenSource()).Cancel();
 
     public void Heal()
     {

@@ -182,11 +182,13 @@ internal static partial class NodeHost
 
             // With two voters, the other keeps a quorum only if it becomes the sole voter.
             lifetime.IsLeaving |= voters.Count == 2;
-            if (lifetime.IsLeaving)
+            if (lifetime.IsLeaving || voters.Count > RaftSettings.BootstrapVoters)
             {
+                // Once a report shows this voter as draining, every later leader knows that it may be removed in a scale-down.
                 string self = node.GetRequiredService<NodeAddress>().Cluster;
                 await WaitAsync(
-                    () => monitor.Report?.Members.Any(member => member.Address == self && member.IsVoter) == false,
+                    () => monitor.Report?.Members.Any(member =>
+                        member.Address == self && member.IsVoter && (lifetime.IsLeaving || !member.Draining)) == false,
                     time,
                     timeout.Token);
             }

@@ -77,6 +77,11 @@ internal sealed partial class VoterReconciler(
         // tolerate one.
         int surviving = voters.Count(voter => !(Find(voter)?.SinceHeartbeat > replaceAfter));
         bool isSaferWithoutDead = surviving / 2 < voters.Count / 2;
+
+        // The same holds for voters that shut down, as in a scale-down, and then there is no need to wait for them. A rolling
+        // restart stops only one of five at a time, and a shutdown of the whole cluster leaves fewer than three.
+        int staying = voters.Count(voter => Find(voter) is { IsUnreachable: false, Member.Draining: false });
+        bool isScalingDown = staying >= RaftSettings.BootstrapVoters && staying / 2 < voters.Count / 2;
         foreach (string voter in voters.Where(voter => voter != self))
         {
             if (Find(voter) is not { } node)
@@ -92,6 +97,7 @@ internal sealed partial class VoterReconciler(
                 : node.Member.AwaitsAdmission && !bootstrapIds.Contains(node.Member.Id);
             string? reason = isReplaced ? "it came back without its log"
                 : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
+                : node.Member.Draining && isScalingDown ? "it has shut down, and the cluster is safer without it"
                 : node.SinceHeartbeat > replaceAfter && (candidate is not null || isSaferWithoutDead)
                     ? $"it was unreachable for {node.SinceHeartbeat.TotalSeconds:0} seconds"
                 : null;
