@@ -9,18 +9,20 @@ internal sealed record EnqueuedJob(string Id);
 
 /// <summary>One result of a pull.</summary>
 /// <param name="Id">The job's UUID.</param>
-/// <param name="Result">128 lowercase hex digits.</param>
-/// <param name="Iterations">How many times SHA-512 was applied.</param>
+/// <param name="Result">Lowercase hex: 128 digits for SHA-512, 64 for SHA-256.</param>
+/// <param name="Iterations">How many times the function was applied.</param>
 /// <param name="CompletedAt">ISO 8601, UTC, milliseconds.</param>
 /// <param name="Name">The job's name, or null.</param>
 /// <param name="Deliveries">How many times the result has been delivered. Present only with a lease.</param>
+/// <param name="Hash">The function: sha512 or sha256.</param>
 internal sealed record PulledJob(
     string Id,
     string Result,
     ulong Iterations,
     string CompletedAt,
     string? Name,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] uint? Deliveries = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] uint? Deliveries = null,
+    string Hash = "sha512");
 
 /// <summary>A batch, or one client's part of it. Running jobs count as pending.</summary>
 /// <param name="Name">The batch's name.</param>
@@ -66,20 +68,21 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <summary>A job, as returned by <c>GET /jobs</c> and <c>GET /jobs/{id}</c>.</summary>
 /// <param name="Id">The job's UUID.</param>
 /// <param name="State">pending, running, completed, pulled or cancelled.</param>
-/// <param name="Iterations">How many times to apply SHA-512.</param>
+/// <param name="Iterations">How many times to apply the function.</param>
 /// <param name="IterationsDone">Iterations completed so far.</param>
 /// <param name="Progress">0 to 1.</param>
 /// <param name="EtaSeconds">Estimated seconds until it finishes; null if unknown, paused or finished.</param>
 /// <param name="Priority">0 to 9.</param>
 /// <param name="EnqueuedAt">ISO 8601, UTC, milliseconds.</param>
 /// <param name="CompletedAt">When it finished, or null.</param>
-/// <param name="Result">128 lowercase hex digits once completed, else null.</param>
+/// <param name="Result">Lowercase hex once completed, else null.</param>
 /// <param name="Name">The job's name, or null.</param>
 /// <param name="Batch">The batch that it belongs to, or null.</param>
 /// <param name="Client">Token name or address of the client that enqueued it; null if unknown.</param>
 /// <param name="Node">API address of the node that is computing it, or null.</param>
 /// <param name="Paused">Whether the job is paused.</param>
 /// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
+/// <param name="Hash">The function: sha512 or sha256.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -96,7 +99,8 @@ internal sealed record JobView(
     string? Client = null,
     string? Node = null,
     bool Paused = false,
-    double? StartsInSeconds = null);
+    double? StartsInSeconds = null,
+    string Hash = "sha512");
 
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
@@ -280,7 +284,7 @@ internal sealed record BatchLine
     /// <summary>The body as text, hashed as UTF-8.</summary>
     public string? Text { get; set; }
 
-    /// <summary>How many times to apply SHA-512.</summary>
+    /// <summary>How many times to apply the function.</summary>
     public ulong? Iterations { get; set; }
 
     /// <summary>0 (the default) to 9; higher runs first.</summary>
@@ -297,6 +301,9 @@ internal sealed record BatchLine
 
     /// <summary>Whether to keep the checkpoints as a proof.</summary>
     public bool? Proof { get; set; }
+
+    /// <summary>The function: sha512 (the default) or sha256.</summary>
+    public string? Hash { get; set; }
 }
 
 /// <summary>An error (RFC 9457).</summary>

@@ -8,11 +8,11 @@ namespace JobNode.Hashing;
 /// A chain segment: starts with <paramref name="Digest"/> at position <paramref name="Done"/> and ends at position
 /// <paramref name="Iterations"/>.
 /// </summary>
-internal readonly record struct ChainPart(Digest512 Digest, ulong Done, ulong Iterations)
+internal readonly record struct ChainPart(Digest512 Digest, ulong Done, ulong Iterations, HashKind Hash = HashKind.Sha512)
 {
     /// <summary>Converts the segment to the message that the leader and workers exchange.</summary>
     public Job ToJob(JobId id) =>
-        new() { Id = id.ToBytes(), Digest = Digest.ToBytes(), Done = Done, Iterations = Iterations };
+        new() { Id = id.ToBytes(), Digest = Digest.ToBytes(), Done = Done, Iterations = Iterations, Hash = Hash };
 }
 
 /// <summary>A proof is malformed or fails verification.</summary>

@@ -1,10 +1,11 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using Google.Protobuf;
+using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
-/// <summary>A SHA-512 digest (FIPS 180-4), which is also the entire state of a hash chain.</summary>
+/// <summary>A digest of up to 512 bits, padded with zeros. It is also the entire state of a hash chain.</summary>
 /// <remarks>The words are only storage for the raw bytes. Their numeric values depend on endianness and mean nothing.</remarks>
 [StructLayout(LayoutKind.Sequential)]
 internal record struct Digest512
@@ -12,6 +13,9 @@ internal record struct Digest512
     public const int SizeBytes = 64;
 
     private ulong _w0, _w1, _w2, _w3, _w4, _w5, _w6, _w7;
+
+    /// <summary>The number of bytes that a function's digests use.</summary>
+    public static int LengthOf(HashKind hash) => hash == HashKind.Sha256 ? SizeBytes / 2 : SizeBytes;
 
     public static Digest512 From(ReadOnlySpan<byte> bytes)
     {
