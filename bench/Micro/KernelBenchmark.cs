@@ -20,7 +20,7 @@ public class KernelBenchmark
     public void Setup()
     {
         _kernel = ChainKernel.Create(Path).Best.Kernels[^1];
-        _chains = new ulong[_kernel.Lanes * Sha512.DigestWords];
+        _chains = new ulong[_kernel.Lanes * HashFunction.DigestWords];
     }
 
     [Benchmark(OperationsPerInvoke = Hashes)]

@@ -26,10 +26,12 @@ public sealed class BodyHasherTests
         "8e959b75dae313da8cf4f72814fc143f8f7779c6eb9f7fa17299aeadb6889018"
         + "501d289e4900f7e4331b99dec4b5433ac7d329eeb6dd26545e96e55b874be909")]
     public void Published_messages_have_their_published_digests(string message, string digest) =>
-        Assert.Equal(digest, Convert.ToHexStringLower(Hash(Encoding.ASCII.GetBytes(message), 1000)));
+        Assert.Equal(digest, Convert.ToHexStringLower(Hash(HashFunction.Sha512, Encoding.ASCII.GetBytes(message), 1000)));
 
-    [Fact]
-    public void Every_length_and_chunking_matches_the_platform_digest()
+    [Theory]
+    [InlineData("SHA512")]
+    [InlineData("SHA256")]
+    public void Every_length_and_chunking_matches_the_platform_digest(string name)
     {
         Random random = new(1);
         int[] lengths = [.. Enumerable.Range(0, 300), 100_000];
@@ -37,10 +39,12 @@ public sealed class BodyHasherTests
         {
             byte[] body = new byte[length];
             random.NextBytes(body);
-            byte[] expected = SHA512.HashData(body);
+            byte[] expected = CryptographicOperations.HashData(new(name), body);
+            Array.Resize(ref expected, 64);
             foreach (int segment in new[] { 1, 63, 127, 128, 129, 1 + random.Next(1000), 65_536 })
             {
-                Assert.True(expected.AsSpan().SequenceEqual(Hash(body, segment)), $"{length} bytes by {segment}");
+                byte[] actual = Hash(HashFunction.Find(name)!, body, segment);
+                Assert.True(expected.AsSpan().SequenceEqual(actual), $"{length} bytes by {segment}");
             }
         }
     }
@@ -54,9 +58,9 @@ public sealed class BodyHasherTests
         Assert.Throws<InvalidOperationException>(() => hasher.Finish(new byte[64]));
     }
 
-    private static byte[] Hash(byte[] body, int segment)
+    private static byte[] Hash(HashFunction function, byte[] body, int segment)
     {
-        BodyHasher hasher = new();
+        BodyHasher hasher = new(function);
         for (int at = 0; at < body.Length; at += segment)
         {
             hasher.Append(body.AsSpan(at, Math.Min(segment, body.Length - at)));

@@ -60,7 +60,7 @@ public sealed unsafe partial class ChainKernelTests
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
         ulong[] expected = [.. chain];
         kernel.Advance(chain, 17);
-        Sha512.Advance(expected, 17);
+        HashFunction.Sha512.Advance(expected, 17);
         Assert.Equal(expected, chain);
         Assert.Null(new MessageKernel(1, 1, &ArmMessageKernels.Absorb1).SelfTest());
     }
@@ -144,7 +144,7 @@ public sealed unsafe partial class ChainKernelTests
         ChainKernel kernel = ChainKernel.Create(null, [scalar, flipped], []);
         Assert.Equal("scalar", Assert.Single(kernel.Paths).Name);
         Assert.Equal(
-            "hash kernel avx2 is disabled: lane 2 of 4 was wrong after 1 steps", Assert.Single(kernel.Warnings));
+            "hash kernel avx2 is disabled: lane 2 of 4 was wrong after 1 steps of SHA-512", Assert.Single(kernel.Warnings));
 
         KernelPath swapped = new("avx2", new LaneKernel(4, 4, &SwapLanes0And1));
         var error = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("avx2", [swapped], []));
@@ -165,7 +165,7 @@ public sealed unsafe partial class ChainKernelTests
         using var log = new RecordedLog();
         NodeHost.WarnOfDisabledKernels(kernel, log);
         Assert.StartsWith(
-            "The hash kernel avx2 is disabled: lane 3 of 4 was wrong after 1 steps. This node uses scalar",
+            "The hash kernel avx2 is disabled: lane 3 of 4 was wrong after 1 steps of SHA-512. This node uses scalar",
             Assert.Single(log.Lines));
     }
 
@@ -175,7 +175,7 @@ public sealed unsafe partial class ChainKernelTests
         var wrong = new MessageKernel(1, 1, &AbsorbAndFlipBit);
         Assert.NotNull(wrong.SelfTest());
         Assert.Null(wrong.SelfTestOrFallback().SelfTest());
-        Assert.Same(MessageKernel.Untested, MessageKernel.Single);
+        Assert.Same(Sha512Paths.Stream, HashFunction.Sha512.Stream);
     }
 
     [Avx2Fact]

@@ -79,7 +79,7 @@ public sealed unsafe class EmulatedAvx512Tests
             t_code = (delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void>)
                 kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
             delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Enter;
-            Assert.Null(new MessageKernel(lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
+            Assert.Null(new MessageKernel(HashFunction.Sha512, lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
         }
     }
 

@@ -31,7 +31,7 @@ public sealed class HashBenchmarkTests
     {
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
         ulong[] expected = [.. chain];
-        Sha512.Advance(expected, steps);
+        HashFunction.Sha512.Advance(expected, steps);
         HashBenchmark.AdvanceWithOpenSsl(chain, (ulong)steps);
         Assert.Equal(expected, chain);
     }

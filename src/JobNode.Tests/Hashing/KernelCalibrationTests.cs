@@ -42,7 +42,7 @@ public sealed class KernelCalibrationTests
 
     private static int ChooseLanes(int lanes, double[] narrower, double[] wider) => KernelCalibration.SelectFastest(
     [
-        new LaneKernel(lanes, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(narrower) },
-        new LaneKernel(lanes + 1, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(wider) },
+        new LaneKernel(HashFunction.Sha512, lanes, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(narrower) },
+        new LaneKernel(HashFunction.Sha512, lanes + 1, 4, 0) { SecondsPerStep = KernelCalibration.Estimate(wider) },
     ])[^1].Lanes;
 }

@@ -4,10 +4,10 @@ namespace JobNode.Tests.Hashing;
 
 public sealed class LanePlanTests
 {
-    private static readonly LaneKernel s_one = new(1, 1, 0) { SecondsPerStep = 1.0 };
-    private static readonly LaneKernel s_four = new(4, 4, 0) { SecondsPerStep = 1.5 };
-    private static readonly LaneKernel s_sixteen = new(16, 8, 0) { SecondsPerStep = 5.0 };
-    private static readonly LaneKernel s_slow = new(16, 8, 0) { SecondsPerStep = 100 };
+    private static readonly LaneKernel s_one = new(HashFunction.Sha512, 1, 1, 0) { SecondsPerStep = 1.0 };
+    private static readonly LaneKernel s_four = new(HashFunction.Sha512, 4, 4, 0) { SecondsPerStep = 1.5 };
+    private static readonly LaneKernel s_sixteen = new(HashFunction.Sha512, 16, 8, 0) { SecondsPerStep = 5.0 };
+    private static readonly LaneKernel s_slow = new(HashFunction.Sha512, 16, 8, 0) { SecondsPerStep = 100 };
 
     [Theory]
     [InlineData(1, 1.0)]     // the scalar kernel

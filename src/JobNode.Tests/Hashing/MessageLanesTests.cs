@@ -111,7 +111,7 @@ public sealed unsafe class MessageLanesTests
         t_blocksInLanes = 0;
         var one = new MessageKernel(1, 1, &StreamKernels.Absorb1) { SecondsPerStep = 1 };
         delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &AbsorbAndCount;
-        var four = new MessageKernel(4, 4, (nint)counting) { SecondsPerStep = 1.5 };
+        var four = new MessageKernel(HashFunction.Sha512, 4, 4, (nint)counting) { SecondsPerStep = 1.5 };
         return new MessageLanes(new([one, four]), pool);
     }
 

@@ -86,7 +86,7 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
             ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(running.Count, 1));
             for (int lane = 0; lane < running.Count; lane++)
             {
-                (Digest512 digest, ulong done, ulong iterations) = running[lane].Part;
+                (Digest512 digest, ulong done, ulong iterations, _) = running[lane].Part;
                 lanes.Load(lane, digest.Bytes);
                 steps = Math.Min(steps, iterations - done);
             }

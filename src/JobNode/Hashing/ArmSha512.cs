@@ -15,9 +15,11 @@ internal static partial class ArmSha512
             return null;
         }
 
-        return new KernelPath("armsha512", new LaneKernel(1, 1, FindAdvance(1)), new LaneKernel(2, 1, FindAdvance(2)))
+        HashFunction function = HashFunction.Sha512;
+        return new KernelPath(
+            "armsha512", new LaneKernel(function, 1, 1, FindAdvance(1)), new LaneKernel(function, 2, 1, FindAdvance(2)))
         {
-            MessageKernels = [new(1, 1, FindAbsorb(1)), new(2, 1, FindAbsorb(2))],
+            MessageKernels = [new(function, 1, 1, FindAbsorb(1)), new(function, 2, 1, FindAbsorb(2))],
         };
     }
 

@@ -56,9 +56,9 @@ internal static partial class Avx512Library
     {
         nint library = LoadFromMemory();
         LaneKernel LoadKernel(string name, int lanes, int vectorLanes) =>
-            new(lanes, vectorLanes, NativeLibrary.GetExport(library, name));
+            new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
         MessageKernel LoadAbsorb(string name, int lanes, int vectorLanes) =>
-            new(lanes, vectorLanes, NativeLibrary.GetExport(library, name));
+            new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
         return new KernelPath(
             "avx512",
             LoadKernel("advance4", 4, 4),

@@ -1,13 +1,12 @@
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
 using JobNode.Jobs;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Incremental SHA-512 for request bodies. It avoids OpenSSL so that jobnode runs on machines without it. This is a mutable
+/// Incremental hashing of request bodies. It avoids OpenSSL so that jobnode runs on machines without it. This is a mutable
 /// struct to avoid an allocation per request; copying it forks the hash state.
 /// </summary>
 internal struct BodyHasher
@@ -18,11 +17,25 @@ internal struct BodyHasher
     private ulong _totalBytes;
     private bool _finished;
 
-    public BodyHasher() => InitialState.CopyTo(_state);
+    public BodyHasher()
+        : this(HashFunction.Sha512)
+    {
+    }
+
+    public BodyHasher(HashFunction function)
+    {
+        Function = function;
+        function.InitialState.Span.CopyTo(_state);
+    }
+
+    public HashFunction Function { get; }
 
     /// <summary>The number of bytes needed to complete the current block, or 0 at a block boundary.</summary>
     public readonly int BytesToBlockEnd => (BlockBytes - _partialBytes) % BlockBytes;
 
+    private readonly int BlockBytes => Function.BlockBytes;
+
+    /// <summary>Returns the SHA-512 digest.</summary>
     public static Digest512 Hash(ReadOnlySpan<byte> bytes)
     {
         var hasher = new BodyHasher();
@@ -45,7 +58,7 @@ internal struct BodyHasher
                 return;
             }
 
-            AbsorbBlocks(_partial);
+            AbsorbBlocks(_partial[..BlockBytes]);
         }
 
         _partialBytes = bytes.Length % BlockBytes;
@@ -61,7 +74,7 @@ internal struct BodyHasher
     {
         Invariant.That(_partialBytes == 0 && !_finished, "a kernel continues a message at a block boundary");
         state.CopyTo(_state);
-        _totalBytes += (ulong)blocks * BlockBytes;
+        _totalBytes += (ulong)blocks * (ulong)BlockBytes;
     }
 
     public Digest512 Finish()
@@ -71,20 +84,20 @@ internal struct BodyHasher
         return digest;
     }
 
-    /// <summary>Pads the message (FIPS 180-4, section 5.1.2) and writes the digest. The hasher cannot be reused.</summary>
+    /// <summary>Pads the message (FIPS 180-4, section 5.1) and writes the digest. The hasher cannot be reused.</summary>
     public void Finish(Span<byte> digest64)
     {
         ThrowIfFinished();
         _finished = true;
 
-        const int LengthBytes = 16;
-        Span<byte> tail = stackalloc byte[_partialBytes < BlockBytes - LengthBytes ? BlockBytes : 2 * BlockBytes];
+        int lengthBytes = 2 * Function.WordBytes;
+        Span<byte> tail = stackalloc byte[_partialBytes < BlockBytes - lengthBytes ? BlockBytes : 2 * BlockBytes];
         tail.Clear();
         _partial[.._partialBytes].CopyTo(tail);
         tail[_partialBytes] = 0x80;
-        BinaryPrimitives.WriteUInt128BigEndian(tail[^LengthBytes..], (UInt128)_totalBytes * 8);
+        BinaryPrimitives.WriteUInt64BigEndian(tail[^sizeof(ulong)..], _totalBytes * 8);
         AbsorbBlocks(tail);
-        BinaryPrimitives.ReverseEndianness((ReadOnlySpan<ulong>)_state, MemoryMarshal.Cast<byte, ulong>(digest64));
+        Function.WriteWords(_state, digest64);
     }
 
     private unsafe void AbsorbBlocks(ReadOnlySpan<byte> blocks)
@@ -93,7 +106,7 @@ internal struct BodyHasher
         {
             fixed (byte* first = blocks)
             {
-                MessageKernel.Single.Absorb(_state, [(nint)first], blocks.Length / BlockBytes);
+                Function.Stream.Absorb(_state, [(nint)first], blocks.Length / BlockBytes);
             }
         }
     }
@@ -112,7 +125,7 @@ internal struct BodyHasher
         private ulong _first;
     }
 
-    [InlineArray(BlockBytes)]
+    [InlineArray(BlockWords * sizeof(ulong))]
     private struct Block
     {
         private byte _first;

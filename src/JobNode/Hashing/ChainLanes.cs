@@ -1,6 +1,4 @@
-using System.Buffers.Binary;
-using System.Runtime.InteropServices;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
@@ -12,7 +10,9 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 {
     private readonly ulong[] _chains = new ulong[plan.Lanes * DigestWords];
 
-    /// <summary>The lane count: up to 17 with avx512, 5 with avx2, 4 with neon, 2 with armsha512 and 1 with scalar.</summary>
+    public HashFunction Function => plan.Function;
+
+    /// <summary>The width of the kernel with the highest throughput.</summary>
     public int Lanes => plan.Lanes;
 
     /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
@@ -29,17 +29,14 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     public void Load(int lane, ReadOnlySpan<byte> digest64)
     {
         Span<ulong> words = Lane(lane);
-        BinaryPrimitives.ReverseEndianness(MemoryMarshal.Cast<byte, ulong>(digest64), words);
-        if (fault?.NextBit() is >= 0 and int bit)
+        Function.ReadWords(digest64, words);
+        if (fault?.NextBit(8 * Function.DigestBytes) is >= 0 and int bit)
         {
-            words[bit / 64] ^= 1UL << (bit % 64);
+            words[bit % DigestWords] ^= 1UL << (bit / DigestWords);
         }
     }
 
-    public void Store(int lane, Span<byte> digest64)
-    {
-        BinaryPrimitives.ReverseEndianness(Lane(lane), MemoryMarshal.Cast<byte, ulong>(digest64));
-    }
+    public void Store(int lane, Span<byte> digest64) => Function.WriteWords(Lane(lane), digest64);
 
     /// <summary>Copies one lane to another, to fill the gap left by a finished chain.</summary>
     public void Move(int from, int to) => Lane(from).CopyTo(Lane(to));

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
@@ -45,8 +45,8 @@ internal static unsafe partial class HashBenchmark
         var stream = new Candidate(1, HashChunks);
         MessageKernel widest = kernel.MessagePlan.FirstKernel(kernel.MessagePlan.Lanes);
         var uploads = new Candidate(widest.Lanes, chunks => HashChunksInLanes(widest, chunks));
-        Candidate[] paths = [.. kernel.Paths.Select(path => Candidate.Of(path.Kernels[^1]))];
-        Candidate?[] rooflines = [.. kernel.Paths.Select(path => path.Roofline is { } roofline ? Candidate.Of(roofline) : null)];
+        Candidate[] paths = [.. kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select(path => Candidate.Of(path.Kernels[^1]))];
+        Candidate?[] rooflines = [.. kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select(path => path.Roofline is { } roofline ? Candidate.Of(roofline) : null)];
 
         Candidate?[] all = [openSsl, .. paths, .. rooflines, openSslStream, stream, uploads];
         Measure([.. all.OfType<Candidate>()], perRow / Rounds, threads, progress);
@@ -57,7 +57,7 @@ internal static unsafe partial class HashBenchmark
                 ? new("openssl", 1, null, null, "libcrypto.so.3 not found")
                 : new("openssl", 1, openSsl.Rate, 1, "its block function in a loop"),
         ];
-        rows.AddRange(kernel.Paths.Select((path, i) =>
+        rows.AddRange(kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select((path, i) =>
         {
             double? share = paths[i].RatioTo(rooflines[i]);
             string note = share > 1 ? "above the limit of the vector units, because one chain does without them" : "";
@@ -115,7 +115,7 @@ internal static unsafe partial class HashBenchmark
             hasher.Append(chunk);
         }
 
-        hasher.Finish(chunk.AsSpan(0, DigestBytes));
+        hasher.Finish(chunk.AsSpan(0, 64));
     }
 
     private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
@@ -133,7 +133,7 @@ internal static unsafe partial class HashBenchmark
 
             for (; chunks > 0; chunks--)
             {
-                kernel.Absorb(states, messages, ChunkBytes / BlockBytes);
+                kernel.Absorb(states, messages, ChunkBytes / kernel.Function.BlockBytes);
             }
         }
     }
@@ -157,7 +157,7 @@ internal static unsafe partial class HashBenchmark
                 block[word] = BinaryPrimitives.ReverseEndianness(hash[word]);
             }
 
-            InitialState.CopyTo(new Span<ulong>(hash, DigestWords));
+            Hashing.Sha512.InitialState.CopyTo(new Span<ulong>(hash, DigestWords));
             Transform(hash, block);
         }
 

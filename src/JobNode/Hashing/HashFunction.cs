@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -6,13 +8,36 @@ namespace JobNode.Hashing;
 /// <summary>A function that a chain iterates. Everything that differs between the functions is here, or in its kernels.</summary>
 internal sealed class HashFunction
 {
-    private HashFunction(HashKind kind, string name, string title, ulong iterationsPerUnit) =>
+    /// <summary>Both functions have this many words in a digest. They differ in the size of a word.</summary>
+    public const int DigestWords = 8;
+    public const int BlockWords = 16;
+
+    private readonly Lazy<MessageKernel> _stream;
+
+    private HashFunction(HashKind kind, string name, string title, ulong iterationsPerUnit, Func<MessageKernel> findStream)
+    {
         (Kind, Name, Title, IterationsPerUnit) = (kind, name, title, iterationsPerUnit);
+        _stream = new(() => findStream().SelfTestOrFallback());
+    }
 
     /// <summary>The default.</summary>
-    public static HashFunction Sha512 { get; } = new(HashKind.Sha512, "sha512", "SHA-512", iterationsPerUnit: 1);
+    public static HashFunction Sha512 { get; } =
+        new(HashKind.Sha512, "sha512", "SHA-512", iterationsPerUnit: 1, () => Sha512Paths.Stream)
+        {
+            InitialState = Hashing.Sha512.InitialState.ToArray(),
+            RoundConstants = MemoryMarshal.AsBytes(Hashing.Sha512.RoundConstants).ToArray(),
+            Compress = Hashing.Sha512.Compress,
+            FindPaths = Sha512Paths.Find,
+        };
 
-    public static HashFunction Sha256 { get; } = new(HashKind.Sha256, "sha256", "SHA-256", iterationsPerUnit: 4);
+    public static HashFunction Sha256 { get; } =
+        new(HashKind.Sha256, "sha256", "SHA-256", iterationsPerUnit: 4, () => Sha256Paths.Stream)
+        {
+            InitialState = Hashing.Sha256.InitialState.ToArray(),
+            RoundConstants = MemoryMarshal.AsBytes(Hashing.Sha256.RoundConstants).ToArray(),
+            Compress = Hashing.Sha256.Compress,
+            FindPaths = Sha256Paths.Find,
+        };
 
     /// <summary>In the order of <see cref="Index"/>.</summary>
     public static IReadOnlyList<HashFunction> All { get; } = [Sha512, Sha256];
@@ -29,11 +54,32 @@ internal sealed class HashFunction
 
     public int DigestBytes => Digest512.LengthOf(Kind);
 
+    public int WordBytes => DigestBytes / DigestWords;
+
+    public int BlockBytes => BlockWords * WordBytes;
+
     /// <summary>
     /// The nominal cost: this many iterations are one unit of work, which is one iteration of SHA-512. The real ratio depends on
     /// the CPU, so estimates use measured speeds instead.
     /// </summary>
     public ulong IterationsPerUnit { get; }
+
+    public required ReadOnlyMemory<ulong> InitialState { get; init; }
+
+    /// <summary>As the kernels read them: native words of <see cref="WordBytes"/> each.</summary>
+    public required ReadOnlyMemory<byte> RoundConstants { get; init; }
+
+    /// <summary>The scalar reference of the compression function, which updates a hash value with a block.</summary>
+    public required Action<Span<ulong>, ReadOnlySpan<ulong>> Compress { get; init; }
+
+    /// <summary>Returns the untested kernels that this machine supports. Adds a warning for those that failed to load.</summary>
+    public required Func<List<string>, List<KernelPath>> FindPaths { get; init; }
+
+    /// <summary>
+    /// The kernel for a single message. It is self-tested on first use, because CLI commands use it without creating a
+    /// <see cref="ChainKernel"/>.
+    /// </summary>
+    public MessageKernel Stream => _stream.Value;
 
     public static HashFunction Of(HashKind kind) => All[(int)kind];
 
@@ -47,6 +93,52 @@ internal sealed class HashFunction
         var hasher = new BodyHasher(this);
         hasher.Append(bytes);
         return hasher.Finish();
+    }
+
+    /// <summary>
+    /// The reference of a chain: repeatedly replaces a digest with its hash. Each step is a single block: the digest, a one bit,
+    /// zero padding and the message length in bits (FIPS 180-4, section 5.1).
+    /// </summary>
+    public void Advance(Span<ulong> chain, int steps)
+    {
+        Span<ulong> block = stackalloc ulong[BlockWords];
+        block.Clear();
+        block[DigestWords] = 1UL << ((8 * WordBytes) - 1);
+        block[^1] = 8 * (ulong)DigestBytes;
+        for (; steps > 0; steps--)
+        {
+            chain.CopyTo(block);
+            InitialState.Span.CopyTo(chain);
+            Compress(chain, block);
+        }
+    }
+
+    /// <summary>Fills <paramref name="words"/> from the big-endian words at the start of <paramref name="bytes"/>.</summary>
+    public void ReadWords(ReadOnlySpan<byte> bytes, Span<ulong> words)
+    {
+        for (int i = 0; i < words.Length; i++)
+        {
+            words[i] = WordBytes == sizeof(ulong)
+                ? BinaryPrimitives.ReadUInt64BigEndian(bytes[(i * sizeof(ulong))..])
+                : BinaryPrimitives.ReadUInt32BigEndian(bytes[(i * sizeof(uint))..]);
+        }
+    }
+
+    /// <summary>The inverse of <see cref="ReadWords"/>. Clears the remaining bytes.</summary>
+    public void WriteWords(ReadOnlySpan<ulong> words, Span<byte> bytes)
+    {
+        bytes[(words.Length * WordBytes)..].Clear();
+        for (int i = 0; i < words.Length; i++)
+        {
+            if (WordBytes == sizeof(ulong))
+            {
+                BinaryPrimitives.WriteUInt64BigEndian(bytes[(i * sizeof(ulong))..], words[i]);
+            }
+            else
+            {
+                BinaryPrimitives.WriteUInt32BigEndian(bytes[(i * sizeof(uint))..], (uint)words[i]);
+            }
+        }
     }
 
     /// <summary>Formats a digest as lowercase hex.</summary>

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
@@ -9,19 +9,22 @@ namespace JobNode.Hashing;
 /// <see cref="IdleThread"/>). This is safe because they touch no managed objects and make no calls, and because the managed and
 /// native calling conventions are the same on Linux.
 /// </remarks>
-/// <param name="lanes">The number of parallel hashes, at most 17.</param>
+/// <param name="function">The hash function.</param>
+/// <param name="lanes">The number of parallel hashes: at most 17 of SHA-512, or 32 of SHA-256.</param>
 /// <param name="vectorLanes">The number of lanes per register. The state is transposed per register: word 0 of each lane, then
 /// word 1, and so on. The last register may have fewer lanes.</param>
-internal abstract unsafe class Kernel(int lanes, int vectorLanes)
+internal abstract unsafe class Kernel(HashFunction function, int lanes, int vectorLanes)
 {
     /// <summary>Stack space for the hash values, the message schedules and the padding of <see cref="Align"/>.</summary>
     protected const int StackBytes = 15 << 10;
 
-    /// <summary>The offset of the message schedules from the hash values, in words.</summary>
+    /// <summary>The offset of the message schedules from the hash values, in 64-bit words.</summary>
     protected const int ScratchOffset = 2 * AlignmentBytes / sizeof(ulong);
 
     // The generated single-lane code uses the low bits of an address as its round counter.
     private const int AlignmentBytes = 1024;
+
+    public HashFunction Function => function;
 
     public int Lanes => lanes;
 
@@ -69,12 +72,13 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
     /// <summary>Runs the kernel on arbitrary input.</summary>
     protected abstract void RunForTiming(Span<ulong> states, int steps);
 
-    protected static ulong[] TestPattern(int words, int seed)
+    protected ulong[] TestPattern(int words, int seed)
     {
+        ReadOnlySpan<ulong> bits = Hashing.Sha512.RoundConstants;
         ulong[] pattern = new ulong[words];
         for (int word = 0; word < words; word++)
         {
-            pattern[word] = RoundConstants[word % Rounds] * (ulong)(word + seed);
+            pattern[word] = (bits[word % bits.Length] * (ulong)(word + seed)) >> (64 - (8 * function.WordBytes));
         }
 
         return pattern;
@@ -89,12 +93,20 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
     /// </summary>
     protected void Scatter(ReadOnlySpan<ulong> values, ulong* state)
     {
+        bool isWide = function.WordBytes == sizeof(ulong);
         for (int i = 0; i < values.Length; i += DigestWords)
         {
-            ulong* column = Column(state, i / DigestWords, out int stride);
-            for (int word = 0; word < DigestWords; word++)
+            int index = Column(i / DigestWords, out int stride);
+            for (int word = 0; word < DigestWords; word++, index += stride)
             {
-                column[word * stride] = values[i + word];
+                if (isWide)
+                {
+                    state[index] = values[i + word];
+                }
+                else
+                {
+                    ((uint*)state)[index] = (uint)values[i + word];
+                }
             }
         }
     }
@@ -102,21 +114,22 @@ internal abstract unsafe class Kernel(int lanes, int vectorLanes)
     /// <summary>The inverse of <see cref="Scatter"/>.</summary>
     protected void Gather(ulong* state, Span<ulong> values)
     {
+        bool isWide = function.WordBytes == sizeof(ulong);
         for (int i = 0; i < values.Length; i += DigestWords)
         {
-            ulong* column = Column(state, i / DigestWords, out int stride);
-            for (int word = 0; word < DigestWords; word++)
+            int index = Column(i / DigestWords, out int stride);
+            for (int word = 0; word < DigestWords; word++, index += stride)
             {
-                values[i + word] = column[word * stride];
+                values[i + word] = isWide ? state[index] : ((uint*)state)[index];
             }
         }
     }
 
-    /// <summary>Returns the address of a lane's first word and the stride between its words.</summary>
-    private ulong* Column(ulong* state, int lane, out int stride)
+    /// <summary>Returns the index of a lane's first word and the stride between its words.</summary>
+    private int Column(int lane, out int stride)
     {
         int first = lane / vectorLanes * vectorLanes;
         stride = Math.Min(vectorLanes, Lanes - first);
-        return state + (first * DigestWords) + (lane - first);
+        return (first * DigestWords) + (lane - first);
     }
 }

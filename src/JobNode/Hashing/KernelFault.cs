@@ -29,6 +29,6 @@ internal sealed record KernelFault(int OneIn)
             : throw new FormatException($"{Variable} is \"{text}\". Set it to always or 1/200, or unset it.");
     }
 
-    /// <summary>Returns the bit to flip in the next chain (0 to 511), or -1 to leave it intact.</summary>
-    public int NextBit() => Random.Shared.Next(OneIn) == 0 ? Random.Shared.Next(512) : -1;
+    /// <summary>Returns which of the next chain's bits to flip, or -1 to leave it intact.</summary>
+    public int NextBit(int bits) => Random.Shared.Next(OneIn) == 0 ? Random.Shared.Next(bits) : -1;
 }

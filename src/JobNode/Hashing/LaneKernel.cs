@@ -1,22 +1,28 @@
 using System.Runtime.CompilerServices;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
 /// <summary>A kernel that advances one chain per lane.</summary>
+/// <param name="function">The hash function.</param>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
 /// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
 /// <param name="code">The native entry point. It takes the chain states, scratch space for the message schedules, the round
 /// constants and the step count.</param>
-internal sealed unsafe class LaneKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
+internal sealed unsafe class LaneKernel(HashFunction function, int lanes, int vectorLanes, nint code)
+    : Kernel(function, lanes, vectorLanes)
 {
-    /// <summary>Creates a kernel from a generated method.</summary>
+    /// <summary>Creates a kernel from a generated SHA-512 method.</summary>
     public LaneKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
-        : this(lanes, vectorLanes, (nint)code)
+        : this(HashFunction.Sha512, lanes, vectorLanes, (nint)code)
     {
         // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, 0);
     }
+
+    /// <summary>Creates a kernel from a generated SHA-256 method.</summary>
+    public LaneKernel(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code)
+        : this(HashFunction.Sha256, lanes, vectorLanes, (nint)code) => code(null, null, null, 0);
 
     /// <summary>
     /// Advances up to <see cref="Kernel.Lanes"/> chains of eight words each, on the idle thread if one is given.
@@ -27,14 +33,14 @@ internal sealed unsafe class LaneKernel(int lanes, int vectorLanes, nint code) :
         byte* buffer = stackalloc byte[StackBytes];
         ulong* state = Align(buffer);
         Scatter(chains, state);
-        fixed (ulong* constants = RoundConstants)
+        fixed (byte* constants = Function.RoundConstants.Span)
         {
             var call = new KernelCall
             {
                 Code = (delegate* unmanaged<ulong*, ulong*, ulong*, ulong, void>)code,
                 State = state,
                 Scratch = state + ScratchOffset,
-                Constants = constants,
+                Constants = (ulong*)constants,
                 Steps = steps,
             };
             if (idle is null)
@@ -55,7 +61,7 @@ internal sealed unsafe class LaneKernel(int lanes, int vectorLanes, nint code) :
         Advance(actual, (ulong)steps);
         for (int lane = 0; lane < Lanes; lane++)
         {
-            Sha512.Advance(expected.Slice(lane * DigestWords, DigestWords), steps);
+            Function.Advance(expected.Slice(lane * DigestWords, DigestWords), steps);
         }
     }
 

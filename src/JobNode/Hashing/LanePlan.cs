@@ -32,6 +32,8 @@ internal sealed class LanePlan<T>
         }
     }
 
+    public HashFunction Function => _first[1].Function;
+
     public int Lanes { get; }
 
     /// <summary>Returns the first kernel of the best sequence for this many chains.</summary>

@@ -1,36 +1,28 @@
-using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
-using System.Runtime.Intrinsics.Arm;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
 /// <summary>A multi-buffer kernel, which absorbs blocks of a different message in each lane.</summary>
+/// <param name="function">The hash function.</param>
 /// <param name="lanes">See <see cref="Kernel"/>.</param>
 /// <param name="vectorLanes">See <see cref="Kernel"/>.</param>
 /// <param name="code">The native entry point. It takes the hash values, scratch space for the message schedules, the round
-/// constants, one block pointer per lane and the number of blocks per lane.</param>
-internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code) : Kernel(lanes, vectorLanes)
+/// constants, one block pointer per lane and the number of blocks per lane. 0 selects the scalar reference.</param>
+internal sealed unsafe class MessageKernel(HashFunction function, int lanes, int vectorLanes, nint code)
+    : Kernel(function, lanes, vectorLanes)
 {
-    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
-    public static readonly MessageKernel Untested = AdvSimd.Arm64.IsSupported
-        ? ArmSha512.FindPath()?.MessageKernels[0] ?? new(1, 1, &ArmMessageKernels.Absorb1)
-        : new(1, 1, &StreamKernels.Absorb1);
-
-    /// <summary>
-    /// The single-message kernel. It is self-tested here because CLI commands use it without creating a
-    /// <see cref="ChainKernel"/>.
-    /// </summary>
-    public static readonly MessageKernel Single = Untested.SelfTestOrFallback();
-
-    /// <summary>Creates a kernel from a generated method.</summary>
+    /// <summary>Creates a kernel from a generated SHA-512 method.</summary>
     public MessageKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
-        : this(lanes, vectorLanes, (nint)code)
+        : this(HashFunction.Sha512, lanes, vectorLanes, (nint)code)
     {
         // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, null, 0);
     }
+
+    /// <summary>Creates a kernel from a generated SHA-256 method.</summary>
+    public MessageKernel(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, uint**, ulong, void> code)
+        : this(HashFunction.Sha256, lanes, vectorLanes, (nint)code) => code(null, null, null, null, 0);
 
     /// <summary>Absorbs the same number of blocks from each of up to <see cref="Kernel.Lanes"/> messages.</summary>
     /// <param name="states">The intermediate hash value of each message, eight words each.</param>
@@ -39,6 +31,12 @@ internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code
     [SkipLocalsInit]
     public void Absorb(Span<ulong> states, ReadOnlySpan<nint> messages, int blocks)
     {
+        if (code == 0)
+        {
+            AbsorbWithReference(states, (byte*)messages[0], blocks);
+            return;
+        }
+
         // Unused lanes still read their input, so point them at the first message.
         nint* pointers = stackalloc nint[Lanes];
         for (int lane = 0; lane < Lanes; lane++)
@@ -49,35 +47,29 @@ internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code
         byte* buffer = stackalloc byte[StackBytes];
         ulong* state = Align(buffer);
         Scatter(states, state);
-        fixed (ulong* constants = RoundConstants)
+        fixed (byte* constants = Function.RoundConstants.Span)
         {
             ((delegate* unmanaged<ulong*, ulong*, ulong*, nint*, ulong, void>)code)(
-                state, state + ScratchOffset, constants, pointers, (ulong)blocks);
+                state, state + ScratchOffset, (ulong*)constants, pointers, (ulong)blocks);
         }
 
         Gather(state, states);
     }
 
-    /// <summary>Returns this kernel if it passes its self-test, or else a wrapper around the scalar reference.</summary>
-    public MessageKernel SelfTestOrFallback() => SelfTest() is null
-        ? this
-        : new(1, 1, (nint)(delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void>)&AbsorbWithReference);
+    /// <summary>Returns this kernel if it passes its self-test, or else one that runs the scalar reference.</summary>
+    public MessageKernel SelfTestOrFallback() => SelfTest() is null ? this : new(Function, 1, 1, code: 0);
 
     protected override void RunWithReference(Span<ulong> actual, Span<ulong> expected, int steps)
     {
-        ulong[] words = TestPattern(Lanes * steps * BlockWords, steps + 1);
-        for (int block = 0; block < Lanes * steps; block++)
-        {
-            Compress(expected.Slice(block / steps * DigestWords, DigestWords), words.AsSpan(block * BlockWords, BlockWords));
-        }
-
-        BinaryPrimitives.ReverseEndianness(words, words);
+        byte[] bytes = new byte[Lanes * steps * Function.BlockBytes];
+        Function.WriteWords(TestPattern(Lanes * steps * BlockWords, steps + 1), bytes);
         Span<nint> messages = stackalloc nint[Lanes];
-        fixed (ulong* first = words)
+        fixed (byte* first = bytes)
         {
             for (int lane = 0; lane < Lanes; lane++)
             {
-                messages[lane] = (nint)(first + (lane * steps * BlockWords));
+                messages[lane] = (nint)(first + (lane * steps * Function.BlockBytes));
+                AbsorbWithReference(expected.Slice(lane * DigestWords, DigestWords), (byte*)messages[lane], steps);
             }
 
             Absorb(actual, messages, steps);
@@ -86,18 +78,17 @@ internal sealed unsafe class MessageKernel(int lanes, int vectorLanes, nint code
 
     protected override void RunForTiming(Span<ulong> states, int steps)
     {
-        byte* message = stackalloc byte[steps * BlockBytes];
+        byte* message = stackalloc byte[steps * Function.BlockBytes];
         Absorb(states, [(nint)message], steps);
     }
 
-    [UnmanagedCallersOnly]
-    private static void AbsorbWithReference(ulong* state, ulong* scratch, ulong* _, ulong** messages, ulong blocks)
+    private void AbsorbWithReference(Span<ulong> state, byte* message, int blocks)
     {
-        var words = new Span<ulong>(scratch, BlockWords);
-        for (ulong block = 0; block < blocks; block++)
+        Span<ulong> words = stackalloc ulong[BlockWords];
+        for (; blocks > 0; blocks--, message += Function.BlockBytes)
         {
-            BinaryPrimitives.ReverseEndianness(new ReadOnlySpan<ulong>(messages[0] + (block * BlockWords), BlockWords), words);
-            Compress(new Span<ulong>(state, DigestWords), words);
+            Function.ReadWords(new ReadOnlySpan<byte>(message, Function.BlockBytes), words);
+            Function.Compress(state, words);
         }
     }
 }

@@ -1,5 +1,5 @@
 using System.Buffers;
-using static JobNode.Hashing.Sha512;
+using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
 
@@ -9,7 +9,8 @@ namespace JobNode.Hashing;
 /// Batching arises because hashing runs as a thread pool work item (a "turn"): requests queued ahead of it add their bytes first.
 /// Lane occupancy therefore rises with load. An idle node hashes a single upload on the caller's thread.
 /// </remarks>
-/// <param name="plan">The kernels to use for each number of messages.</param>
+/// <param name="plan">The kernels to use for each number of messages. Other functions' messages are hashed one per
+/// thread.</param>
 /// <param name="pool">The thread pool that runs the turns.</param>
 internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool) : IThreadPoolWorkItem
 {
@@ -25,6 +26,9 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     /// <summary>Backpressure: beyond this backlog, callers hash inline instead of freeing their thread to receive more.</summary>
     private const int MaxWaitingPerLane = 3;
 
+    private static readonly Lazy<MessageLanes>[] _scalar =
+        [.. All.Select(function => new Lazy<MessageLanes>(() => new(new([function.Stream]), new WorkQueue())))];
+
     /// <summary>Guards _waiting and _turns. Hashing and thread pool scheduling happen outside the lock.</summary>
     private readonly Lock _lock = new();
     private readonly LinkedList<Chunk> _waiting = [];
@@ -36,7 +40,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     private int _turns;
 
     /// <summary>An instance that hashes one message per thread and therefore needs no kernel calibration.</summary>
-    public static MessageLanes Scalar { get; } = new(new([MessageKernel.Single]), new WorkQueue());
+    public static MessageLanes Scalar => _scalar[HashFunction.Sha512.Index].Value;
 
     public int Lanes => plan.Lanes;
 
@@ -55,6 +59,11 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             }
 
             return new(message);
+        }
+
+        if (message.Function != plan.Function)
+        {
+            return _scalar[message.Function.Index].Value.AppendAsync(message, bytes, mayBlock);
         }
 
         var chunk = new Chunk(message, bytes);
@@ -170,7 +179,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             chunk.Message.CopyStateTo(states.Slice(lane * DigestWords, DigestWords));
             chunk.Pin = chunk.Segment.Pin();
             messages[lane] = (nint)chunk.Pin.Pointer;
-            blocks = Math.Min(blocks, chunk.Segment.Length / BlockBytes);
+            blocks = Math.Min(blocks, chunk.Segment.Length / kernel.Function.BlockBytes);
         }
 
         kernel.Absorb(states, messages, blocks);
@@ -179,7 +188,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
             Chunk chunk = lanes[lane];
             chunk.Pin.Dispose();
             chunk.Message.Resume(states.Slice(lane * DigestWords, DigestWords), blocks);
-            chunk.Segment = chunk.Segment[(blocks * BlockBytes)..];
+            chunk.Segment = chunk.Segment[(blocks * kernel.Function.BlockBytes)..];
             if (!chunk.SeekNextBlock())
             {
                 chunk.SetResult(chunk.Message);
@@ -214,7 +223,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
         /// <returns>False if the input is exhausted.</returns>
         public bool SeekNextBlock()
         {
-            while (Segment.Length < BlockBytes)
+            while (Segment.Length < Message.Function.BlockBytes)
             {
                 Message.Append(Segment.Span);
                 if (!_segments.MoveNext())

@@ -5,11 +5,7 @@ namespace JobNode.Hashing;
 /// <summary>A straightforward SHA-512 (FIPS 180-4): the reference against which the optimized kernels are checked.</summary>
 internal static class Sha512
 {
-    public const int DigestBytes = 64;
-    public const int DigestWords = 8;
-    public const int BlockBytes = 128;
-    public const int BlockWords = 16;
-    public const int Rounds = 80;
+    private const int Rounds = 80;
 
     /// <summary>Section 5.3.5: the fractional parts of the square roots of the first eight primes.</summary>
     public static ReadOnlySpan<ulong> InitialState =>
@@ -43,30 +39,12 @@ internal static class Sha512
         0x4cc5d4becb3e42b6, 0x597f299cfc657e2a, 0x5fcb6fab3ad6faec, 0x6c44198c4a475817,
     ];
 
-    /// <summary>
-    /// Repeatedly replaces a digest with its hash. Each step is a single block: the 64-byte digest, a one bit, zero padding and
-    /// the message length of 512 bits (section 5.1.2).
-    /// </summary>
-    public static void Advance(Span<ulong> chain, int steps)
-    {
-        Span<ulong> block = stackalloc ulong[BlockWords];
-        for (; steps > 0; steps--)
-        {
-            block.Clear();
-            chain.CopyTo(block);
-            block[8] = 1UL << 63;
-            block[15] = 512;
-            InitialState.CopyTo(chain);
-            Compress(chain, block);
-        }
-    }
-
     /// <summary>The compression function (section 6.4.2).</summary>
     public static void Compress(Span<ulong> hash, ReadOnlySpan<ulong> block)
     {
         Span<ulong> w = stackalloc ulong[Rounds];
         block.CopyTo(w);
-        for (int t = BlockWords; t < Rounds; t++)
+        for (int t = block.Length; t < Rounds; t++)
         {
             ulong sigma0 = Rotate(w[t - 15], 1) ^ Rotate(w[t - 15], 8) ^ (w[t - 15] >> 7);
             ulong sigma1 = Rotate(w[t - 2], 19) ^ Rotate(w[t - 2], 61) ^ (w[t - 2] >> 6);
@@ -83,7 +61,7 @@ internal static class Sha512
         }
 
         ReadOnlySpan<ulong> working = [a, b, c, d, e, f, g, h];
-        for (int word = 0; word < DigestWords; word++)
+        for (int word = 0; word < working.Length; word++)
         {
             hash[word] += working[word];
         }

@@ -152,7 +152,7 @@ internal sealed record TimeLock(
     /// <summary>HMAC-SHA512 (RFC 2104) keyed with the end of a chain. Implemented here because .NET's requires OpenSSL.</summary>
     private static Digest512 Derive(Digest512 end, string purpose, int number, byte[]? context = null)
     {
-        byte[] key = [.. end.Bytes, .. new byte[Sha512.BlockBytes - Digest512.SizeBytes]];
+        byte[] key = [.. end.Bytes, .. new byte[HashFunction.Sha512.BlockBytes - Digest512.SizeBytes]];
         Digest512 inner = BodyHasher.Hash(
         [
             .. key.Select(value => (byte)(value ^ 0x36)),
