@@ -41,6 +41,7 @@ internal sealed class RandomCommands(int seed)
 
     private Command NextKind() => _random.Next(100) switch
     {
+        < 4 => new Command { EnqueueWithHash = new Job(AnyJob()) { Hash = HashKind.Sha256, HasProof = _random.Next(4) == 0 } },
         < 29 => new Command { Enqueue = AnyJob() },
         < 32 => new Command { Change = AnyChange() },
         < 33 => _random.Next(2) == 0 ? new Command { Pause = AnyPause() } : new Command { Resume = AnyPause() },

@@ -55,6 +55,7 @@ internal sealed class ReferenceModel(int maxJobs)
         {
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
+            Command.KindOneofCase.EnqueueWithHash => Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof),
             Command.KindOneofCase.Pull => Pull(command.Pull),
             Command.KindOneofCase.Lease => Lease(command.Lease),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
@@ -116,8 +117,8 @@ internal sealed class ReferenceModel(int maxJobs)
 
         if (_firstByKey.TryGetValue(command.Key, out Job? first))
         {
-            return (first.Digest, first.Iterations, first.Priority, first.HasProof)
-                == (command.Digest, command.Iterations, command.Priority, hasProof)
+            return (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
+                == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash)
                 ? new Outcome { Code = Code.Duplicate, Id = first.Id }
                 : new Outcome { Code = Code.KeyReused };
         }
@@ -288,6 +289,9 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome { Code = ended > 0 ? Code.Ok : Code.Duplicate };
     }
 
+    private static Job ToResult(Job job) =>
+        new(job) { Digest = job.Hash == HashKind.Sha256 ? ByteString.CopyFrom(job.Digest.Span[..32]) : job.Digest };
+
     private static int WeightOf(Job job) => job.HasProof ? 5 : 1;
 
     private Outcome Pull(Pull pull)
@@ -320,12 +324,12 @@ internal sealed class ReferenceModel(int maxJobs)
             _emptyPulls[pull.Key] = ++_lastEmptyPullId;
         }
 
-        return new Outcome { Jobs = { taken.Select(job => job.Clone()) }, OwnEmptyPull = taken.Count > 0 ? 0 : _lastEmptyPullId };
+        return new Outcome { Jobs = { taken.Select(ToResult) }, OwnEmptyPull = taken.Count > 0 ? 0 : _lastEmptyPullId };
     }
 
     /// <summary>Replays the outcome for a key, or returns null if the key has not dequeued anything yet.</summary>
     private Outcome? Replay(ByteString key) => _endedLeases.Contains(key) ? new Outcome()
-        : _pulls.Find(known => known.Key == key).Jobs is { } known ? new Outcome { Jobs = { known.Select(job => job.Clone()) } }
+        : _pulls.Find(known => known.Key == key).Jobs is { } known ? new Outcome { Jobs = { known.Select(ToResult) } }
         : null;
 
     /// <summary>Selects the results for a pull, skipping leased ones.</summary>
@@ -355,7 +359,7 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome Deliver(List<Job> jobs) => new()
     {
-        Jobs = { jobs.Select(job => new Job(job) { Deliveries = _deliveries.GetValueOrDefault(job.Id) }) },
+        Jobs = { jobs.Select(job => new Job(ToResult(job)) { Deliveries = _deliveries.GetValueOrDefault(job.Id) }) },
     };
 
     private Outcome Lease(Lease command)

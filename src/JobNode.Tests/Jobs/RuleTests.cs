@@ -51,8 +51,9 @@ public sealed partial class RuleTests
 
     [Fact]
     public void Nodes_get_only_commands_that_they_understand() => Assert.Equal(
-        (3U, 4U, 5U, 6U),
-        (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients));
+        (3U, 4U, 5U, 6U, 7U),
+        (LogProtocol.LeasesAndProofs, LogProtocol.BulkChanges, LogProtocol.TimeJumps, LogProtocol.NamedClients,
+            LogProtocol.HashFunctions));
 
     /// <returns>The text that follows the section's equals sign.</returns>
     private static string Play(IEnumerable<string> lines, HashSet<string> seen)
@@ -186,6 +187,7 @@ public sealed partial class RuleTests
         FieldType.UInt32 => uint.Parse(value),
         FieldType.UInt64 => ulong.Parse(value),
         FieldType.Int64 => long.Parse(value),
+        FieldType.Enum when field.Name == "hash" => (HashKind)int.Parse(value),
         FieldType.Enum => (ChangeKind)int.Parse(value),
         _ => value.Split('*') is [string text, string times] ? string.Concat(Enumerable.Repeat(text, int.Parse(times))) : value,
     };

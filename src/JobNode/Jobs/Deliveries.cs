@@ -217,6 +217,10 @@ internal static class Deliveries
     private static Job ToNamedJob(this JobTables tables, in JobRecord job)
     {
         Job named = job.ToJob();
+
+        // Without the padding, so that nodes which know only SHA-512 return the result correctly too.
+        int length = Digest512.LengthOf(job.Function);
+        named.Digest = length == Digest512.SizeBytes ? named.Digest : ByteString.CopyFrom(named.Digest.Span[..length]);
         named.Name = tables.FindLabel(job.Id).Name;
         named.Deliveries = tables.Leases.DeliveriesOf(job.Id);
         return named;

@@ -10,6 +10,8 @@ internal readonly record struct JobRecord : ITableItem
     private const byte ProofBit = 0x40;
     private const byte PausedBit = 0x20;
     private const byte OperatorBit = 0x10;
+    private const int FunctionShift = 4;
+    private const int StateMask = (1 << FunctionShift) - 1;
 
     /// <summary>Target spacing of proof points: just under a second of work for one core.</summary>
     private const ulong IterationsPerPoint = 5_000_000;
@@ -44,6 +46,7 @@ internal readonly record struct JobRecord : ITableItem
     /// <summary>The number of the client that enqueued the job (see <see cref="Clients"/>).</summary>
     public ushort Client { get; init; }
 
+    /// <summary>The state in the low four bits, and the function above it.</summary>
     private byte StateByte { get; init; }
 
     /// <summary>The priority in the low four bits, and the flags above it.</summary>
@@ -51,8 +54,14 @@ internal readonly record struct JobRecord : ITableItem
 
     public JobState State
     {
-        get => (JobState)StateByte;
-        init => StateByte = (byte)value;
+        get => (JobState)(StateByte & StateMask);
+        init => StateByte = (byte)((StateByte & ~StateMask) | (int)value);
+    }
+
+    public HashKind Function
+    {
+        get => (HashKind)(StateByte >> FunctionShift);
+        init => StateByte = (byte)((StateByte & StateMask) | ((int)value << FunctionShift));
     }
 
     public int Priority
@@ -128,6 +137,7 @@ internal readonly record struct JobRecord : ITableItem
         Client = Client,
         Overtakes = Overtakes,
         HasProof = HasProof,
+        Hash = Function,
         IsPaused = IsPaused,
         IsHeld = Hold == Hold.Operator,
         State = State,
@@ -145,10 +155,10 @@ internal readonly record struct KeyRecord(UInt128 Key, UInt128 Fingerprint, UInt
     public UInt128 Hash() =>
         new StateHash(StateHash.ItemKind.IdempotencyKey).Add(Key).Add(Fingerprint).Add(Job).Finish();
 
-    /// <summary>Hashes the request fields that a retry must repeat: body digest, iterations, priority and proof flag.</summary>
+    /// <summary>Hashes the request fields that a retry must repeat: body digest, iterations, priority, proof, function.</summary>
     public static UInt128 FingerprintOf(in JobRecord job) => new StateHash(StateHash.ItemKind.Fingerprint)
         .AddBytes(job.Digest)
         .Add(job.Iterations)
-        .Add((ulong)(uint)job.Priority | (job.HasProof ? 1UL << 32 : 0))
+        .Add((ulong)(uint)job.Priority | (job.HasProof ? 1UL << 32 : 0) | ((ulong)job.Function << 33))
         .Finish();
 }

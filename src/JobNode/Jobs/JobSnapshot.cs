@@ -268,9 +268,11 @@ internal sealed class JobSnapshot
         var state = (JobState)input.Varint(Job.StateFieldNumber);
         ulong priority = input.Varint(Job.PriorityFieldNumber);
         ulong client = input.Varint(Job.ClientFieldNumber);
+        var function = (HashKind)input.Varint(Job.HashFieldNumber);
         ulong done = input.Varint(Job.DoneFieldNumber);
         ulong iterations = input.Varint(Job.IterationsFieldNumber);
         Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
+        Require(Enum.IsDefined(function), "a job's function is unknown");
         Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
         Require(client < (tables.Clients.AreNamed ? Limits.MaxClients : (uint)ClientBuckets.Count), "a client is out of bounds");
         Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
@@ -284,6 +286,7 @@ internal sealed class JobSnapshot
             FinishedMs = RequireTime((long)input.Varint(Job.FinishedMsFieldNumber)),
             Sequence = input.Varint(Job.SequenceFieldNumber),
             State = state,
+            Function = function,
             Priority = (int)priority,
             Client = (ushort)client,
             Overtakes = input.Varint(Job.OvertakesFieldNumber) != 0,

@@ -37,6 +37,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         {
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
+            Command.KindOneofCase.EnqueueWithHash =>
+                Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
             Command.KindOneofCase.Complete => Result(Complete(command.Complete)),
             Command.KindOneofCase.Checkpoint => Result(SetProgress(command.Checkpoint, isRecall: false)),
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
@@ -63,11 +65,12 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
     /// <summary>
     /// Adds a job. A known ID or idempotency key yields Duplicate with the original job's ID, or KeyReused if the key matches but
-    /// the body, iterations, priority or proof flag do not. A single-iteration job completes immediately, since its body has
+    /// the body, iterations, priority, proof or function do not. A single-iteration job completes immediately, since its body has
     /// already been hashed.
     /// </summary>
-    private Outcome Enqueue(Job command, bool hasProof)
+    private Outcome Enqueue(Job command, bool hasProof, HashKind function = HashKind.Sha512)
     {
+        Invariant.That(Enum.IsDefined(function), "the function is known");
         Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
         Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
         Tables.Clients.Buckets?.Add((int)command.Client, command.ClientName);
@@ -85,6 +88,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Priority = (int)command.Priority,
             Overtakes = command.Overtakes,
             HasProof = hasProof,
+            Function = function,
             Hold = isComplete ? Hold.None : Tables.Pauses.HoldOn(command, Tables.Clients.AreNamed),
         };
         if (Tables.Jobs.Find(job.Id) >= 0)

@@ -21,6 +21,8 @@ internal sealed class JobTables
     /// <summary>In snapshots, digests and cursors, the shared queues follow the queues of the first 1,024 clients.</summary>
     private const int FirstSharedNumber = ClientBuckets.Count * PendingQueue.QueuesPerClient;
 
+    private int _jobsOfOtherFunctions;
+
     public JobTables() => ByEnqueueTime = new EnqueueTimeIndex(Jobs);
 
     public Table<JobRecord> Jobs { get; } = new();
@@ -72,6 +74,9 @@ internal sealed class JobTables
 
     /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => Leases.Active.Next > 0 || Proofs.Points.Count > 0;
+
+    /// <summary>Whether the state requires a node that supports other functions than SHA-512.</summary>
+    public bool UsesOtherFunctions => _jobsOfOtherFunctions > 0;
 
     /// <summary>Whether the state requires a node that supports pausing.</summary>
     public bool UsesPauses => Pauses.All.Count > 0 || Pending.PausedCount > 0;
@@ -402,6 +407,7 @@ internal sealed class JobTables
     private void UpdateCounts(in JobRecord job, int delta)
     {
         Clients[job.Client].UpdateCounts(job, delta);
+        _jobsOfOtherFunctions += job.Function == HashKind.Sha512 ? 0 : delta;
         if (job.State == JobState.Pending)
         {
             Pending.UpdateCounts(job, delta);

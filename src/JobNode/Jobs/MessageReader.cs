@@ -12,7 +12,7 @@ namespace JobNode.Jobs;
 internal sealed class MessageReader(Stream source)
 {
     private const int MaxFieldBytes = 1 << 20;
-    private const int MaxFields = 24;
+    private const int MaxFields = 25;
 
     private readonly (ulong Varint, int Offset, int Length)[] _fields = new (ulong, int, int)[MaxFields];
     private byte[] _buffer = new byte[1 << 16];

@@ -32,8 +32,11 @@ internal static class LogProtocol
     /// <summary>The NameClients command, and all fields that it enables.</summary>
     public const uint NamedClients = 6;
 
+    /// <summary>Command.enqueue_with_hash.</summary>
+    public const uint HashFunctions = 7;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
-    public const uint Current = 6;
+    public const uint Current = 7;
 
     /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
     /// learner).</summary>
@@ -49,8 +52,11 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint RequiredBy(JobTables tables) =>
-        tables.Clients.AreNamed ? NamedClients : tables.UsesPauses ? BulkChanges : tables.UsesLeases ? LeasesAndProofs : 0;
+    public static uint RequiredBy(JobTables tables) => tables.UsesOtherFunctions ? HashFunctions
+        : tables.Clients.AreNamed ? NamedClients
+        : tables.UsesPauses ? BulkChanges
+        : tables.UsesLeases ? LeasesAndProofs
+        : 0;
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>
