@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 
@@ -22,15 +23,15 @@ public sealed class ClusterThroughputTests
     [InlineData(4, 12_000_000)]
     [InlineData(8, 20_000_000)]
     public void Node_throughput_follows_the_kernel_speed_for_the_number_of_chains(int chains, double rate) =>
-        Assert.Equal(rate, new ClusterThroughput([_node]).RateOf(chains), tolerance: 10.0);
+        Assert.Equal(rate, new ClusterThroughput([_node], HashFunction.Sha512).RateOf(chains), tolerance: 10.0);
 
     [Fact]
     public void A_node_that_reports_no_lane_speeds_is_assumed_to_scale_linearly_up_to_its_full_rate()
     {
         var legacy = new Member(_node);
         legacy.LaneShares.Clear();
-        Assert.Equal(15_000_000, new ClusterThroughput([legacy]).RateOf(3));
-        Assert.Equal(20_000_000, new ClusterThroughput([legacy]).RateOf(8));
-        Assert.Equal(30_000_000, new ClusterThroughput([legacy, _node]).RateOf(6), tolerance: 10.0);
+        Assert.Equal(15_000_000, new ClusterThroughput([legacy], HashFunction.Sha512).RateOf(3));
+        Assert.Equal(20_000_000, new ClusterThroughput([legacy], HashFunction.Sha512).RateOf(8));
+        Assert.Equal(30_000_000, new ClusterThroughput([legacy, _node], HashFunction.Sha512).RateOf(6), tolerance: 10.0);
     }
 }

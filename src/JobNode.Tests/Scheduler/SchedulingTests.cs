@@ -190,7 +190,7 @@ public sealed class SchedulingTests
         Join(lanes: 5);
         Enqueue(3, 1e12);
         Enqueue(10, 1e6 + 1);
-        Assert.Equal((3 * 600 * Rate) + 1e7, _cluster.ComputeEtas().IterationsWithin(TimeSpan.FromMinutes(10)), tolerance: 1.0);
+        Assert.Equal((3 * 600 * Rate) + 1e7, _cluster.ComputeEtas().WorkWithin(TimeSpan.FromMinutes(10)), tolerance: 1.0);
     }
 
     private void Join(uint lanes, double rate = Rate) => _cluster.Join(lanes, lanes, rate, lanes * rate);

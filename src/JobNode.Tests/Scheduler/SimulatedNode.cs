@@ -127,7 +127,7 @@ internal sealed class SimulatedNode(WorkerState worker)
     private void Enqueue(Chain chain)
     {
         _waiting.Enqueue(chain);
-        if (SchedulingPolicy.IsShort(chain.Job.Iterations))
+        if (SchedulingPolicy.IsShort(chain.Job.Iterations, chain.Job.Hash))
         {
             _waitingShort.Enqueue(chain, chain.Order);
         }
@@ -137,7 +137,7 @@ internal sealed class SimulatedNode(WorkerState worker)
     {
         while (_waiting.TryDequeue(out Chain? chain))
         {
-            chain = SchedulingPolicy.IsShort(chain.Job.Iterations) ? _waitingShort.Dequeue() : chain;
+            chain = SchedulingPolicy.IsShort(chain.Job.Iterations, chain.Job.Hash) ? _waitingShort.Dequeue() : chain;
             if (!chain.IsDropped)
             {
                 chain.Slice = 0;

@@ -1,19 +1,22 @@
+using JobNode.Hashing;
+
 namespace JobNode.Scheduler;
 
-/// <summary>Placement, preemption and migration of jobs.</summary>
+/// <summary>Placement, preemption and migration of jobs. Each function has its own lanes, so it is scheduled by itself.</summary>
 internal static class Assignment
 {
     /// <summary>Assigns ready jobs until the workers are full: by rank, then by fair share among the clients.</summary>
-    public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs)
+    public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function)
     {
-        if (jobs.Shares.Peek(hasRoomForShort: true, hasRoomForLong: true) is null)
+        FairShares shares = jobs.SharesOf(function);
+        if (shares.Peek(hasRoomForShort: true, hasRoomForLong: true) is null)
         {
             return;
         }
 
-        var shortCapacity = new Capacity(workers, isShort: true);
-        var longCapacity = new Capacity(workers, isShort: false);
-        while (jobs.Shares.Peek(shortCapacity.First is not null, longCapacity.First is not null) is { } job)
+        var shortCapacity = new Capacity(workers, function, isShort: true);
+        var longCapacity = new Capacity(workers, function, isShort: false);
+        while (shares.Peek(shortCapacity.First is not null, longCapacity.First is not null) is { } job)
         {
             jobs.Take(job);
             (job.IsShort ? shortCapacity : longCapacity).Assign(job);
@@ -23,16 +26,17 @@ internal static class Assignment
     /// <summary>
     /// Preempts long jobs that have used up their time slice, if a better job is waiting (<see cref="FindPreemptor"/>).
     /// </summary>
-    public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
+    public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
     {
-        if (jobs.NextLong is null)
+        if (jobs.NextLong(function) is null)
         {
             return;
         }
 
         IEnumerable<DispatchedJob> candidates = workers
-            .Where(worker => worker.AcceptsJobs && double.IsPositiveInfinity(worker.Load(isShort: false)))
-            .SelectMany(worker => worker.LongJobs)
+            .Select(worker => worker.LanesOf(function))
+            .Where(lanes => lanes.Worker.AcceptsJobs && double.IsPositiveInfinity(lanes.Load(isShort: false)))
+            .SelectMany(lanes => lanes.LongJobs)
             .Where(job => job.HasUsedSlice)
             .OrderBy(job => job.Rank)
             .ThenBy(job => job.Priority)
@@ -55,7 +59,7 @@ internal static class Assignment
     /// </summary>
     public static void AvoidStragglers(IReadOnlyCollection<WorkerState> workers, long tick)
     {
-        double fastest = FastestChainRate(workers);
+        double fastest = FastestChainRate(workers, HashFunction.Sha512);
         foreach (WorkerState worker in workers)
         {
             double factor = worker.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;
@@ -70,24 +74,25 @@ internal static class Assignment
     /// <summary>
     /// Revokes long jobs that would finish much sooner in a free lane of another worker. <see cref="Fill"/> then reassigns them.
     /// </summary>
-    public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, long tick)
+    public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
     {
-        if (workers.Count < 2 || jobs.NextLong is not null || workers.Any(worker => worker.Revoked.Count > 0))
+        if (workers.Count < 2 || jobs.NextLong(function) is not null || workers.Any(worker => worker.Revoked.Count > 0))
         {
             return;
         }
 
-        var targets = new PriorityQueue<(WorkerState Worker, int Chains), double>(workers
-            .Where(worker => double.IsFinite(worker.Load(isShort: false)))
-            .Select(worker => ((worker, worker.LongJobs.Count + 1), -worker.ChainRate(worker.LongJobs.Count + 1))));
-        var sources = new PriorityQueue<WorkerState, double>(workers
-            .Where(worker => worker.CanWork && worker.LongJobs.Count > 0)
-            .Select(worker => (worker, worker.ChainRate(worker.LongJobs.Count))));
-        while (sources.TryDequeue(out WorkerState? from, out double slow)
-            && targets.TryPeek(out (WorkerState Worker, int Chains) to, out double negated)
+        WorkerLanes[] all = [.. workers.Select(worker => worker.LanesOf(function))];
+        var targets = new PriorityQueue<(WorkerLanes Lanes, int Chains), double>(all
+            .Where(lanes => double.IsFinite(lanes.Load(isShort: false)))
+            .Select(lanes => ((lanes, lanes.LongJobs.Count + 1), -lanes.Speed.ChainRateOf(lanes.LongJobs.Count + 1))));
+        var sources = new PriorityQueue<WorkerLanes, double>(all
+            .Where(lanes => lanes.Worker.CanWork && lanes.LongJobs.Count > 0)
+            .Select(lanes => (lanes, lanes.Speed.ChainRateOf(lanes.LongJobs.Count))));
+        while (sources.TryDequeue(out WorkerLanes? from, out double slow)
+            && targets.TryPeek(out (WorkerLanes Lanes, int Chains) to, out double negated)
             && -negated >= SchedulingPolicy.MigrationSpeedup * slow)
         {
-            if (to.Worker == from
+            if (to.Lanes == from
                 || from.LongJobs.Where(job => job.PinnedUntil <= tick).MaxBy(job => job.Left) is not { } job
                 || (job.Left / slow) - (job.Left / -negated) < SchedulingPolicy.MigrationGainSeconds)
             {
@@ -97,14 +102,14 @@ internal static class Assignment
             job.PinnedUntil = tick + SchedulingPolicy.MigrationCooldownTicks;
             Revoke(job, tick);
             targets.Dequeue();
-            if (to.Chains < to.Worker.Member.Lanes)
+            if (to.Chains < to.Lanes.Speed.Lanes)
             {
-                targets.Enqueue((to.Worker, to.Chains + 1), -to.Worker.ChainRate(to.Chains + 1));
+                targets.Enqueue((to.Lanes, to.Chains + 1), -to.Lanes.Speed.ChainRateOf(to.Chains + 1));
             }
 
             if (from.LongJobs.Count > 0)
             {
-                sources.Enqueue(from, from.ChainRate(from.LongJobs.Count));
+                sources.Enqueue(from, from.Speed.ChainRateOf(from.LongJobs.Count));
             }
         }
     }
@@ -115,7 +120,7 @@ internal static class Assignment
     /// </summary>
     private static DispatchedJob? FindPreemptor(LoadedJobs jobs, DispatchedJob running)
     {
-        DispatchedJob? next = jobs.NextLong;
+        DispatchedJob? next = jobs.NextLong(running.Function);
         if (next is null
             || next.Rank > running.Rank
             || (next.Rank == running.Rank && next.Client.InFlight < running.Client.InFlight))
@@ -125,7 +130,7 @@ internal static class Assignment
 
         next = running.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
         return next is not null
-            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceIterations)
+            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceOf(next.Function))
                 .CompareTo((-running.Priority, running.Key.Left)) < 0
             ? next
             : null;
@@ -147,8 +152,8 @@ internal static class Assignment
         }
     }
 
-    private static double FastestChainRate(IEnumerable<WorkerState> workers) =>
-        workers.Max(worker => worker.CanWork ? worker.Member.ChainRate : (double?)null) ?? 0;
+    private static double FastestChainRate(IEnumerable<WorkerState> workers, HashFunction function) =>
+        workers.Max(worker => worker.CanWork ? worker.LanesOf(function).Speed.ChainRate : (double?)null) ?? 0;
 
     /// <summary>The workers that can accept another short (or long) job, ordered by speed, then by load.</summary>
     private sealed class Capacity
@@ -157,27 +162,28 @@ internal static class Assignment
         private const double LongSpeedStep = 1.1;
         private const double ShortSpeedStep = 4;
 
-        private readonly PriorityQueue<WorkerState, (double Slowness, double Load)> _workers;
+        private readonly PriorityQueue<WorkerLanes, (double Slowness, double Load)> _workers;
         private readonly bool _isShort;
         private readonly double _fastest;
 
-        public Capacity(IReadOnlyCollection<WorkerState> workers, bool isShort)
+        public Capacity(IReadOnlyCollection<WorkerState> workers, HashFunction function, bool isShort)
         {
-            (_isShort, _fastest) = (isShort, FastestChainRate(workers));
-            _workers = new(
-                workers.Where(worker => double.IsFinite(worker.Load(isShort))).Select(worker => (worker, RankOf(worker))));
+            (_isShort, _fastest) = (isShort, FastestChainRate(workers, function));
+            _workers = new(workers.Select(worker => worker.LanesOf(function))
+                .Where(lanes => double.IsFinite(lanes.Load(isShort)))
+                .Select(lanes => (lanes, RankOf(lanes))));
         }
 
-        /// <summary>The best worker, or null if all are full.</summary>
-        public WorkerState? First
+        /// <summary>The best worker's lanes, or null if all are full.</summary>
+        public WorkerLanes? First
         {
             get
             {
-                while (_workers.TryPeek(out WorkerState? worker, out _))
+                while (_workers.TryPeek(out WorkerLanes? lanes, out _))
                 {
-                    if (!double.IsPositiveInfinity(worker.Load(_isShort)))
+                    if (!double.IsPositiveInfinity(lanes.Load(_isShort)))
                     {
-                        return worker;
+                        return lanes;
                     }
 
                     _workers.Dequeue();
@@ -189,15 +195,15 @@ internal static class Assignment
 
         public void Assign(DispatchedJob job)
         {
-            WorkerState worker = _workers.Peek();
-            worker.Assign(job);
-            _workers.DequeueEnqueue(worker, RankOf(worker));
+            WorkerLanes lanes = _workers.Peek();
+            lanes.Worker.Assign(job);
+            _workers.DequeueEnqueue(lanes, RankOf(lanes));
         }
 
-        private (double Slowness, double Load) RankOf(WorkerState worker) => (
+        private (double Slowness, double Load) RankOf(WorkerLanes lanes) => (
             Math.Truncate(_isShort
-                ? Math.Log(_fastest / worker.Member.ChainRate, ShortSpeedStep)
-                : Math.Log(_fastest / worker.ChainRate(worker.LongJobs.Count + 1), LongSpeedStep)),
-            worker.Load(_isShort));
+                ? Math.Log(_fastest / lanes.Speed.ChainRate, ShortSpeedStep)
+                : Math.Log(_fastest / lanes.Speed.ChainRateOf(lanes.LongJobs.Count + 1), LongSpeedStep)),
+            lanes.Load(_isShort));
     }
 }

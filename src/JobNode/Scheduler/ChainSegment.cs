@@ -1,4 +1,3 @@
-using JobNode.Hashing;
 using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
@@ -16,7 +15,7 @@ internal sealed record ChainSegment(
         Digest512 digest = Start;
         for (ulong done = StartDone; done < EndDone; done++)
         {
-            digest = BodyHasher.Hash(digest.Bytes);
+            digest = Job.Function.Hash(digest.Bytes[..Job.Function.DigestBytes]);
         }
 
         return digest;

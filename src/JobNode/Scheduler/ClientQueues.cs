@@ -1,18 +1,22 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// A client's run queues, and the work that counts against its share (<see cref="FairShares"/>).
+/// A client's run queues for one function, and the work that counts against its share (<see cref="FairShares"/>).
 /// </summary>
 /// <param name="number">The client's number.</param>
+/// <param name="function">The function of these jobs.</param>
 /// <param name="onChanged">Called whenever the client's turn may have changed, or its queues may need a refill.</param>
-internal sealed class ClientQueues(int number, Action<ClientQueues> onChanged)
+internal sealed class ClientQueues(int number, HashFunction function, Action<ClientQueues> onChanged)
 {
     private readonly RunQueue?[] _short = new RunQueue?[Limits.MaxPriority + 1];
     private readonly RunQueue?[] _long = new RunQueue?[Limits.MaxPriority + 1];
 
     public int Number => number;
+
+    public HashFunction Function => function;
 
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; private set; }

@@ -182,7 +182,7 @@ internal sealed partial class DispatchLoop(
         {
             while (worker.TakeOutbox(urgentOnly: !isTick) is { } message)
             {
-                foreach (Job assigned in message.Assigned.Where(job => job.Iterations > SchedulingPolicy.MaxShortIterations))
+                foreach (Job assigned in message.Assigned.Where(job => !SchedulingPolicy.IsShort(job.Iterations, job.Hash)))
                 {
                     // Not found if the assignment is a spot check.
                     if (dispatcher.Jobs.Find(JobId.From(assigned.Id)) is { } job)

@@ -23,6 +23,8 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 
     public ClientQueues Client => client;
 
+    public HashFunction Function => client.Function;
+
     /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; private set; } = job.Priority;
 
@@ -64,12 +66,12 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>The number of segments that <see cref="Segment"/> was sampled from.</summary>
     public int Segments { get; set; }
 
-    public bool IsShort => SchedulingPolicy.IsShort(Iterations);
+    public bool IsShort { get; } = SchedulingPolicy.IsShort(job.Iterations, job.Function);
 
     public ulong Left => Iterations - Done;
 
     /// <summary>Whether the job has run for a full time slice since it was assigned, and so may be preempted.</summary>
-    public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceIterations;
+    public bool HasUsedSlice => !IsShort && Done - _doneWhenAssigned >= SchedulingPolicy.SliceOf(Function);
 
     /// <summary>Sequence number in the replicated queue for its client and priority.</summary>
     public ulong Sequence { get; private set; } = job.Sequence;
@@ -98,7 +100,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     public void AssignTo(WorkerState? worker)
     {
         // A long job is preemptible, so it counts as a single time slice.
-        long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceIterations);
+        long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceOf(Function));
         client.UpdateInFlight(work, (worker is null ? 0 : 1) - (Worker is null ? 0 : 1));
         (Worker, _doneWhenAssigned) = (worker, Done);
     }
@@ -180,5 +182,5 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     }
 
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
-    public Job ToJob(JobId id) => new ChainPart(Digest, Done, Iterations).ToJob(id);
+    public Job ToJob(JobId id) => new ChainPart(Digest, Done, Iterations, Function.Kind).ToJob(id);
 }

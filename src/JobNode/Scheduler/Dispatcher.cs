@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -80,14 +81,23 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <param name="rebalance">True once per <see cref="SchedulingPolicy.Tick"/>.</param>
     public Decisions Decide(bool rebalance)
     {
-        Assignment.Fill(Workers, Jobs);
+        for (int i = 0; i < HashFunction.All.Count; i++)
+        {
+            Assignment.Fill(Workers, Jobs, HashFunction.All[i]);
+        }
+
         if (rebalance)
         {
             _tick++;
             ExpireRevocations();
             Assignment.AvoidStragglers(Workers, _tick);
-            Assignment.Preempt(Workers, Jobs, _tick);
-            Assignment.Migrate(Workers, Jobs, _tick);
+            foreach (HashFunction function in HashFunction.All)
+            {
+                Assignment.Preempt(Workers, Jobs, function, _tick);
+                Assignment.Migrate(Workers, Jobs, function, _tick);
+            }
+
+            ShareCpuTime();
             Checkpoint();
         }
 
@@ -226,15 +236,19 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     }
 
     /// <summary>
-    /// Checkpoints each of the worker's long jobs that has advanced by more than the given iterations since its last checkpoint,
-    /// or far enough for the next point of its proof.
+    /// Checkpoints each of the worker's long jobs that has advanced by more than the given seconds in a lane since its last
+    /// checkpoint, or far enough for the next point of its proof.
     /// </summary>
-    public static IEnumerable<Command> TakeCheckpoints(WorkerState worker, double iterations)
+    public static IEnumerable<Command> TakeCheckpoints(WorkerState worker, double seconds)
     {
-        foreach (DispatchedJob job in worker.LongJobs.Where(
-            job => job.Done - job.Checkpointed > Math.Min(iterations, job.CheckpointInterval)))
+        foreach (DispatchedJob job in worker.LongJobs)
         {
-            yield return job.Checkpoint();
+            NodeSpeed speed = worker.LanesOf(job.Function).Speed;
+            double laneRate = Math.Min(speed.ChainRate, speed.FullRate / Math.Max(1, speed.Lanes));
+            if (job.Done - job.Checkpointed > Math.Min(seconds * laneRate, job.CheckpointInterval))
+            {
+                yield return job.Checkpoint();
+            }
         }
     }
 
@@ -295,6 +309,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         }
     }
 
+    private void ShareCpuTime()
+    {
+        // The loaded jobs are scanned only if the functions compete.
+        bool isMixed = HashFunction.All.All(function => Workers.Exists(worker => worker.LanesOf(function).HasJobs));
+        double[] shares = !isMixed ? FunctionShares.Equal : FunctionShares.Of(Jobs.All
+            .Where(job => !job.IsPaused && !job.IsFinished)
+            .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));
+        Workers.ForEach(worker => worker.SetShares(shares));
+    }
+
     private void ExpireRevocations()
     {
         foreach (DispatchedJob job in Workers.SelectMany(worker => worker.Revoked)
@@ -312,13 +336,12 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         foreach (WorkerState worker in Workers)
         {
-            double laneRate = Math.Min(worker.Member.ChainRate, worker.Member.FullRate / Math.Max(1, worker.Member.Lanes));
-            _decisions.Commands.AddRange(TakeCheckpoints(worker, SchedulingPolicy.CheckpointSeconds * laneRate));
+            _decisions.Commands.AddRange(TakeCheckpoints(worker, SchedulingPolicy.CheckpointSeconds));
         }
 
         _unsaved.RemoveWhere(job => job.IsFinished || job.SinceCheckpoint == 0);
         DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Worker is null)];
-        if (preempted.Sum(job => job.SinceCheckpoint)
+        if (preempted.Sum(job => job.SinceCheckpoint / job.Function.IterationsPerUnit)
             > SchedulingPolicy.PreemptedCheckpointSeconds * Workers.Sum(worker => worker.Member.FullRate))
         {
             _decisions.Commands.AddRange(preempted.Select(job => job.Checkpoint()));
@@ -398,6 +421,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     {
         if (job.Segment is { } segment
             && Workers.Where(worker => worker.CanWork && worker.Member.Id != segment.By.Member.Id)
+                .Where(worker => worker.LanesOf(job.Function).Speed.Lanes > 0)
                 .MinBy(worker => (worker.IsStraggler, worker.Jobs.Count)) is { } other)
         {
             other.Assign(segment);

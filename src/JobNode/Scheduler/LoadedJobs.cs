@@ -1,6 +1,8 @@
 using System.Runtime.InteropServices;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
@@ -13,7 +15,8 @@ internal sealed class LoadedJobs
     /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
 
-    private readonly Dictionary<int, ClientQueues> _clients = [];
+    private readonly Dictionary<(int Number, HashKind Function), ClientQueues> _clients = [];
+    private readonly FairShares[] _shares = [.. HashFunction.All.Select(_ => new FairShares())];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
 
@@ -23,15 +26,16 @@ internal sealed class LoadedJobs
     /// <summary>The <see cref="PendingQueue.Version"/> at the last refill.</summary>
     private long _version;
 
-    public FairShares Shares { get; } = new();
-
     /// <summary>Counts assignments; the logical clock for <see cref="ClientQueues.LastServed"/>.</summary>
     public long Served { get; private set; }
 
     public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
-    /// <summary>The long job that would get the next free lane, or null.</summary>
-    public DispatchedJob? NextLong => Shares.Peek(hasRoomForShort: false, hasRoomForLong: true);
+    public FairShares SharesOf(HashFunction function) => _shares[function.Index];
+
+    /// <summary>The long job that would get the next free lane of a function, or null.</summary>
+    public DispatchedJob? NextLong(HashFunction function) =>
+        SharesOf(function).Peek(hasRoomForShort: false, hasRoomForLong: true);
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
 
@@ -45,7 +49,7 @@ internal sealed class LoadedJobs
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        var job = new DispatchedJob(pending, ClientOf(pending.Client));
+        var job = new DispatchedJob(pending, ClientOf(pending.Client, pending.Function));
         _jobs.Add(job.Id, job);
         return job;
     }
@@ -74,7 +78,7 @@ internal sealed class LoadedJobs
     }
 
     public RunQueue QueueOf(in JobRecord job) =>
-        ClientOf(job.Client).QueueOf(SchedulingPolicy.IsShort(job.Iterations), job.Priority);
+        ClientOf(job.Client, job.Function).QueueOf(SchedulingPolicy.IsShort(job.Iterations, job.Function), job.Priority);
 
     /// <summary>
     /// Indexes new jobs and loads the best of each queue. The work per call is bounded, because the state lock is held.
@@ -84,7 +88,8 @@ internal sealed class LoadedJobs
     {
         foreach (int queue in tables.Pending.ChangedSince(_version))
         {
-            OnChanged(ClientOf(PendingQueue.ClientOf(queue)));
+            // The refill of any of a client's functions indexes all of its new jobs.
+            OnChanged(ClientOf(PendingQueue.ClientOf(queue), HashKind.Sha512));
         }
 
         _version = tables.Pending.Version;
@@ -124,7 +129,13 @@ internal sealed class LoadedJobs
         bool isDone = tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read);
         foreach (JobRecord job in _read)
         {
-            client.QueueOf(SchedulingPolicy.IsShort(job.Iterations), priority).Unloaded.Add(SortKey.Of(job));
+            ClientQueues owner = job.Function == client.Function.Kind ? client : ClientOf(job.Client, job.Function);
+            owner.QueueOf(SchedulingPolicy.IsShort(job.Iterations, job.Function), priority).Unloaded.Add(SortKey.Of(job));
+            if (owner != client)
+            {
+                OnChanged(owner);
+                isDone = false;
+            }
         }
 
         foreach (bool isShort in (ReadOnlySpan<bool>)[true, false])
@@ -142,8 +153,9 @@ internal sealed class LoadedJobs
         return isDone;
     }
 
-    private ClientQueues ClientOf(int number) =>
-        CollectionsMarshal.GetValueRefOrAddDefault(_clients, number, out _) ??= new ClientQueues(number, OnChanged);
+    private ClientQueues ClientOf(int number, HashKind function) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_clients, (number, function), out _)
+            ??= new ClientQueues(number, HashFunction.Of(function), OnChanged);
 
     private void OnChanged(ClientQueues client)
     {
@@ -153,7 +165,7 @@ internal sealed class LoadedJobs
             _stale.Enqueue(client);
         }
 
-        Shares.OnChanged(client);
+        SharesOf(client.Function).OnChanged(client);
     }
 
     /// <summary>

@@ -4,8 +4,8 @@ using JobNode.Jobs.Collections;
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The ready jobs of one client, priority and kind (short or long): shortest remaining processing time first (SRPT), then log
-/// order. Only the best are loaded as <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
+/// The ready jobs of one client, function, priority and length (short or long): shortest remaining processing time first
+/// (SRPT), then log order. Only the best are loaded as <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
 /// </summary>
 /// <remarks>
 /// Pure SRPT starves long jobs, so the queue ages them: work done on later arrivals earns credit for the oldest job, which moves
@@ -74,7 +74,7 @@ internal sealed class RunQueue(ClientQueues client, bool isShort)
             }
 
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (SchedulingPolicy.IsShort(job.Iterations) != isShort)
+            if (job.Function != client.Function.Kind || SchedulingPolicy.IsShort(job.Iterations, job.Function) != isShort)
             {
                 continue;
             }

@@ -82,7 +82,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         EtaSnapshot? eta = Eta;
         bool isIdle = report.Pending + report.Running <= report.Paused;
         report.SecondsLeft = isIdle ? 0 : eta?.OfQueue(_time.GetElapsedTime(0)).SecondsToEnd ?? -1;
-        report.IterationsDue = Math.Min(report.IterationsLeft, eta?.IterationsWithin(_drainTarget) ?? 0);
+        report.IterationsDue = Math.Min(report.IterationsLeft, eta?.WorkWithin(_drainTarget) ?? 0);
     }
 
     /// <summary>Connects this node's own worker, bypassing the network.</summary>

@@ -1,6 +1,9 @@
+using JobNode.Hashing;
+using JobNode.Protocol;
+
 namespace JobNode.Scheduler;
 
-/// <summary>The scheduler's tuning parameters.</summary>
+/// <summary>The scheduler's tuning parameters. Iterations are those of SHA-512, the unit of work.</summary>
 internal static class SchedulingPolicy
 {
     /// <summary>
@@ -70,5 +73,9 @@ internal static class SchedulingPolicy
 
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMilliseconds(500);
 
-    public static bool IsShort(ulong iterations) => iterations <= MaxShortIterations;
+    public static bool IsShort(ulong iterations, HashKind function) =>
+        iterations <= MaxShortIterations * HashFunction.Of(function).IterationsPerUnit;
+
+    /// <summary>The time slice in a function's own iterations.</summary>
+    public static ulong SliceOf(HashFunction function) => SliceIterations * function.IterationsPerUnit;
 }

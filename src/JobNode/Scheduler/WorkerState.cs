@@ -5,19 +5,23 @@ using JobNode.Protocol;
 namespace JobNode.Scheduler;
 
 /// <summary>The dispatcher's view of a connected worker: its assigned jobs and its outbox.</summary>
-internal sealed class WorkerState(Member member)
+internal sealed class WorkerState
 {
     private const int JobsPerMessage = 4_096;
 
     private readonly Dictionary<JobId, Job> _unsent = [];
-    private double _shortIterations;
+    private readonly WorkerLanes[] _lanes;
+    private double[] _shares = [];
+
+    public WorkerState(Member member) =>
+        (Member, _lanes) = (member, [.. HashFunction.All.Select(function => new WorkerLanes(this, function))]);
 
     /// <summary>The worker's description from its last heartbeat.</summary>
-    public Member Member { get; set; } = member;
+    public Member Member { get; set; }
 
     public HashSet<DispatchedJob> Jobs { get; } = [];
 
-    public HashSet<DispatchedJob> LongJobs { get; } = [];
+    public IEnumerable<DispatchedJob> LongJobs => _lanes.SelectMany(lanes => lanes.LongJobs);
 
     /// <summary>Revoked jobs for which the worker still owes its final progress.</summary>
     public HashSet<DispatchedJob> Revoked { get; } = [];
@@ -44,53 +48,25 @@ internal sealed class WorkerState(Member member)
     /// <summary>The next message to the worker. <see cref="TakeOutbox"/> adds the new assignments.</summary>
     public FromLeader Outbox { get; private set; } = new();
 
-    /// <summary>
-    /// Ranks equally fast workers for the next job; the lowest load wins. [0, 1): a thread is idle. [1, 2): a lane is free. [2,
-    /// 3): the prefetch window has room (short jobs only). Infinity: full. For a short job, the leader's own worker returns -1 if
-    /// it is idle.
-    /// </summary>
-    public double Load(bool isShort)
+    public WorkerLanes LanesOf(HashFunction function) => _lanes[function.Index];
+
+    /// <summary>Tells the worker how to divide its CPU time, if it has several functions and does not know yet.</summary>
+    public void SetShares(double[] shares)
     {
-        if (!AcceptsJobs || Jobs.Count + Unacked >= SchedulingPolicy.MaxJobsPerWorker)
+        if (Member.Speeds.Count > 0 && !shares.SequenceEqual(_shares))
         {
-            return double.PositiveInfinity;
+            _shares = shares;
+            Outbox.FunctionShares.Clear();
+            Outbox.FunctionShares.Add(shares);
         }
-
-        int jobs = isShort ? Jobs.Count : LongJobs.Count;
-        if (jobs < Member.Threads)
-        {
-            return isShort && IsLocal && jobs == 0 ? -1 : (double)jobs / Member.Threads;
-        }
-
-        if (jobs < Member.Lanes)
-        {
-            return 1 + ((double)jobs / Member.Lanes);
-        }
-
-        double fill = !isShort ? 1 : _shortIterations / Math.Max(
-            Member.FullRate * SchedulingPolicy.ShortPrefetchSeconds, SchedulingPolicy.MinShortIterationsPerLane * Member.Lanes);
-        return fill < 1 ? 2 + fill : double.PositiveInfinity;
     }
-
-    /// <summary>
-    /// Iterations per second per chain with the given number of chains, based on the worker's own measurements.
-    /// </summary>
-    public double ChainRate(int chains) => ClusterThroughput.ChainRateOf(Member, chains);
 
     /// <summary>Records a job that the worker already holds, without sending it.</summary>
     public void Add(DispatchedJob job)
     {
         job.AssignTo(this);
         Jobs.Add(job);
-        if (job.IsShort)
-        {
-            // Progress is ignored: it hardly matters within the 0.2 s prefetch window.
-            _shortIterations += job.Iterations;
-        }
-        else
-        {
-            LongJobs.Add(job);
-        }
+        LanesOf(job.Function).Update(job, 1);
     }
 
     public void Assign(DispatchedJob job)
@@ -105,17 +81,10 @@ internal sealed class WorkerState(Member member)
         bool wasAssigned = Jobs.Remove(job);
         Invariant.That(wasAssigned, "the job is assigned to this worker");
         job.AssignTo(null);
-        if (job.IsShort)
-        {
-            _shortIterations -= job.Iterations;
-        }
-        else
-        {
-            LongJobs.Remove(job);
-        }
+        LanesOf(job.Function).Update(job, -1);
     }
 
-    /// <returns>False if the assignment wasAssigned not been sent yet.</returns>
+    /// <returns>False if the assignment had not been sent yet.</returns>
     public bool Revoke(DispatchedJob job)
     {
         Remove(job);
@@ -127,7 +96,7 @@ internal sealed class WorkerState(Member member)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
         SpotChecks.Add(id, check);
-        _unsent.Add(id, new ChainPart(check.Start, check.StartDone, check.EndDone).ToJob(id));
+        _unsent.Add(id, new ChainPart(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind).ToJob(id));
     }
 
     /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
@@ -151,7 +120,8 @@ internal sealed class WorkerState(Member member)
     public FromLeader? TakeOutbox(bool urgentOnly = false)
     {
         FromLeader message = Outbox;
-        if (_unsent.Count + message.Dropped.Count == 0 && (urgentOnly || message.Acked.Count == 0))
+        if (_unsent.Count + message.Dropped.Count + message.FunctionShares.Count == 0
+            && (urgentOnly || message.Acked.Count == 0))
         {
             return null;
         }
@@ -166,7 +136,7 @@ internal sealed class WorkerState(Member member)
         return message;
     }
 
-    /// <returns>False if the assignment wasAssigned not been sent yet.</returns>
+    /// <returns>False if the assignment had not been sent yet.</returns>
     public bool Drop(JobId id)
     {
         if (_unsent.Remove(id))

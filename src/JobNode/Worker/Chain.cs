@@ -1,6 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Scheduler;
 
 namespace JobNode.Worker;
 
@@ -10,12 +11,16 @@ namespace JobNode.Worker;
 /// </summary>
 internal sealed class Chain(Job job, long order)
 {
-    private ChainPart _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations);
+    private ChainPart _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations, job.Hash);
     private ulong _sentDone = job.Done;
 
     public JobId Id { get; } = JobId.From(job.Id);
 
     public ulong Iterations { get; } = job.Iterations;
+
+    public HashFunction Function { get; } = HashFunction.Of(job.Hash);
+
+    public bool IsShort { get; } = SchedulingPolicy.IsShort(job.Iterations, job.Hash);
 
     /// <summary>Increases in the order in which the leader assigned the chains.</summary>
     public long Order => order;
@@ -36,7 +41,7 @@ internal sealed class Chain(Job job, long order)
     public bool IsWaiting { get; set; }
 
     /// <summary>Publishes the current progress. Must not run concurrently with a kernel call on this chain.</summary>
-    public void Publish() => _published = new ChainPart(Digest, Done, Iterations);
+    public void Publish() => _published = _published with { Digest = Digest, Done = Done };
 
     /// <summary>Whether progress was published since the last <see cref="TakeProgress"/>.</summary>
     public bool HasProgress => _published.Done > _sentDone;

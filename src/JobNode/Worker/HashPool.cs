@@ -75,8 +75,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     {
         try
         {
-            ChainLanes kernel = _kernel.CreateLanes();
-            Run(thread, kernel, new Lanes(kernel));
+            Run(thread, new Lanes([.. HashFunction.All.Select(function => _kernel.CreateLanes(function))]));
         }
         catch (Exception error)
         {
@@ -85,7 +84,7 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
         }
     }
 
-    private void Run(int thread, ChainLanes kernel, Lanes lanes)
+    private void Run(int thread, Lanes lanes)
     {
         long exchangedAt = 0;
         using var idle = new IdleThread();
@@ -112,13 +111,14 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
                 {
                     if (!WakeEvents[thread].WaitOne(IsProbing ? ProbeInterval : Timeout.InfiniteTimeSpan))
                     {
-                        Probe(thread, kernel, lanes, idle);
+                        Probe(thread, lanes.Kernel, lanes, idle);
                     }
 
                     continue;
                 }
             }
 
+            ChainLanes kernel = lanes.Kernel;
             ulong steps = lanes.NextSteps((ulong)(Quantum.TotalSeconds / kernel.ExpectedSeconds(lanes.Active, 1)));
             lanes.OnAdvanced(steps, Call(thread, kernel, lanes.Active, steps, idle));
         }

@@ -1,19 +1,34 @@
 using JobNode.Hashing;
+using JobNode.Jobs;
 
 namespace JobNode.Worker;
 
-/// <summary>The chains in one hash thread's lanes. Confined to that thread.</summary>
-internal sealed class Lanes(ChainLanes kernel)
+/// <summary>The chains in one hash thread's lanes. Confined to that thread. They all have the same function.</summary>
+/// <param name="kernels">By <see cref="HashFunction.Index"/>.</param>
+internal sealed class Lanes(params ChainLanes[] kernels)
 {
     /// <summary>The timing of shorter kernel calls reflects context switches more than hashing speed.</summary>
     private const double MinSampleSeconds = 0.001;
 
-    private readonly Chain[] _chains = new Chain[kernel.Lanes];
+    private readonly Chain[] _chains = new Chain[kernels.Max(kernel => kernel.Lanes)];
+
+    public HashFunction Function { get; private set; } = HashFunction.Sha512;
+
+    public ChainLanes Kernel => kernels[Function.Index];
+
+    /// <summary>The time spent hashing since the last <see cref="SwitchTo"/>.</summary>
+    public TimeSpan Slice { get; private set; }
+
+    /// <summary>The time spent hashing since the caller last reset it.</summary>
+    public TimeSpan Elapsed { get; set; }
 
     /// <summary>The number of chains. They occupy lanes 0 to <see cref="Active"/> - 1.</summary>
     public int Active { get; private set; }
 
-    public int Free => kernel.Lanes - Active;
+    public int Free => Kernel.Lanes - Active;
+
+    /// <summary><see cref="Active"/>, scaled to the lanes of SHA-512, which are the ones that a node reports.</summary>
+    public int Busy => ((Active * kernels[0].Lanes) + Kernel.Lanes - 1) / Kernel.Lanes;
 
     public ReadOnlySpan<Chain> Chains => _chains.AsSpan(0, Active);
 
@@ -23,9 +38,15 @@ internal sealed class Lanes(ChainLanes kernel)
     /// <summary>Like <see cref="LocalRunQueue.Work"/>, but for this thread and since the caller last reset it.</summary>
     public (ulong Iterations, TimeSpan Time, double ExpectedSeconds) Work { get; set; }
 
+    public void SwitchTo(HashFunction function)
+    {
+        Invariant.That(Active == 0, "only empty lanes change their function");
+        (Function, Slice) = (function, TimeSpan.Zero);
+    }
+
     public void Take(Chain chain)
     {
-        kernel.Load(Active, chain.Digest.Bytes);
+        Kernel.Load(Active, chain.Digest.Bytes);
         chain.Slice = TimeSpan.Zero;
         _chains[Active++] = chain;
     }
@@ -46,12 +67,14 @@ internal sealed class Lanes(ChainLanes kernel)
     /// <summary>Accounts for a kernel call and evicts the chains that are finished or dropped.</summary>
     public void OnAdvanced(ulong steps, TimeSpan elapsed)
     {
-        double expected = kernel.ExpectedSeconds(Active, steps);
+        double expected = Kernel.ExpectedSeconds(Active, steps);
         bool isSample = expected >= MinSampleSeconds;
         Work = (
             Work.Iterations + (steps * (ulong)Active),
             Work.Time + (isSample ? elapsed : TimeSpan.Zero),
             Work.ExpectedSeconds + (isSample ? expected : 0));
+
+        (Slice, Elapsed) = (Slice + elapsed, Elapsed + elapsed);
 
         // Iterate backward, so that a chain moved into a vacated lane has already been visited.
         for (int lane = Active - 1; lane >= 0; lane--)
@@ -71,7 +94,7 @@ internal sealed class Lanes(ChainLanes kernel)
     {
         for (int lane = 0; lane < Active; lane++)
         {
-            kernel.Store(lane, _chains[lane].Digest.Bytes);
+            Kernel.Store(lane, _chains[lane].Digest.Bytes);
         }
     }
 
@@ -91,11 +114,11 @@ internal sealed class Lanes(ChainLanes kernel)
     private Chain Vacate(int lane)
     {
         Chain chain = _chains[lane];
-        kernel.Store(lane, chain.Digest.Bytes);
+        Kernel.Store(lane, chain.Digest.Bytes);
         int last = --Active;
         if (lane != last)
         {
-            kernel.Move(last, lane);
+            Kernel.Move(last, lane);
             _chains[lane] = _chains[last];
         }
 

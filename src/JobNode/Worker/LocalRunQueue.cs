@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using Google.Protobuf;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Scheduler;
@@ -12,25 +13,22 @@ namespace JobNode.Worker;
 /// </summary>
 internal class LocalRunQueue(int threads)
 {
+    /// <summary>The virtual time per thread that a function can save up while it cannot use its share.</summary>
+    private const double MaxCreditSeconds = 2;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<JobId, Chain> _chains = [];
     private readonly Dictionary<JobId, Job> _unacked = [];
 
-    /// <summary>Round-robin order. Dropped chains are removed lazily, on dequeue.</summary>
-    private readonly Queue<Chain> _waiting = new();
-
-    /// <summary>
-    /// The short chains in <see cref="_waiting"/>. Whenever one reaches the front, the earliest assigned runs in its place, so
-    /// that short jobs finish in the leader's order instead of all at once.
-    /// </summary>
-    private readonly PriorityQueue<Chain, long> _waitingShort = new();
+    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    private readonly WaitingChains[] _waiting = [.. FunctionShares.Equal.Select(share => new WaitingChains { Share = share })];
 
     /// <summary>Signaled while the outbox has something to send.</summary>
     private readonly Channel<bool> _outboxSignal = Channel.CreateBounded<bool>(
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
-    /// <summary>Number of chains in the lanes of each thread.</summary>
-    private readonly int[] _active = new int[threads];
+    /// <summary>Each thread's <see cref="Lanes"/>, as of its last exchange.</summary>
+    private readonly (HashFunction? Function, int Active, int Busy)[] _threads = new (HashFunction?, int, int)[threads];
 
     /// <summary>Results, and the final progress of dropped jobs.</summary>
     private FromWorker _outbox = new();
@@ -38,7 +36,7 @@ internal class LocalRunQueue(int threads)
     private long _added;
     private (ulong Iterations, TimeSpan Time, double ExpectedSeconds) _work;
 
-    public int LanesBusy => _active.Sum();
+    public int LanesBusy => _threads.Sum(thread => thread.Busy);
 
     /// <summary>
     /// Cumulative totals over all threads: iterations, the duration of the kernel calls that were long enough to sample, and
@@ -80,6 +78,7 @@ internal class LocalRunQueue(int threads)
                 {
                     var chain = new Chain(job, _added++);
                     _chains.Add(id, chain);
+                    _waiting[chain.Function.Index].Held++;
                     Enqueue(chain);
                 }
             }
@@ -102,9 +101,10 @@ internal class LocalRunQueue(int threads)
                     continue;
                 }
 
+                _waiting[chain.Function.Index].Held--;
                 if (chain.IsWaiting)
                 {
-                    chain.IsWaiting = false;
+                    _waiting[chain.Function.Index].Remove(chain);
                     _waitingCount--;
                     ReportDropped(chain);
                 }
@@ -112,6 +112,18 @@ internal class LocalRunQueue(int threads)
                 {
                     chain.IsDropped = true;
                 }
+            }
+        }
+    }
+
+    /// <summary>Sets each function's fraction of the CPU time. An empty list changes nothing.</summary>
+    public void SetShares(IReadOnlyList<double> shares)
+    {
+        lock (_lock)
+        {
+            for (int i = 0; i < Math.Min(shares.Count, _waiting.Length); i++)
+            {
+                _waiting[i].Share = shares[i];
             }
         }
     }
@@ -165,7 +177,7 @@ internal class LocalRunQueue(int threads)
 
     /// <summary>
     /// Called by a hash thread between kernel calls: returns its finished chains, preempts those that have used up their time
-    /// slice, and refills its lanes.
+    /// slice, and refills its lanes, possibly with another function.
     /// </summary>
     public void Exchange(int thread, Lanes lanes)
     {
@@ -184,55 +196,109 @@ internal class LocalRunQueue(int threads)
                 chain.Publish();
             }
 
-            // Spread chains over all threads before filling lanes, because a chain runs fastest alone on its thread.
-            int share = (_chains.Count + _active.Length - 1) / _active.Length;
-            var released = new List<Chain>();
-            if (lanes.Active > share && Array.Exists(_active, active => active < share))
+            Charge(lanes);
+            if (FindNextFunction(lanes) is { } function)
             {
-                lanes.Release(lanes.Active - share, TimeSpan.Zero, released);
-            }
-            else if (_waitingCount > lanes.Free)
-            {
-                lanes.Release(_waitingCount - lanes.Free, SchedulingPolicy.LaneSlice, released);
+                Release(lanes, lanes.Active, TimeSpan.Zero);
+                lanes.SwitchTo(function);
             }
 
-            foreach (Chain chain in released)
-            {
-                if (chain.IsDropped)
-                {
-                    ReportDropped(chain);
-                    continue;
-                }
-
-                chain.Publish();
-                Enqueue(chain);
-            }
-
-            while (lanes.Free > 0 && lanes.Active < share && _waiting.TryDequeue(out Chain? chain))
-            {
-                chain = SchedulingPolicy.IsShort(chain.Iterations) ? _waitingShort.Dequeue() : chain;
-                if (chain.IsWaiting)
-                {
-                    chain.IsWaiting = false;
-                    _waitingCount--;
-                    lanes.Take(chain);
-                }
-            }
-
-            _active[thread] = lanes.Active;
+            Refill(thread, lanes);
+            _threads[thread] = (lanes.Function, lanes.Active, lanes.Busy);
             WakeIdle();
+        }
+    }
+
+    /// <summary>Adds a thread's hashing time to the virtual time of its function.</summary>
+    private void Charge(Lanes lanes)
+    {
+        WaitingChains own = _waiting[lanes.Function.Index];
+        own.VirtualTime += lanes.Elapsed.TotalSeconds / own.Share;
+        lanes.Elapsed = TimeSpan.Zero;
+        foreach (WaitingChains other in _waiting)
+        {
+            other.VirtualTime = other.Held == 0 ? own.VirtualTime
+                : Math.Max(other.VirtualTime, own.VirtualTime - (MaxCreditSeconds * _threads.Length));
+        }
+    }
+
+    /// <summary>Returns the function that a thread should switch to, or null if it keeps its own.</summary>
+    private HashFunction? FindNextFunction(Lanes lanes)
+    {
+        HashFunction best = lanes.Function;
+        bool hasWork = lanes.Active + _waiting[best.Index].Count > 0;
+        if (_waitingCount == _waiting[best.Index].Count
+            || (hasWork && lanes.Slice < SchedulingPolicy.LaneSlice)
+            || (lanes.Active > 0 && Array.Exists(_threads, other => other.Active == 0)))
+        {
+            return null;
+        }
+
+        foreach (HashFunction function in HashFunction.All)
+        {
+            WaitingChains waiting = _waiting[function.Index];
+            if (waiting.Count > 0 && (!hasWork || waiting.VirtualTime <= _waiting[best.Index].VirtualTime))
+            {
+                (best, hasWork) = (function, true);
+            }
+        }
+
+        return best == lanes.Function ? null : best;
+    }
+
+    /// <summary>Spreads a function's chains over its threads before filling lanes, because a chain runs fastest alone.</summary>
+    private void Refill(int thread, Lanes lanes)
+    {
+        WaitingChains waiting = _waiting[lanes.Function.Index];
+        _threads[thread] = (lanes.Function, lanes.Active, lanes.Busy);
+        (int available, int fewest) = (0, int.MaxValue);
+        foreach ((HashFunction? function, int active, _) in _threads)
+        {
+            if (active == 0 || function == lanes.Function)
+            {
+                (available, fewest) = (available + 1, Math.Min(fewest, active));
+            }
+        }
+
+        int share = (waiting.Held + available - 1) / available;
+        if (lanes.Active > share && fewest < share)
+        {
+            Release(lanes, lanes.Active - share, TimeSpan.Zero);
+        }
+        else if (waiting.Count > lanes.Free)
+        {
+            Release(lanes, waiting.Count - lanes.Free, SchedulingPolicy.LaneSlice);
+        }
+
+        while (lanes.Free > 0 && lanes.Active < share && waiting.Dequeue() is { } chain)
+        {
+            _waitingCount--;
+            lanes.Take(chain);
+        }
+    }
+
+    /// <summary>Takes up to the given number of chains out of their lanes, if they have run for at least a slice.</summary>
+    private void Release(Lanes lanes, int max, TimeSpan slice)
+    {
+        var released = new List<Chain>();
+        lanes.Release(max, slice, released);
+        foreach (Chain chain in released)
+        {
+            if (chain.IsDropped)
+            {
+                ReportDropped(chain);
+                continue;
+            }
+
+            chain.Publish();
+            Enqueue(chain);
         }
     }
 
     private void Enqueue(Chain chain)
     {
-        chain.IsWaiting = true;
-        _waiting.Enqueue(chain);
+        _waiting[chain.Function.Index].Enqueue(chain);
         _waitingCount++;
-        if (SchedulingPolicy.IsShort(chain.Iterations))
-        {
-            _waitingShort.Enqueue(chain, chain.Order);
-        }
     }
 
     private void Complete(Chain chain)
@@ -248,6 +314,7 @@ internal class LocalRunQueue(int threads)
         if (!chain.IsDropped)
         {
             _chains.Remove(chain.Id);
+            _waiting[chain.Function.Index].Held--;
         }
 
         Job result = chain.TakeProgress();
@@ -266,9 +333,9 @@ internal class LocalRunQueue(int threads)
 
     private void WakeIdle()
     {
-        for (int thread = 0; thread < _active.Length && _waitingCount > 0; thread++)
+        for (int thread = 0; thread < _threads.Length && _waitingCount > 0; thread++)
         {
-            if (_active[thread] == 0)
+            if (_threads[thread].Active == 0)
             {
                 WakeEvents[thread].Set();
             }

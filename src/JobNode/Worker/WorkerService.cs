@@ -38,6 +38,11 @@ internal sealed partial class WorkerService(
     private readonly TaskCompletionSource _leaving = new();
     private readonly RateMeter _rates = CreateMeter(kernel, health.Threads);
     private readonly float[] _laneShares = [.. kernel.CreateLanes().RelativeSpeeds];
+
+    /// <summary>The kernels of the functions other than SHA-512.</summary>
+    private readonly Dictionary<int, ChainLanes> _otherKernels =
+        HashFunction.All.Skip(1).ToDictionary(function => function.Index, function => kernel.CreateLanes(function));
+
     private string? _lostLeader;
     private (string Reason, long At)? _failure;
 
@@ -161,6 +166,7 @@ internal sealed partial class WorkerService(
             await LegacyAdmission.ApplyAsync(message, joiner, monitor, token);
             pool.Acknowledge(message.Acked);
             pool.Drop(message.Dropped);
+            pool.SetShares(message.FunctionShares);
             pool.Add(message.Assigned);
             if (message.Report is { } report)
             {
@@ -239,6 +245,17 @@ internal sealed partial class WorkerService(
         me.FullRate = _rates.FullRate;
         me.ChainRate = _rates.ChainRate;
         me.LaneShares.Add(_laneShares);
+        foreach ((int function, ChainLanes lanes) in _otherKernels)
+        {
+            me.Speeds[function] = new Speed
+            {
+                Lanes = (uint)(lanes.Lanes * health.Threads),
+                FullRate = lanes.FullIterationsPerSecond * health.Threads * _rates.RelativeRate,
+                ChainRate = lanes.ChainIterationsPerSecond * _rates.RelativeRate,
+                LaneShares = { lanes.RelativeSpeeds },
+            };
+        }
+
         me.Rate = _rates.Throughput;
         me.IsStarved = pool.IsProbing;
         return me;

@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.InteropServices;
+using JobNode.Hashing;
 using JobNode.Jobs;
 
 namespace JobNode.Scheduler.Eta;
@@ -55,14 +56,16 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     }
 
     /// <summary>
-    /// Returns a job's queue and size class. Classes are about 1% wide, and widen with the number of queues to bound their total.
+    /// Returns a job's queue and class, by function and size. Classes are about 1% wide, and widen with the number of queues
+    /// to bound their total.
     /// </summary>
     public (int Queue, int Size) KeyOf(in JobRecord job)
     {
         const int MantissaBits = 52;
         int bits = Math.Max(0, 7 - (BitOperations.Log2((uint)_queues!.Length) * 2 / 3));
         int size = (int)(BitConverter.DoubleToInt64Bits(job.Iterations) >> (MantissaBits - bits));
-        return (PendingQueue.IndexOf(job), SchedulingPolicy.IsShort(job.Iterations) ? -size : size);
+        size = (size * HashFunction.All.Count) + (int)job.Function;
+        return (PendingQueue.IndexOf(job), SchedulingPolicy.IsShort(job.Iterations, job.Function) ? -size : size);
     }
 
     /// <summary>Finds the group that contains a job, or null if the job arrived after the read.</summary>
@@ -102,7 +105,8 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         }
 
         StartedJob started = default;
-        bool isStarted = !SchedulingPolicy.IsShort(job.Iterations) && startedJobs.TryGetValue(new JobId(job.Id), out started);
+        bool isStarted = !SchedulingPolicy.IsShort(job.Iterations, job.Function)
+            && startedJobs.TryGetValue(new JobId(job.Id), out started);
         bool isUnstarted = !isStarted && job.Done == 1;
         List<JobGroup> groups = _last.Groups;
         if (isUnstarted && groups is [.., { IsOpen: true } last] && last.Rank == job.GlobalPriority && HasRoom(last, queued))

@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -12,16 +13,18 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
     {
         WorkerState[] workers = [.. dispatcher.Workers.Where(worker => worker.AcceptsJobs)];
         Member[] nodes = [.. workers.Select(worker => worker.Member)];
-        int running = workers.Sum(worker => worker.LongJobs.Count);
-        double laneRate = running == 0 ? 0 : new ClusterThroughput(nodes).RateOf(running) / running;
+        double[] laneRates = [.. HashFunction.All.Select(function =>
+            workers.Sum(worker => worker.LanesOf(function).LongJobs.Count) is > 0 and int running
+                ? new ClusterThroughput(nodes, function).RateOf(running) / running
+                : 0)];
         return new(
             nodes,
             dispatcher.Jobs.All.Where(job => !job.IsShort && !job.IsUnstarted).ToDictionary(
-                job => job.Id,
-                job => new StartedJob(
-                    job.IsFinished ? 0 : job.Left,
-                    job.IsOverdue,
-                    job.Worker is { AcceptsJobs: true } worker ? laneRate / worker.ChainRate(worker.LongJobs.Count) : 1)));
+                job => job.Id, job => new StartedJob(job.IsFinished ? 0 : job.Left, job.IsOverdue, SlowdownOf(job))));
+
+        double SlowdownOf(DispatchedJob job) => job.Worker?.LanesOf(job.Function) is { Worker.AcceptsJobs: true } lanes
+            ? laneRates[job.Function.Index] / lanes.Speed.ChainRateOf(lanes.LongJobs.Count)
+            : 1;
     }
 }
 

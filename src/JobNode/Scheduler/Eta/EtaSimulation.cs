@@ -5,13 +5,14 @@ namespace JobNode.Scheduler.Eta;
 /// order, so a job finishes when the client's share of the lanes has done all the work up to and including it. Shares are
 /// reallocated whenever a client's demand drops below its share.
 /// </summary>
-/// <param name="throughput">The cluster's throughput.</param>
+/// <param name="throughput">The cluster's throughput for the jobs' function.</param>
 /// <param name="overhead">See <see cref="JobOverhead.Seconds"/>.</param>
 internal sealed class EtaSimulation(ClusterThroughput throughput, double overhead)
 {
     /// <summary>The shares of short and long jobs depend on each other, so they are found by fixed-point iteration.</summary>
     private const int SharingRounds = 3;
 
+    private readonly double _slice = SchedulingPolicy.SliceOf(throughput.Function);
     private ClientShare[] _shares = [];
 
     /// <summary>Short jobs per second at the start of the simulation.</summary>
@@ -79,22 +80,22 @@ internal sealed class EtaSimulation(ClusterThroughput throughput, double overhea
 
             Span<ClientShare> sameRank = _shares.AsSpan(first..end);
             double level = FindLevel(
-                sameRank, lanes, share => share.ShortInFlight / SchedulingPolicy.SliceIterations, share => share.LongCount);
+                sameRank, lanes, share => share.ShortInFlight / _slice, share => share.LongCount);
             foreach (ClientShare share in sameRank)
             {
-                share.Lanes = Math.Clamp(level - (share.ShortInFlight / SchedulingPolicy.SliceIterations), 0, share.LongCount);
+                share.Lanes = Math.Clamp(level - (share.ShortInFlight / _slice), 0, share.LongCount);
                 lanes -= share.Lanes;
             }
 
             level = FindLevel(
                 sameRank,
                 inFlight,
-                share => share.Lanes * SchedulingPolicy.SliceIterations,
+                share => share.Lanes * _slice,
                 share => share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
             foreach (ClientShare share in sameRank)
             {
                 share.ShortInFlight = Math.Clamp(
-                    level - (share.Lanes * SchedulingPolicy.SliceIterations),
+                    level - (share.Lanes * _slice),
                     0,
                     share.ShortLength > 0 ? throughput.ShortPrefetch : 0);
                 inFlight -= share.ShortInFlight;

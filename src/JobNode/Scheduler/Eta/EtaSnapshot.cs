@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -21,8 +22,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
-    /// <summary>Iterations per second per lane when all lanes are busy.</summary>
-    private double LaneRate { get; init; }
+    /// <summary>By <see cref="HashFunction.Index"/>.</summary>
+    private ClusterThroughput[] Throughputs { get; init; } = [];
 
     /// <summary>The predicted initial rate of short jobs; 0 if there are none.</summary>
     public double ShortJobsPerSecond { get; private init; }
@@ -36,14 +37,19 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public static EtaSnapshot Create(
         DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
-        var throughput = new ClusterThroughput(state.Nodes);
-        var simulation = new EtaSimulation(throughput, overhead);
-        simulation.Run(backlog.Groups);
+        ClusterThroughput[] throughputs = [.. HashFunction.All.Select(function => new ClusterThroughput(state.Nodes, function))];
+        double[] shortJobsPerSecond = Array.ConvertAll(throughputs, throughput =>
+        {
+            var simulation = new EtaSimulation(throughput, overhead);
+            simulation.Run([.. backlog.Groups.Where(group => group.Function == throughput.Function)]);
+            return simulation.ShortJobsPerSecond;
+        });
+        double[] speeds = TimeSharing.Apply(backlog.Groups, state.Nodes.Sum(node => node.Threads));
         last?.Smooth(backlog, at);
         return new EtaSnapshot(backlog, at)
         {
-            ShortJobsPerSecond = simulation.ShortJobsPerSecond,
-            LaneRate = throughput.Lanes == 0 ? 0 : throughput.RateOf(throughput.Lanes) / throughput.Lanes,
+            ShortJobsPerSecond = shortJobsPerSecond.Zip(speeds, (jobs, speed) => jobs * speed).Sum(),
+            Throughputs = throughputs,
         };
     }
 
@@ -62,10 +68,14 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public JobEta OfQueue(TimeSpan now) => Until(_clients.Values.DefaultIfEmpty(double.NaN).Max(), now);
 
     /// <summary>
-    /// The iterations that an unlimited number of nodes could do in the given time, since a chain is confined to one lane.
+    /// The work that an unlimited number of nodes could do in the given time, since a chain is confined to one lane. It is
+    /// counted in iterations of SHA-512 that take as long.
     /// </summary>
-    public double IterationsWithin(TimeSpan time) =>
-        backlog.Groups.Sum(group => group.Jobs * Math.Min(group.Left, LaneRate * time.TotalSeconds));
+    public double WorkWithin(TimeSpan time) => backlog.Groups.Sum(group =>
+        Throughputs[group.Function.Index] is { Lanes: > 0 } cluster
+            ? group.Jobs * Math.Min(group.Left / cluster.FullRate, time.TotalSeconds / cluster.Lanes)
+                * Throughputs[HashFunction.Sha512.Index].FullRate
+            : 0);
 
     /// <summary>Scans the next pending jobs of the batches for the latest ETA in each.</summary>
     /// <returns>False once the scan is complete.</returns>

@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 
 namespace JobNode.Scheduler.Eta;
@@ -15,7 +16,9 @@ internal sealed class JobGroup(in JobRecord first, double left)
     /// <summary>Priority across clients.</summary>
     public int Rank { get; } = first.GlobalPriority;
 
-    public bool IsShort { get; } = SchedulingPolicy.IsShort(first.Iterations);
+    public HashFunction Function { get; } = HashFunction.Of(first.Function);
+
+    public bool IsShort { get; } = SchedulingPolicy.IsShort(first.Iterations, first.Function);
 
     public bool IsOverdue { get; init; }
 

@@ -1,0 +1,67 @@
+using JobNode.Hashing;
+using JobNode.Worker;
+
+namespace JobNode.Tests.Worker;
+
+/// <summary>Threads that alternate between the functions. Nothing is hashed, and a turn stands for three milliseconds.</summary>
+public sealed class MixedFunctionsTests
+{
+    private const int Turns = 10_000;
+
+    private static readonly ChainKernel Kernel = ChainKernel.Create(null);
+
+    private int _lastId;
+
+    [Theory]
+    [InlineData(1, 0.5)]
+    [InlineData(2, 0.5)]
+    [InlineData(3, 0.25)]
+    [InlineData(2, 0.9)]
+    public void With_a_backlog_of_both_the_lanes_stay_full_and_the_time_follows_the_shares(int threads, double share)
+    {
+        var queue = new LocalRunQueue(threads);
+        queue.SetShares([share, 1 - share]);
+        foreach (HashFunction function in HashFunction.All)
+        {
+            Add(queue, function, threads * Kernel.CreateLanes(function).Lanes);
+        }
+
+        List<(HashFunction Function, int Active, int Free)> calls = Run(queue, threads);
+        Assert.InRange(calls.Count(call => call.Free == 0), 0.98 * threads * Turns, threads * Turns);
+        Assert.Equal(share, calls.Average(call => call.Function == HashFunction.Sha512 ? 1.0 : 0), tolerance: 0.03);
+    }
+
+    [Fact]
+    public void A_lone_chain_of_each_function_has_a_thread_to_itself()
+    {
+        var queue = new LocalRunQueue(threads: 2);
+        Add(queue, HashFunction.Sha512, 1);
+        Add(queue, HashFunction.Sha256, 1);
+        Assert.Equal([Turns, Turns], Run(queue, threads: 2).CountBy(call => call.Function).Select(count => count.Value));
+    }
+
+    private static List<(HashFunction Function, int Active, int Free)> Run(LocalRunQueue queue, int threads)
+    {
+        Lanes[] all = [.. Enumerable.Range(0, threads).Select(
+            _ => new Lanes([.. HashFunction.All.Select(function => Kernel.CreateLanes(function))]))];
+        var calls = new List<(HashFunction, int, int)>();
+        for (int turn = 0; turn < Turns; turn++)
+        {
+            foreach ((int thread, Lanes lanes) in all.Index())
+            {
+                queue.Exchange(thread, lanes);
+                if (lanes.Active > 0)
+                {
+                    calls.Add((lanes.Function, lanes.Active, lanes.Free));
+                    lanes.OnAdvanced(1, TimeSpan.FromMilliseconds(3));
+                }
+            }
+        }
+
+        return calls;
+    }
+
+    private void Add(LocalRunQueue queue, HashFunction function, int jobs) =>
+        queue.Add(Enumerable.Range(0, jobs)
+            .Select(_ => new ChainPart(default, 1, 1UL << 50, function.Kind).ToJob(new((UInt128)(++_lastId)))));
+}

@@ -1,0 +1,67 @@
+using JobNode.Hashing;
+
+namespace JobNode.Scheduler;
+
+/// <summary>
+/// A worker's capacity for one function. A kernel computes a single function, so the worker holds a full set of lanes for each,
+/// and its threads alternate between them (<see cref="FunctionShares"/>).
+/// </summary>
+internal sealed class WorkerLanes(WorkerState worker, HashFunction function)
+{
+    private int _shortJobs;
+
+    /// <summary>Progress is ignored: it hardly matters within the 0.2 s prefetch window.</summary>
+    private double _shortIterations;
+
+    public WorkerState Worker => worker;
+
+    public NodeSpeed Speed => NodeSpeed.Of(worker.Member, function);
+
+    public HashSet<DispatchedJob> LongJobs { get; } = [];
+
+    public bool HasJobs => LongJobs.Count + _shortJobs > 0;
+
+    /// <summary>
+    /// Ranks equally fast workers for the next job; the lowest load wins. [0, 1): a thread is idle. [1, 2): a lane is free. [2,
+    /// 3): the prefetch window has room (short jobs only). Infinity: full. For a short job, the leader's own worker returns -1 if
+    /// it is idle.
+    /// </summary>
+    public double Load(bool isShort)
+    {
+        NodeSpeed speed = Speed;
+        if (!worker.AcceptsJobs || speed.Lanes == 0 || worker.Jobs.Count + worker.Unacked >= SchedulingPolicy.MaxJobsPerWorker)
+        {
+            return double.PositiveInfinity;
+        }
+
+        // Jobs of other functions occupy threads, but not these lanes.
+        int jobs = LongJobs.Count + (isShort ? _shortJobs : 0);
+        int busy = jobs + worker.Jobs.Count - LongJobs.Count - _shortJobs;
+        if (busy < speed.Threads)
+        {
+            return isShort && worker.IsLocal && busy == 0 ? -1 : (double)busy / speed.Threads;
+        }
+
+        if (jobs < speed.Lanes)
+        {
+            return 1 + ((double)jobs / speed.Lanes);
+        }
+
+        double fill = isShort ? _shortIterations / speed.ShortPrefetch : 1;
+        return fill < 1 ? 2 + fill : double.PositiveInfinity;
+    }
+
+    /// <summary>Counts a job as assigned (delta = 1) or no longer assigned (delta = -1).</summary>
+    public void Update(DispatchedJob job, int delta)
+    {
+        if (job.IsShort)
+        {
+            _shortJobs += delta;
+            _shortIterations += delta * (double)job.Iterations;
+        }
+        else
+        {
+            _ = delta > 0 ? LongJobs.Add(job) : LongJobs.Remove(job);
+        }
+    }
+}

@@ -1,0 +1,60 @@
+using JobNode.Scheduler;
+
+namespace JobNode.Worker;
+
+/// <summary>The chains of one function that wait for a lane, and that function's use of the CPU. Not thread-safe.</summary>
+internal sealed class WaitingChains
+{
+    /// <summary>Round-robin order. Dropped chains are removed lazily, on dequeue.</summary>
+    private readonly Queue<Chain> _all = new();
+
+    /// <summary>
+    /// The short chains in <see cref="_all"/>. Whenever one reaches the front, the earliest assigned runs in its place, so that
+    /// short jobs finish in the leader's order instead of all at once.
+    /// </summary>
+    private readonly PriorityQueue<Chain, long> _short = new();
+
+    public int Count { get; private set; }
+
+    /// <summary>The number of the function's chains on this node, whether waiting or in a lane.</summary>
+    public int Held { get; set; }
+
+    /// <summary>The function's fraction of the CPU time (<see cref="FunctionShares"/>).</summary>
+    public double Share { get; set; }
+
+    /// <summary>The seconds of hashing that it has had, divided by its share. The function with the least runs next.</summary>
+    public double VirtualTime { get; set; }
+
+    public void Enqueue(Chain chain)
+    {
+        chain.IsWaiting = true;
+        _all.Enqueue(chain);
+        Count++;
+        if (chain.IsShort)
+        {
+            _short.Enqueue(chain, chain.Order);
+        }
+    }
+
+    public void Remove(Chain chain)
+    {
+        chain.IsWaiting = false;
+        Count--;
+    }
+
+    /// <summary>Returns null if no chain is waiting.</summary>
+    public Chain? Dequeue()
+    {
+        while (_all.TryDequeue(out Chain? chain))
+        {
+            chain = chain.IsShort ? _short.Dequeue() : chain;
+            if (chain.IsWaiting)
+            {
+                Remove(chain);
+                return chain;
+            }
+        }
+
+        return null;
+    }
+}
