@@ -20,7 +20,8 @@ internal static class ApiDescription
     /// <summary>Parameter types and descriptions. A leading exclamation mark means required.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
     {
-        ["iterations"] = (JsonSchemaType.String, "! How many times to apply SHA-512, such as 1000, 5M or 1e9."),
+        ["iterations"] = (JsonSchemaType.String, "! How many times to apply the function, such as 1000, 5M or 1e9."),
+        ["hash"] = (JsonSchemaType.String, "The function: sha512 (the default) or sha256."),
         ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher runs first."),
         ["name"] = (JsonSchemaType.String, "A name to find the job by."),
         ["batch"] = (JsonSchemaType.String, "The name of a batch."),
@@ -94,8 +95,13 @@ internal static class ApiDescription
         {
             // NSwag clients generated from older versions take the data as their last argument, so newer parameters must follow
             // it.
-            ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == "proof")).Extensions =
-                new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData) };
+            foreach ((int index, string name) in ((string[])["proof", "hash"]).Index())
+            {
+                var position = new JsonNodeExtension(PositionAfterData + index);
+                ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == name)).Extensions =
+                    new Dictionary<string, IOpenApiExtension> { ["x-position"] = position };
+            }
+
             operation.RequestBody = new OpenApiRequestBody
             {
                 Description = "The data to hash, as the raw body or as a file in a form.",

@@ -99,6 +99,8 @@ internal static class Problems
 
     public static Problem ProofInvalid(string detail) => new("proof-invalid", 400, "Proof invalid", detail);
 
+    public static Problem HashInvalid(string detail) => new("hash-invalid", 400, "Hash function invalid", detail);
+
     public static Problem PageInvalid(string detail) => new("page-invalid", 400, "Page parameters invalid", detail);
 
     public static Problem LeaveInvalid(string detail) => new("leave-invalid", 400, "Leave invalid", detail);

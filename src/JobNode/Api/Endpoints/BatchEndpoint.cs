@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
-using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Mvc;
@@ -53,6 +52,7 @@ internal static class BatchEndpoint
         string? batch,
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         string? proof,
+        string? hash,
         Enqueuer enqueuer,
         Backpressure backpressure,
         MessageLanes lanes,
@@ -74,6 +74,7 @@ internal static class BatchEndpoint
             Batch = batch,
             Key = key,
             Proof = proof,
+            Hash = hash,
         };
         int jobCount = 0;
         var output = new Pipe(new PipeOptions(
@@ -167,7 +168,7 @@ internal static class BatchEndpoint
                 fields.ToJob(options.MaxIterations);
             }
 
-            var files = new List<(Task<Digest512> Digest, string Name)>();
+            var files = new List<(Task<UploadDigest> Digest, string Name)>();
             var hashes = new FormFileHasher(lanes, options.MaxBodyBytes);
             MultipartPipeReader form = http.Request.OpenForm(options);
             while (await FormPart.ReadNextAsync(form) is { } part)
@@ -177,7 +178,9 @@ internal static class BatchEndpoint
                     continue;
                 }
 
-                (long length, Task<Digest512> digest) = await hashes.ReadAsync(part.Body);
+                // Once a job is enqueued, no setting can follow.
+                (long length, Task<UploadDigest> digest) = await hashes.ReadAsync(
+                    part.Body, jobCount == 0 ? UploadHasher.ForForm(fields, http.Request) : new(Query.ParseHash(fields.Hash)));
                 if (length > 0 || !part.MayBePlaceholder)
                 {
                     files.Add((digest, Query.SanitizeFileName(part.FileName ?? "")));
@@ -199,13 +202,13 @@ internal static class BatchEndpoint
 
             async Task EnqueueAsync()
             {
-                foreach ((Task<Digest512> Digest, string Name)[] chunk in files.Chunk(MaxChunkJobs))
+                foreach ((Task<UploadDigest> Digest, string Name)[] chunk in files.Chunk(MaxChunkJobs))
                 {
-                    Digest512[] digests = await Task.WhenAll(chunk.Select(file => file.Digest));
+                    UploadDigest[] digests = await Task.WhenAll(chunk.Select(file => file.Digest));
                     Job[] chunkJobs = [.. chunk.Zip(digests, (file, digest) =>
                     {
                         Job job = fields.ToJob(options.MaxIterations, ++jobCount);
-                        job.Digest = digest.ToBytes();
+                        job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
                         job.Name = fields.Name is null ? file.Name : job.Name;
                         return job;
                     })];
@@ -311,7 +314,11 @@ internal static class BatchEndpoint
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {
                 (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, part, options.MaxIterations);
-                job.Digest = (await lanes.AppendAsync(new BodyHasher(), new(data), mayBlock: false)).Finish().ToBytes();
+
+                // Wait here rather than in the enqueue, where later lines would overtake this one.
+                await enqueuer.RequireSupportAsync(job, http);
+                var hasher = new BodyHasher(HashFunction.Of(job.Hash));
+                job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
                 return job;
             }
         }

@@ -11,6 +11,12 @@ namespace JobNode.Api.Endpoints;
 /// <summary>Submits jobs to the leader once their bodies are hashed.</summary>
 internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOptions options, TimeProvider time)
 {
+    /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
+    public Task RequireSupportAsync(Job job, HttpContext http) =>
+        job.Hash != HashKind.Sha512 ? gate.RequireAsync(LogProtocol.HashFunctions, http.RequestAborted)
+        : job.HasProof ? gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted)
+        : Task.CompletedTask;
+
     /// <summary>Returns the new job's ID, or that of an earlier job with the same idempotency key.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<(string Id, bool IsDuplicate)> EnqueueAsync(Job job, HttpContext http)
@@ -18,18 +24,16 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         var id = JobId.Create(time.GetUtcNow());
         job.Id = id.ToBytes();
         job.BatchKey = Query.BatchKey(job.Batch).ToBytes();
-        if (job.HasProof)
-        {
-            await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
-        }
-
+        await RequireSupportAsync(job, http);
         Caller caller = Caller.Of(http);
         job.Client = (uint)caller.Bucket;
         job.ClientName = caller.Name;
         job.Overtakes = caller.HasGlobalPriority && job.Priority > 0;
         job.ClientJobsMax = (uint)(options.MaxClientJobs ?? Math.Max(1, options.MaxJobs / 2));
-        Outcome outcome = await router.SendAsync(
-            job.HasProof ? new Command { EnqueueWithProof = job } : new Command { Enqueue = job }, http.RequestAborted);
+        Command command = job.Hash != HashKind.Sha512 ? new() { EnqueueWithHash = job }
+            : job.HasProof ? new() { EnqueueWithProof = job }
+            : new() { Enqueue = job };
+        Outcome outcome = await router.SendAsync(command, http.RequestAborted);
         return outcome.Code switch
         {
             Code.KeyReused => throw new ProblemException(Problems.IdempotencyKeyReused()),

@@ -86,6 +86,7 @@ internal static class JobEndpoints
         string? batch,
         [FromHeader(Name = KeyHeader)] string? key,
         string? proof,
+        string? hash,
         [FromServices] Enqueuer enqueuer,
         [FromServices] Backpressure backpressure,
         [FromServices] MessageLanes lanes,
@@ -99,14 +100,15 @@ internal static class JobEndpoints
             Batch = batch,
             Key = key,
             Proof = proof,
+            Hash = hash,
         };
         bool mayHaveFields = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
         Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
         backpressure.CheckSingleJob();
         http.Request.Decompress();
-        (Digest512 digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
+        (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
-        job.Digest = digest.ToBytes();
+        job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
         job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
         (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, http);
         if (isDuplicate)
@@ -267,10 +269,13 @@ internal static class JobEndpoints
             null => Problems.JobUnknown(id),
             { HasProof: false } => Problems.ProofUnknown(id),
             { State: JobState.Pending or JobState.Cancelled } => Problems.NotCompleted(id),
-            { } found => Results.Text($"{ChainProof.Header}\n"
-                + string.Concat(tables.Proofs.Read(found).Select(point => $"{point.Position} {point.Digest}\n"))),
+            { } found => Results.Text(FormatProof(HashFunction.Of(found.Function), tables.Proofs.Read(found))),
         });
     }
+
+    private static string FormatProof(HashFunction function, List<ProofPoint> points) =>
+        $"jobnode-proof 1 {function.Name}\n"
+        + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
         new(job, tables.FindLabel(job.Id), tables.ClientNameOf(job));
@@ -292,6 +297,7 @@ internal static class JobEndpoints
         (JobRecord job, JobLabel label, string? client) = labeled;
         ulong done = Math.Max(job.Done, running?.Done ?? 0);
         string state = running is null ? job.State.ToString().ToLowerInvariant() : "running";
+        var function = HashFunction.Of(job.Function);
 
         return new JobView(
             new JobId(job.Id).ToString(),
@@ -303,13 +309,14 @@ internal static class JobEndpoints
             job.Priority,
             Query.ToIso(job.EnqueuedMs),
             job.FinishedMs == 0 ? null : Query.ToIso(job.FinishedMs),
-            job.State is JobState.Completed or JobState.Pulled ? job.Digest.ToString() : null,
+            job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
             label.Name.Length == 0 ? null : label.Name,
             label.Batch.Length == 0 ? null : LegacySpellings.DisplayName(label.Batch),
             client,
             running?.Node,
             job.IsPaused,
-            running is null ? estimate.SecondsToStart : null);
+            running is null ? estimate.SecondsToStart : null,
+            function.Name);
     }
 
     /// <summary>A job with its label and its client's name, which is null if unknown.</summary>

@@ -3,6 +3,7 @@ using System.Text.Json;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -123,7 +124,8 @@ internal static class ResultEndpoints
             job.Iterations,
             Query.ToIso(job.FinishedMs),
             job.Name.Length == 0 ? null : job.Name,
-            leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries)).ToList());
+            leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries,
+            HashFunction.Of(job.Hash).Name)).ToList());
     }
 
     private static async Task<IResult> AcknowledgeAsync(

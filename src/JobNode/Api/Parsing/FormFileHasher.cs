@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using JobNode.Hashing;
-using JobNode.Jobs;
 
 namespace JobNode.Api.Parsing;
 
@@ -25,9 +24,9 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
     /// <summary>Reads a file to its end.</summary>
     /// <returns>The file's length, and its digest, which may still be pending.</returns>
     /// <exception cref="ProblemException">The file is too large.</exception>
-    public async ValueTask<(long Length, Task<Digest512> Digest)> ReadAsync(PipeReader file)
+    public async ValueTask<(long Length, Task<UploadDigest> Digest)> ReadAsync(PipeReader file, UploadHasher initial)
     {
-        Task<BodyHasher> hasher = Task.FromResult(new BodyHasher());
+        Task<UploadHasher> hasher = Task.FromResult(initial);
         for (long length = 0; ;)
         {
             ReadResult read = await file.ReadAsync();
@@ -54,12 +53,14 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
         }
     }
 
-    private static async Task<Digest512> FinishAsync(Task<BodyHasher> hasher) => (await hasher).Finish();
+    private static async Task<UploadDigest> FinishAsync(Task<UploadHasher> hasher) => (await hasher).Finish();
 
-    private async Task<BodyHasher> AppendAsync(Task<BodyHasher> hasher, byte[] copy, int bytes)
+    private async Task<UploadHasher> AppendAsync(Task<UploadHasher> hasher, byte[] copy, int bytes)
     {
         Interlocked.Add(ref _totalBytes, bytes);
-        BodyHasher updated = await lanes.AppendAsync(await hasher, new(copy, 0, bytes), mayBlock: false);
+        UploadHasher updated = await hasher;
+        updated.Main = await lanes.AppendAsync(updated.Main, new(copy, 0, bytes), mayBlock: false);
+        updated.AppendToAlternative(new(copy, 0, bytes));
         Interlocked.Add(ref _totalBytes, -bytes);
         ArrayPool<byte>.Shared.Return(copy);
         return updated;

@@ -7,7 +7,8 @@ namespace JobNode.Api.Parsing;
 /// <summary>A job's unparsed settings, collected from the query, form fields or a JSON line.</summary>
 internal sealed class JobFields
 {
-    private static readonly string[] _settingNames = ["iterations", "priority", "name", "batch", "idempotencyKey", "proof"];
+    private static readonly string[] _settingNames =
+        ["iterations", "priority", "name", "batch", "idempotencyKey", "proof", "hash"];
 
     public static FieldNames FormFields { get; } = new(["data", "file", "text", .. _settingNames]);
 
@@ -25,6 +26,8 @@ internal sealed class JobFields
 
     public string? Proof { get; set; }
 
+    public string? Hash { get; set; }
+
     public static bool IsData(string name) => name is "data" or "file" or "text";
 
     /// <exception cref="ProblemException">The field is already set to a different value.</exception>
@@ -37,6 +40,7 @@ internal sealed class JobFields
             "name" => Name = SetOnce(Name),
             "batch" => Batch = SetOnce(Batch),
             "proof" => Proof = SetOnce(Proof),
+            "hash" => Hash = SetOnce(Hash),
             _ => Key = SetOnce(Key),
         };
 
@@ -57,5 +61,6 @@ internal sealed class JobFields
         Name = Query.ParseJobName(Name),
         Batch = Query.ParseBatch(Batch),
         HasProof = Query.ParseProof(Proof),
+        Hash = Query.ParseHash(Hash).Kind,
     };
 }

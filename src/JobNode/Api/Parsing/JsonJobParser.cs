@@ -136,6 +136,7 @@ internal sealed class JsonJobParser
         fields.Name ??= defaults.Name;
         fields.Batch ??= defaults.Batch;
         fields.Proof ??= defaults.Proof;
+        fields.Hash ??= defaults.Hash;
         part = fields.Key is null ? part : 0;
         fields.Key ??= defaults.Key;
         return (fields.ToJob(maxIterations, part), data ?? throw new ProblemException(Problems.LineInvalid(

@@ -12,7 +12,7 @@ using Microsoft.Net.Http.Headers;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Hashes request bodies as they stream in. An upload of any size needs one buffer, and the cluster stores only its 64-byte
+/// Hashes request bodies as they stream in. An upload of any size needs one buffer, and the cluster stores only its
 /// digest.
 /// </summary>
 internal static class Uploads
@@ -24,7 +24,6 @@ internal static class Uploads
     private const int MaxEncodings = 4;
 
     private static readonly StreamPipeReaderOptions ReaderOptions = new(bufferSize: 64 << 10, leaveOpen: true);
-    private static readonly Digest512 EmptyDigest = BodyHasher.Hash([]);
 
     public static bool IsMultipart(this HttpRequest request) =>
         request.ContentType?.StartsWith("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
@@ -77,12 +76,12 @@ internal static class Uploads
     }
 
     /// <summary>
-    /// Returns the SHA-512 of a raw body, or the digest and name of a form's only file. Merges the form's other fields into
+    /// Returns the digest of a raw body, or the digest and name of a form's only file. Merges the form's other fields into
     /// <paramref name="fields"/>.
     /// </summary>
     /// <exception cref="ProblemException">The body is too large, malformed or ambiguous.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public static async ValueTask<(Digest512 Digest, string File)> HashBodyAsync(
+    public static async ValueTask<(UploadDigest Digest, string File)> HashBodyAsync(
         this HttpRequest request, JobFields fields, MessageLanes lanes, NodeOptions options)
     {
         HttpContext http = request.HttpContext;
@@ -104,18 +103,20 @@ internal static class Uploads
                 _ = fields.Iterations ?? throw new ProblemException(Problems.IterationsMissing());
             }
 
-            PipeReader body = request.BodyReader;
-            return (await HashAsync(body, lanes, options.MaxBodyBytes, http, options.IdleTimeout, http.RequestAborted), "");
+            var hasher = new UploadHasher(Query.ParseHash(fields.Hash));
+            UploadDigest raw = await HashAsync(
+                request.BodyReader, hasher, lanes, options.MaxBodyBytes, http, options.IdleTimeout, http.RequestAborted);
+            return (raw, "");
         }
 
-        (Digest512, string)? found = null;
+        (UploadDigest, string)? found = null;
         MultipartPipeReader form = request.OpenForm(options);
         while (await FormPart.ReadNextAsync(form) is { } part)
         {
             // Keep reading after the file, because only the closing boundary proves that the upload is complete.
             if (!await part.TryReadSettingAsync(fields)
-                && await HashAsync(part.Body, lanes, options.MaxBodyBytes) is var digest
-                && !(part.MayBePlaceholder && digest == EmptyDigest))
+                && await HashAsync(part.Body, UploadHasher.ForForm(fields, request), lanes, options.MaxBodyBytes) is var digest
+                && !(part.MayBePlaceholder && digest.Main == digest.Function.Hash([])))
             {
                 found = found is null ? (digest, part.FileName ?? "") : throw new ProblemException(Problems.MultipartMalformed(
                     "The form has several files, but this endpoint takes one: use POST /jobs, which creates a job per file."));
@@ -159,12 +160,14 @@ internal static class Uploads
     }
 
     /// <summary>Hashes a local file, sharing lanes with any files hashed concurrently.</summary>
-    public static async ValueTask<Digest512> HashAsync(Stream file, MessageLanes lanes, CancellationToken token)
+    public static async ValueTask<Digest512> HashAsync(
+        Stream file, MessageLanes lanes, CancellationToken token, HashFunction? function = null)
     {
         var reader = PipeReader.Create(file, ReaderOptions);
         try
         {
-            return await HashAsync(reader, lanes, long.MaxValue, token: token);
+            var hasher = new UploadHasher(function ?? HashFunction.Sha512);
+            return (await HashAsync(reader, hasher, lanes, long.MaxValue, token: token)).Main;
         }
         finally
         {
@@ -180,15 +183,15 @@ internal static class Uploads
 
     /// <summary>Hashes a reader to its end. If <paramref name="http"/> is given, aborts it when the client stalls.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private static async ValueTask<Digest512> HashAsync(
+    private static async ValueTask<UploadDigest> HashAsync(
         PipeReader body,
+        UploadHasher hasher,
         MessageLanes lanes,
         long maxBytes,
         HttpContext? http = null,
         TimeSpan idleTimeout = default,
         CancellationToken token = default)
     {
-        var hasher = new BodyHasher();
         for (long remaining = maxBytes; ;)
         {
             ValueTask<ReadResult> reading = body.ReadAsync(token);
@@ -197,7 +200,8 @@ internal static class Uploads
             remaining -= chunk.Length;
 
             // Not cancellable, because the buffer must outlive the kernel call.
-            hasher = await lanes.AppendAsync(hasher, chunk, mayBlock: true);
+            hasher.Main = await lanes.AppendAsync(hasher.Main, chunk, mayBlock: true);
+            hasher.AppendToAlternative(chunk);
             body.AdvanceTo(chunk.End);
             if (remaining < 0 || isLast)
             {

@@ -2,8 +2,6 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Text;
-using JobNode.Hashing;
-using JobNode.Jobs;
 using JobNode.Settings;
 
 namespace JobNode.Api.Parsing;
@@ -27,9 +25,9 @@ internal static class UrlEncodedForm
         SearchValues.Create("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"u8);
 
     /// <summary>Hashes the form's data field and merges its other fields into <paramref name="fields"/>.</summary>
-    /// <returns>The SHA-512 of the data, or null if the body is not a form, in which case it is left unconsumed.</returns>
+    /// <returns>The digest of the data, or null if the body is not a form, in which case it is left unconsumed.</returns>
     /// <exception cref="ProblemException">The body is ambiguous.</exception>
-    public static async Task<Digest512?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
+    public static async Task<UploadDigest?> TryHashAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
         ReadResult start = await body.ReadAtLeastAsync(MaxNameBytes + 1).WithIdleTimeout(http, options.IdleTimeout);
@@ -53,7 +51,9 @@ internal static class UrlEncodedForm
             return await HashStreamingAsync(http, fields, options);
         }
 
-        return Parse(text, isComplete, fields) is { } data ? BodyHasher.Hash(data) : null;
+        return Parse(text, isComplete, fields) is { } data && Query.ParseHash(fields.Hash) is var function
+            ? new UploadDigest(function, function.Hash(data))
+            : null;
     }
 
     /// <returns>The offset of the data field's value, or 0 if anything but settings precedes it.</returns>
@@ -82,10 +82,10 @@ internal static class UrlEncodedForm
     /// Streams a large data field through the hasher, then reads the settings after it. Forms this large come from libraries,
     /// which escape whitespace, so raw whitespace suggests a file.
     /// </summary>
-    private static async Task<Digest512> HashStreamingAsync(HttpContext http, JobFields fields, NodeOptions options)
+    private static async Task<UploadDigest> HashStreamingAsync(HttpContext http, JobFields fields, NodeOptions options)
     {
         PipeReader body = http.Request.BodyReader;
-        var hasher = new BodyHasher();
+        var hasher = UploadHasher.ForForm(fields, http.Request);
         long remaining = options.MaxBodyBytes;
         for (bool isEnd = false; !isEnd;)
         {
@@ -112,7 +112,9 @@ internal static class UrlEncodedForm
                 throw new ProblemException(Problems.BodyTooLarge(options.MaxBodyBytes));
             }
 
-            hasher.Append(WebUtility.UrlDecodeToBytes(chunk, 0, end));
+            byte[] data = WebUtility.UrlDecodeToBytes(chunk, 0, end);
+            hasher.Main.Append(data);
+            hasher.AppendToAlternative(new(data));
         }
 
         ReadResult rest = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);
