@@ -36,6 +36,9 @@ internal sealed class Cluster
     /// <summary>Whether the initial binary can pause jobs, a later feature than leases.</summary>
     public bool SupportsPause { get; private set; }
 
+    /// <summary>Whether the initial binary accepts SHA-256 jobs. If not, an upgrade sends none.</summary>
+    public bool SupportsSha256 { get; private set; }
+
     /// <summary>How many voter failures the cluster tolerates.</summary>
     public int MaxFailures => (_voters - 1) / 2;
 
@@ -60,6 +63,9 @@ internal sealed class Cluster
 
         using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, JobCount)));
         using HttpResponseMessage sent = await http.PostAsync("jobs", jobs);
+        using var data = new ByteArrayContent([0]);
+        using HttpResponseMessage sha256 = await http.PutAsync($"enqueue?iterations=2&hash=sha256&batch={label}", data);
+        SupportsSha256 = sha256.IsSuccessStatusCode;
         using HttpResponseMessage cancelled = await http.DeleteAsync($"batches/{label}");
         cancelled.EnsureSuccessStatusCode();
         using var noIds = new StringContent("[]", Encoding.UTF8, "application/json");

@@ -18,6 +18,7 @@ internal sealed class Client
     private readonly RequestSender _sender;
     private readonly List<string> _sampledIds = [];
     private readonly bool _usePause;
+    private readonly bool _useSha256;
     private int _sequence;
 
     /// <param name="name">The prefix of all its idempotency keys.</param>
@@ -28,6 +29,7 @@ internal sealed class Client
     /// <param name="seed">Seeds its choice of requests.</param>
     /// <param name="useLeases">Whether the nodes support leases.</param>
     /// <param name="usePause">Whether the nodes can pause jobs.</param>
+    /// <param name="useSha256">Whether the nodes support SHA-256.</param>
     /// <param name="proxy">The proxy between it and the nodes, or null.</param>
     public Client(
         string name,
@@ -38,9 +40,11 @@ internal sealed class Client
         int seed,
         bool useLeases,
         bool usePause,
+        bool useSha256,
         DelayingProxy? proxy = null)
     {
         (_name, _history, _report, _random, _usePause) = (name, history, report, new Random(seed), usePause);
+        _useSha256 = useSha256;
         _sender = new RequestSender(http, nodes, history, report, _random, proxy);
         Consumer = new Consumer(name, _sender, history, report, _random, useLeases);
     }
@@ -147,12 +151,15 @@ internal sealed class Client
         return new SentJob($"{_name}.{_sequence++}", length, (ulong)_random.Next(1, _random.Next(2, 60)))
         {
             Batch = _random.Next(2) == 0 ? SentJob.RandomBatch(_random) : "",
+            IsSha256 = ChooseSha256(),
         };
     }
 
-    /// <summary>All long jobs share one body, so checking their results takes a single chain.</summary>
+    /// <summary>All long jobs share one body, so checking their results takes a single chain per function.</summary>
     private SentJob NewLongJob(int minIterations, int maxIterations) =>
-        new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations));
+        new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations)) { IsSha256 = ChooseSha256() };
+
+    private bool ChooseSha256() => _useSha256 && _random.Next(2) == 0;
 
     private async Task<string?> EnqueueAsync(SentJob job, bool isKeyed)
     {
@@ -178,7 +185,8 @@ internal sealed class Client
             body = new MultipartFormDataContent { { body, "data", "file" } };
         }
 
-        string path = $"enqueue?iterations={job.Iterations}" + (job.Batch.Length > 0 ? $"&batch={job.Batch}" : "");
+        string path = $"enqueue?iterations={job.Iterations}" + (job.Batch.Length > 0 ? $"&batch={job.Batch}" : "")
+            + (job.IsSha256 ? "&hash=sha256" : "");
         (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
             "enqueue", HttpMethod.Put, path, node, timeout, key, body);
         job.MayExist |= effect != Effect.None;
@@ -202,6 +210,7 @@ internal sealed class Client
         string lines = string.Concat(jobs.Select(line =>
             $"{{\"data\":\"{Convert.ToBase64String(Oracle.Body(line.Job))}\",\"iterations\":{line.Job.Iterations},"
             + (line.Job.Batch.Length > 0 ? $"\"batch\":\"{line.Job.Batch}\"," : "")
+            + (line.Job.IsSha256 ? "\"hash\":\"sha256\"," : "")
             + $"\"idempotencyKey\":\"{line.Key}\"}}\n"));
         Array.ForEach(jobs, line => _history.RecordSend(line.Job));
         (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(

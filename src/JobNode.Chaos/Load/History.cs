@@ -13,6 +13,9 @@ internal sealed class SentJob(string text, int length, ulong iterations)
 
     public ulong Iterations => iterations;
 
+    /// <summary>Otherwise the job names no function, and gets SHA-512.</summary>
+    public bool IsSha256 { get; init; }
+
     /// <summary>The job's batch; empty if none.</summary>
     public string Batch { get; init; } = "";
 
@@ -371,6 +374,7 @@ internal sealed class History(Report report)
 
         report.Count("jobs acknowledged", Accepted);
         report.Count("results compared", _observed.Values.Count(job => job.Result is not null));
+        report.Count("results of SHA-256", _observed.Values.Count(job => job is { Result: not null, Sent.IsSha256: true }));
     }
 
     private void FailAll(Anomaly kind, IEnumerable<string> messages)

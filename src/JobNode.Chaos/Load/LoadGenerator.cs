@@ -77,6 +77,7 @@ internal sealed class LoadGenerator
             HashCode.Combine(_seed, number),
             _cluster.SupportsLeases,
             _cluster.SupportsPause,
+            _cluster.SupportsSha256,
             proxy);
     }
 

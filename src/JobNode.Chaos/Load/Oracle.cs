@@ -3,7 +3,7 @@ using System.Text;
 
 namespace JobNode.Chaos.Load;
 
-/// <summary>Computes the expected results with .NET's SHA-512, independently of jobnode's code.</summary>
+/// <summary>Computes the expected results with .NET's SHA-512 and SHA-256, independently of jobnode's code.</summary>
 internal static class Oracle
 {
     /// <summary>Returns the data of a job: its text, padded with zeros.</summary>
@@ -15,16 +15,17 @@ internal static class Oracle
     }
 
     /// <summary>
-    /// Sets the expected result of every job. Each chain is computed only once for all jobs with the same data, so a hundred
-    /// long jobs take no more time than the longest.
+    /// Sets the expected result of every job. Each chain is computed only once for all jobs with the same data and function,
+    /// so a hundred long jobs take no more time than the longest.
     /// </summary>
     public static void Compute(IEnumerable<SentJob> jobs) => Parallel.ForEach(
-        jobs.GroupBy(job => (job.Text, job.Length)),
+        jobs.GroupBy(job => (job.Text, job.Length, job.IsSha256)),
         new ParallelOptions { MaxDegreeOfParallelism = 2 },
         group =>
         {
-            using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA512);
-            byte[] digest = SHA512.HashData(Body(group.First()));
+            using var hash = IncrementalHash.CreateHash(group.Key.IsSha256 ? HashAlgorithmName.SHA256 : HashAlgorithmName.SHA512);
+            hash.AppendData(Body(group.First()));
+            byte[] digest = hash.GetHashAndReset();
             ulong done = 1;
             foreach (SentJob job in group.OrderBy(job => job.Iterations))
             {

@@ -51,7 +51,7 @@ public sealed class ClientHistoryTests
         Client[] clients = [.. Enumerable.Range(0, Clients).Select(
             number => new Client(
                 $"{seed}.{number}", http, nodes, history, report, HashCode.Combine(seed, number),
-                useLeases: true, usePause: true))];
+                useLeases: true, usePause: true, useSha256: true))];
         var poller = new Poller($"{seed}.poller", http, nodes, history, report, seed);
         await using var elections = new ElectionMonitor(http, nodes, () => history.Now);
         elections.Start();
