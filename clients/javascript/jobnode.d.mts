@@ -1,7 +1,11 @@
+export type Hash = "sha512" | "sha256";
+
 export interface Result {
   id: string;
-  /** 128 hexadecimal digits. */
+  /** 128 hexadecimal digits for sha512, 64 for sha256. */
   result: string;
+  /** Absent before version 0.13, which means sha512. */
+  hash?: Hash;
   iterations: number;
   completedAt: string;
   name: string | null;
@@ -14,6 +18,8 @@ export interface Job {
   state: "pending" | "running" | "completed" | "pulled" | "cancelled";
   iterations: number;
   iterationsDone: number;
+  /** Absent before version 0.13, which means sha512. */
+  hash?: Hash;
   /** From 0 to 1. */
   progress: number;
   /** Estimated time to completion. */
@@ -116,13 +122,13 @@ export class Cluster {
   enqueue(
     data: Data,
     iterations: number | string,
-    options?: { name?: string | null; batch?: string | null; priority?: number; key?: string; proof?: boolean },
+    options?: { name?: string | null; batch?: string | null; priority?: number; key?: string; proof?: boolean; hash?: Hash },
   ): Promise<string>;
   /** Returns the job IDs in input order. The first failure throws an EnqueueError. */
   enqueueMany(
     jobs: Iterable<Data | readonly [name: string, data: Data]> | AsyncIterable<Data | readonly [name: string, data: Data]>,
     iterations: number | string,
-    options?: { batch?: string | null; priority?: number; key?: string; proof?: boolean },
+    options?: { batch?: string | null; priority?: number; key?: string; proof?: boolean; hash?: Hash },
   ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
   pull(

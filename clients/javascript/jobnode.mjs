@@ -1,4 +1,4 @@
-// Iterated SHA-512 on a jobnode cluster, for Node.js 18 and later and for browsers. No dependencies.
+// Iterated SHA-512 and SHA-256 on a jobnode cluster, for Node.js 18 and later and for browsers. No dependencies.
 //
 //     import { Cluster } from "jobnode";       // after npm install; "./jobnode.mjs" for a copy of this file
 //     const cluster = new Cluster("10.0.0.1:5000");
@@ -43,6 +43,9 @@ const FORM_JOBS = 500;
 
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
+
+/** The default function is left out, because nodes before 0.13 reject the parameter. @param {string | null} [hash] */
+const hashQuery = hash => (hash ?? "sha512") === "sha512" ? {} : { hash };
 
 const OWNER_FILTERS = ["client", "allClients"];
 const JOB_FILTERS = [...OWNER_FILTERS, "batch", "search", "state"];
@@ -347,11 +350,11 @@ export class Cluster {
    * even after a restart, creates no duplicate.
    *
    * A file of any size can be sent as a file: URL, an open file or a stream. With `proof`, the cluster keeps the job's
-   * checkpoints, which the `proof` method returns.
+   * checkpoints, which the `proof` method returns. `hash` is sha512 (the default) or sha256.
    */
   async enqueue(data, iterations, options = {}) {
-    const { name, batch, priority = 0, key = newKey(), proof } =
-      checked("enqueue", options, ["name", "batch", "priority", "key", "proof"]);
+    const { name, batch, priority = 0, key = newKey(), proof, hash } =
+      checked("enqueue", options, ["name", "batch", "priority", "key", "proof", "hash"]);
     let type = "application/octet-stream";
     if (data instanceof FormData) {
       const form = new Response(data);
@@ -359,7 +362,7 @@ export class Cluster {
       data = form.body;
     }
     const call = async body => {
-      const query = { iterations, name: name ?? "", batch: batch ?? "", priority, ...proof && { proof } };
+      const query = { iterations, name: name ?? "", batch: batch ?? "", priority, ...proof && { proof }, ...hashQuery(hash) };
       return (await this.#call("PUT", "/enqueue", query, { key, type, ...body })).id;
     };
     const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
@@ -391,7 +394,8 @@ export class Cluster {
    * The first failure throws an EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
    */
   async enqueueMany(jobs, iterations, options = {}) {
-    const { batch, priority = 0, key, proof } = checked("enqueueMany", options, ["batch", "priority", "key", "proof"]);
+    const { batch, priority = 0, key, proof, hash } =
+      checked("enqueueMany", options, ["batch", "priority", "key", "proof", "hash"]);
     if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
       throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
     }
@@ -404,7 +408,7 @@ export class Cluster {
     let form = [];
     let formBytes = 0;
     const sendOne = async (index, name, data) => {
-      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, proof, key: `${prefix}-${index}` });
+      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, proof, hash, key: `${prefix}-${index}` });
     };
     // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
     const findRejection = entries => {
@@ -415,7 +419,8 @@ export class Cluster {
     const flush = async () => {
       const boundary = await newKey();
       try {
-        await this.#call("POST", "/jobs", { iterations, batch: batch ?? "", priority, ...proof && { proof } }, {
+        const query = { iterations, batch: batch ?? "", priority, ...proof && { proof }, ...hashQuery(hash) };
+        await this.#call("POST", "/jobs", query, {
           key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRejection,
           ...formOf(form, boundary),
         });

@@ -1,4 +1,4 @@
-"""Iterated SHA-512 on a jobnode cluster. One file, standard library only, Python 3.9 and later.
+"""Iterated SHA-512 and SHA-256 on a jobnode cluster. One file, standard library only, Python 3.9 and later.
 
     import jobnode
 
@@ -52,6 +52,9 @@ _FORM_JOBS = 500
 # A request selects at most this many jobs by ID.
 _MAX_IDS = 100
 
+# Nodes before 0.13 know only this function. They reject the parameter that names it, and omit it from their responses.
+_DEFAULT_HASH = "sha512"
+
 # The default of a filter. It is not None, so that client=os.environ.get("UNSET") is an error rather than "everybody".
 _UNSET: Any = ...
 
@@ -94,7 +97,7 @@ class EnqueueError(Exception):
 
 @dataclass(frozen=True)
 class Result:
-    """A pulled result. `result` has 128 hexadecimal digits.
+    """A pulled result. `result` has 128 hexadecimal digits if `hash` is sha512, and 64 if it is sha256.
 
     `deliveries` is the number of leased deliveries, including this one, or None if this pull had no lease.
     """
@@ -104,6 +107,7 @@ class Result:
     iterations: int
     name: str | None
     deliveries: int | None = None
+    hash: str = _DEFAULT_HASH
 
 
 @dataclass(frozen=True)
@@ -122,6 +126,7 @@ class Job:
     starts_in_seconds: float | None = None
     paused: bool = False
     client: str | None = None
+    hash: str = _DEFAULT_HASH
 
 
 @dataclass(frozen=True)
@@ -190,23 +195,21 @@ class Cluster:
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
-        key: str | None = None, proof: bool = False,
+        key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
     ) -> str:
         """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
 
         `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
-        With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns.
+        With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns. `hash` is sha512 or sha256.
         """
-        query = {"iterations": iterations, "name": name or "", "batch": batch or "", "priority": priority}
-        if proof:
-            query["proof"] = "true"
+        query = {**_to_settings(iterations, batch, priority, proof, hash), "name": name or ""}
         with contextlib.ExitStack() as files:
             response = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
         return str(response["id"])
 
     def enqueue_many(
         self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
-        batch: str | None = "", priority: int = 0, key: str | None = None, proof: bool = False,
+        batch: str | None = "", priority: int = 0, key: str | None = None, proof: bool = False, hash: str = _DEFAULT_HASH,
     ) -> list[str]:
         """Enqueues many jobs and returns their IDs in input order. Much faster than calling `enqueue` in a loop.
 
@@ -215,8 +218,7 @@ class Cluster:
         """
         if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
             raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
-        settings = {"iterations": iterations, "batch": batch or "", "priority": priority}
-        upload = _BulkUpload(self, {**settings, "proof": "true"} if proof else settings, key)
+        upload = _BulkUpload(self, _to_settings(iterations, batch, priority, proof, hash), key)
         try:
             for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
                 upload.add(*(job if isinstance(job, tuple) else (_name_of(job), job)))
@@ -459,7 +461,9 @@ class Cluster:
         if wait > 0:
             query["wait"] = f"{round(1000 * wait)}ms"
         found = self._call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)
-        return [Result(job["id"], job["result"], job["iterations"], job["name"], job.get("deliveries")) for job in found]
+        return [
+            Result(job["id"], job["result"], job["iterations"], job["name"], job.get("deliveries"), _hash_of(job))
+            for job in found]
 
     def _status(self, limit: float) -> dict[str, Any]:
         found: dict[str, Any] = self._call("GET", "/status", {}, limit=limit)
@@ -737,9 +741,22 @@ def _to_query(**filters: object) -> dict[str, str]:
     return {name: _require(name, value) for name, value in filters.items() if value is not _UNSET}
 
 
+def _to_settings(iterations: int | str, batch: str | None, priority: int, proof: bool, function: str) -> dict[str, Any]:
+    settings = {"iterations": iterations, "batch": batch or "", "priority": priority}
+    if proof:
+        settings["proof"] = "true"
+    if function != _DEFAULT_HASH:
+        settings["hash"] = function
+    return settings
+
+
+def _hash_of(found: dict[str, Any]) -> str:
+    return str(found.get("hash", _DEFAULT_HASH))
+
+
 def _to_job(found: Any) -> Job:
     fields = ("id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds")
-    return Job(*[*map(found.get, fields), found.get("paused", False), found.get("client")])
+    return Job(*[*map(found.get, fields), found.get("paused", False), found.get("client"), _hash_of(found)])
 
 
 def _to_batch(found: dict[str, Any]) -> Batch:

@@ -1,0 +1,47 @@
+using JobNode.Tests.Cluster;
+using static JobNode.Tests.Processes.ClientProgram;
+
+namespace JobNode.Tests.Processes;
+
+public sealed class ClientHashTests
+{
+    /// <summary>FIPS 180-4's example, the SHA-256 of "abc".</summary>
+    private const string Digest = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+
+    [Theory]
+    [InlineData(Python, """
+        client = jobnode.Cluster("NODE")
+        job = client.wait(client.enqueue("abc", 1, hash="sha256", proof=True))
+        print(job.hash, job.result, client.proof(job.id).split("\n")[0])
+        client.enqueue_many(["abc", "x" * (2 << 20)], 1, hash="sha256")
+        client.enqueue("abc", 1, hash="sha512")
+        print(*(f"{result.hash}:{len(result.result)}" for result in client.pull()))
+        try:
+            client.enqueue("abc", 1, hash="md5")
+        except jobnode.Refused as error:
+            print(error.kind, "sha512" in str(error) and "sha256" in str(error) and "both")
+        """)]
+    [InlineData(JavaScript, """
+        const client = new Cluster("NODE");
+        const job = await client.wait(await client.enqueue("abc", 1, { hash: "sha256", proof: true }));
+        console.log(job.hash, job.result, (await client.proof(job.id)).split("\n")[0]);
+        await client.enqueueMany(["abc", "x".repeat(2 << 20)], 1, { hash: "sha256" });
+        await client.enqueue("abc", 1, { hash: "sha512" });
+        console.log(...(await client.pull()).map(result => `${result.hash}:${result.result.length}`));
+        const error = await client.enqueue("abc", 1, { hash: "md5" }).catch(refused => refused);
+        console.log(error.kind, error.message.includes("sha512") && error.message.includes("sha256") && "both");
+        """)]
+    public async Task Jobs_are_sent_with_a_function_and_show_it(string program, string code)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        string node = $"{cluster.OptionsOf(0).Listen}";
+        Assert.Equal(
+            $"""
+            sha256 {Digest} jobnode-proof 1 sha256
+            sha256:64 sha256:64 sha256:64 sha512:128
+            hash-invalid both
+            """,
+            (await RunAsync(program, node, code.Replace("NODE", node, StringComparison.Ordinal))).Trim());
+    }
+}
