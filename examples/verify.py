@@ -9,7 +9,8 @@ import sys
 from multiprocessing import Pool
 from typing import NoReturn
 
-LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128})")
+FUNCTIONS = {"jobnode-proof 1 sha512": "sha512", "jobnode-proof 1 sha256": "sha256"}
+LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128}|[0-9a-f]{64})")
 
 
 def reject(line: int, reason: str) -> NoReturn:
@@ -24,40 +25,43 @@ def read_lines(path: str) -> list[str]:
     return [line.strip() for line in raw.decode(encoding, "replace").lstrip("\ufeff").strip().splitlines()]
 
 
-def read(path: str) -> list[tuple[int, bytes]]:
-    lines = read_lines(path)
-    if lines[:1] != ["jobnode-proof 1 sha512"]:
-        reject(1, "not a proof of SHA-512, or of another version")
+def read(path: str) -> tuple[str, list[tuple[int, bytes]]]:
+    """Returns the proof's function, and its positions and digests."""
+    lines = read_lines(path) or [""]
+    function = FUNCTIONS.get(lines[0]) or reject(1, "not a proof of SHA-512 or SHA-256, or of another version")
     found: list[tuple[int, bytes]] = []
     for number, line in enumerate(lines[1:], 2):
         parts = LINE.fullmatch(line)
         if not parts:
             reject(number, "not a position and a digest" + (", or cut off" if number == len(lines) else ""))
+        if len(parts[2]) != 2 * hashlib.new(function).digest_size:
+            reject(number if found else 1, f"the digest is not one of {function}")
         if found and int(parts[1]) <= found[-1][0]:
             reject(number, "the positions must rise")
         found.append((int(parts[1]), bytes.fromhex(parts[2])))
-    return found
+    return function, found
 
 
-def compute(segment: tuple[bytes, int]) -> bytes:
-    digest, iterations = segment
+def compute(segment: tuple[str, bytes, int]) -> bytes:
+    function, digest, iterations = segment
+    new = getattr(hashlib, function)
     for _ in range(iterations):
-        digest = hashlib.sha512(digest).digest()
+        digest = new(digest).digest()
     return digest
 
 
 def main(path: str, iterations: int, proof: str) -> None:
-    data = hashlib.sha512()
+    function, found = read(proof)
+    data = hashlib.new(function)
     with open(path, "rb") as file:
         while chunk := file.read(1 << 20):
             data.update(chunk)
-    found = read(proof)
     if not found or found[0] != (1, data.digest()):
         reject(2, "this chain does not start with the data")
     if found[-1][0] != iterations:
         reject(len(found) + 1, f"proves {found[-1][0]} iterations, not {iterations}")
 
-    segments = [(digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
+    segments = [(function, digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
     with Pool() as cores:
         for number, digest in enumerate(cores.imap(compute, segments), 1):
             if digest != found[number][1]:

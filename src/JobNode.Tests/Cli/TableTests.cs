@@ -17,6 +17,13 @@ public sealed class TableTests
         TestStatus.Node("node-a.example.org:5000", "leader") with { Zone = "eu-central-1a" },
         TestStatus.Node("node-b.example.org:5000") with { Alive = false, Draining = true });
 
+    [Fact]
+    public void The_function_has_a_column_once_a_job_uses_another_than_the_default()
+    {
+        Assert.DoesNotContain("HASH", Draw(JobsVerb.BuildTable([Job]), 200), StringComparison.Ordinal);
+        Assert.Matches("(?s)HASH.*sha512.*sha256", Draw(JobsVerb.BuildTable([Job, Job with { Hash = "sha256" }]), 120));
+    }
+
     [Theory]
     [InlineData(80)]
     [InlineData(120)]

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli;
@@ -51,7 +52,7 @@ public sealed class VerifyVerbTests : IDisposable
         CliRun run = await node.RunAsync($"verify {_file} {Id} --json");
         Assert.Equal(0, run.Code);
         VerifiedFile? verified = JsonSerializer.Deserialize(run.Output, CliJson.Default.VerifiedFile);
-        Assert.Equal(new VerifiedFile(_file, Id, 50_000, Result, Result, Equal: true), verified);
+        Assert.Equal(new VerifiedFile(_file, Id, 50_000, Result, Result, Equal: true, "sha512"), verified);
     }
 
     [Fact]
@@ -68,6 +69,49 @@ public sealed class VerifyVerbTests : IDisposable
         run = await CliRun.OfAsync($"verify {_file} --iterations 3 --result {Result}");
         Assert.Equal(1, run.Code);
         Assert.StartsWith($"WRONG: SHA-512 applied 3 times to {_file} does not give {Result}.\n", run.Output);
+    }
+
+    [Fact]
+    public async Task A_proof_of_SHA256_is_checked_and_its_first_wrong_piece_is_named()
+    {
+        var chain = new TestChain("sha256", pieces: 40, step: 100);
+        string verify = $"verify {chain.SaveSeed(_file)} --iterations {chain.Iterations} --proof-file {_file}.proof";
+        await File.WriteAllTextAsync($"{_file}.proof", chain.ToProof());
+        CliRun run = await CliRun.OfAsync(verify);
+        Assert.Equal($"Right: SHA-256 applied 4000 times to {_file} gives {chain.Checkpoints[^1]}.\n", run.Output);
+        run = await CliRun.OfAsync($"{verify} --hash sha512");
+        Assert.StartsWith("WRONG: line 1 of the proof: not a proof of SHA-512", run.Output);
+        run = await CliRun.OfAsync($"verify {_file} --iterations 100 --result {chain.Checkpoints[1]}");
+        Assert.StartsWith("Right: SHA-256", run.Output);
+
+        chain.FlipBit(30);
+        chain.FlipBit(7);
+        await File.WriteAllTextAsync($"{_file}.proof", chain.ToProof());
+        run = await CliRun.OfAsync(verify);
+        File.Delete($"{_file}.proof");
+        Assert.Equal(1, run.Code);
+        Assert.Contains("The first wrong piece is 7 of 40, from iteration 600 to 700.\n", run.Output);
+    }
+
+    [Theory]
+    [InlineData("sha256", "utf-8")]
+    [InlineData("sha512", "utf-16")]
+    public async Task A_published_list_is_checked_against_the_expected_length_and_result(string hash, string encoding)
+    {
+        var chain = new TestChain(hash, pieces: 4, step: 32);
+        string text = string.Join("\r\n", chain.Checkpoints).ToUpperInvariant();
+        await File.WriteAllTextAsync(_file, text, Encoding.GetEncoding(encoding));
+        string verify = $"verify {_file} --step 2^5";
+        CliRun run = await CliRun.OfAsync(verify);
+        Assert.Equal(0, run.Code);
+        Assert.EndsWith($" applied 128 times to {chain.Checkpoints[0]} gives {chain.Checkpoints[4]}.\n", run.Output);
+        Assert.Equal(run, await CliRun.OfAsync($"{verify} --iterations 2**7 --result {chain.Checkpoints[4]} --hash {hash}"));
+
+        run = await CliRun.OfAsync($"{verify} --iterations 2^8");
+        Assert.Equal((1, "WRONG: line 5 of the list: proves 128 iterations, not 256.\n"), (run.Code, run.Output));
+        run = await CliRun.OfAsync($"{verify} --result {chain.Checkpoints[3]}");
+        Assert.Equal((1, "WRONG: line 5 of the list: not the expected result.\n"), (run.Code, run.Output));
+        Assert.EndsWith("\"piece\":1}\n", (await CliRun.OfAsync($"verify {_file} --step 31 --json")).Output);
     }
 
     [Fact]
@@ -88,7 +132,11 @@ public sealed class VerifyVerbTests : IDisposable
     [Theory]
     [InlineData("", "ID")]
     [InlineData("--iterations 3", "--result")]
-    [InlineData("--result ab --iterations 3", "128 hex digits")]
+    [InlineData("--result ab --iterations 3", "128 hex digits for SHA-512 or 64 hex digits for SHA-256")]
+    [InlineData("--result ab --iterations 3 --hash sha256", "must have 64 hex digits")]
+    [InlineData("--step 3 --proof-file x", "FILE is the list")]
+    [InlineData("--step 2^64", "Invalid value '2^64' for --step")]
+    [InlineData("--step 0", "Invalid value '0' for --step")]
     public async Task A_job_ID_or_an_expected_result_is_required(string flags, string hint)
     {
         CliRun run = await CliRun.OfAsync($"verify {_file} {flags}");

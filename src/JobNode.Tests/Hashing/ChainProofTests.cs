@@ -30,7 +30,8 @@ public sealed class ChainProofTests
 
     [Theory]
     [InlineData("jobnode-proof 1 sha512\n", "0: no digests")]
-    [InlineData("", "1: not a proof of SHA-512, or of another version")]
+    [InlineData("", "1: not a proof of SHA-512 or SHA-256, or of another version")]
+    [InlineData("jobnode-proof 1 md5\n1 {0}\n", "1: not a proof of SHA-512 or SHA-256, or of another version")]
     [InlineData("jobnode-proof 1 sha512\n\n", "2: not a position and a digest")]
     [InlineData("jobnode-proof 1 sha512\n01 {0}\n", "2: not a position and a digest")]
     [InlineData("jobnode-proof 1 sha512\n1 {0} \n", "2: not a position and a digest")]
@@ -42,7 +43,7 @@ public sealed class ChainProofTests
     [Fact]
     public void A_proof_of_another_result_is_rejected_before_any_work()
     {
-        var proof = new ChainProof(Vectors.Read("proofs/good.txt"));
+        var proof = ChainProof.Parse(Vectors.Read("proofs/good.txt"));
         Digest512 first = BodyHasher.Hash("a chain for everybody to check\n"u8);
         Assert.Equal(7, proof.GetParts(first, 50_000, proof.Result).Length);
         ProofException error = Assert.Throws<ProofException>(() => proof.GetParts(first, 50_000, first));
@@ -54,7 +55,7 @@ public sealed class ChainProofTests
     {
         try
         {
-            var proof = new ChainProof(text);
+            var proof = ChainProof.Parse(text);
             proof.Verify([.. proof.GetParts(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
             return null;
         }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Hashing;
 using JobNode.Tests.Support;
 
@@ -25,6 +26,25 @@ public sealed class ExampleTests
         File.Delete(file);
         Assert.Equal(error is null ? (await File.ReadAllTextAsync(path))[^129..] : "", output);
         Assert.Contains(error ?? "are right", errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_proof_of_SHA256_can_be_checked_without_jobnode()
+    {
+        var chain = new TestChain("sha256", pieces: 5, step: 10);
+        (string data, string proof) = (chain.SaveSeed(Path.GetTempFileName()), Path.GetTempFileName());
+        async Task<(string Output, string Errors)> VerifyAsync(string text)
+        {
+            await File.WriteAllTextAsync(proof, text);
+            return await RunAsync("examples/verify.py", data, "50", proof);
+        }
+
+        Assert.Equal($"{chain.Checkpoints[^1]}\n", (await VerifyAsync(chain.ToProof())).Output);
+        Assert.Contains("SHA-512 or SHA-256", (await VerifyAsync("jobnode-proof 1 md5\n")).Errors);
+        chain.FlipBit(3);
+        Assert.Contains("line 5 of the proof: wrong digest", (await VerifyAsync(chain.ToProof())).Errors);
+        File.Delete(data);
+        File.Delete(proof);
     }
 
     [Theory]

@@ -7,6 +7,7 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Legacy;
+using JobNode.Hashing;
 using JobNode.Runtime;
 using JobNode.Settings;
 
@@ -232,6 +233,9 @@ internal sealed class ApiClient : IDisposable
             throw new CliException($"the response is not what this version of jobnode expects: {error.Message}");
         }
     }
+
+    /// <summary>The query parameter for a function. The default needs none, and nodes before 0.13 would reject it.</summary>
+    public static string HashParameter(HashFunction function) => function == HashFunction.Sha512 ? "" : $"&hash={function.Name}";
 
     public static string NewKey() => $"cli-{Guid.NewGuid():N}";
 

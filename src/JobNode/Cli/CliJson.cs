@@ -13,7 +13,7 @@ internal sealed record SentFile(
 
 /// <summary>
 /// Output of <c>verify --json</c>. <c>Result</c> is the expected result, or the proof's. For an invalid proof, <c>Error</c> is
-/// set instead of <c>Computed</c>.
+/// set instead of <c>Computed</c>, and <c>Piece</c> is the first wrong piece, counted from 1, if that is the error.
 /// </summary>
 internal sealed record VerifiedFile(
     string File,
@@ -22,7 +22,9 @@ internal sealed record VerifiedFile(
     string? Result,
     string? Computed,
     bool Equal,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Error = null);
+    string? Hash = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Error = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Piece = null);
 
 /// <summary>
 /// Output of <c>backup --json</c>. <c>Index</c> is the last log entry included; equal states have equal digests.

@@ -182,7 +182,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
     public RootCommand BuildTree()
     {
         var root = new RootCommand(
-            "Iterated SHA-512 on a cluster: submit jobs to any node, pull results from any node.")
+            "Iterated SHA-512 and SHA-256 on a cluster: submit jobs to any node, pull results from any node.")
         {
             ServeVerb.Create(serve),
             StatusVerbs.CreateStatus(),

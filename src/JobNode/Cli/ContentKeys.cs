@@ -2,13 +2,14 @@ using System.Collections.Concurrent;
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Api.Parsing;
+using JobNode.Hashing;
 using JobNode.Jobs;
 
 namespace JobNode.Cli;
 
 /// <summary>
 /// Derives the idempotency keys that make repeating <c>jobnode enqueue</c> safe. Keys are global, so each one covers the client
-/// and the batch as well as the file's content, iterations, priority and --proof.
+/// and the batch as well as the file's content, function, iterations, priority and --proof.
 /// </summary>
 /// <remarks>
 /// Versions before 0.12 left out the client and the batch. They sent files in order, so the first few show whether one of them
@@ -23,6 +24,7 @@ internal sealed class ContentKeys
     private readonly string _scope;
     private readonly string _caller;
     private readonly string _batch;
+    private readonly bool _isDefaultFunction;
 
     /// <summary>The number of files seen so far per content digest.</summary>
     private readonly ConcurrentDictionary<Digest512, int> _copies = new();
@@ -34,8 +36,9 @@ internal sealed class ContentKeys
         _caller = caller;
         _batch = Batches.Normalize(parsed.GetValue<string>("--batch") ?? "");
         _scope = $"{(ulong)Query.Hash($"{caller}\0{_batch}"):x16}";
+        _isDefaultFunction = parsed.Function == HashFunction.Sha512;
         _prefix = $"cli-{parsed.GetValue<ulong?>("--iterations")}-{parsed.GetValue<int?>("--priority") ?? 0}"
-            + (parsed.GetValue<bool>("--proof") ? "-proof" : "");
+            + (parsed.GetValue<bool>("--proof") ? "-proof" : "") + (_isDefaultFunction ? "" : $"-{parsed.Function.Name}");
     }
 
     public static async Task<ContentKeys> CreateAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
@@ -56,7 +59,8 @@ internal sealed class ContentKeys
         // Files with identical content still become separate jobs.
         int copy = _copies.AddOrUpdate(digest, 1, (_, count) => count + 1);
         string content = copy == 1 ? $"{digest}" : $"{digest}-{copy}";
-        return ($"{_prefix}-{_scope}-{content}", index < UnscopedProbes || _hasAdopted ? $"{_prefix}-{content}" : null);
+        bool mayBeUnscoped = _isDefaultFunction && (index < UnscopedProbes || _hasAdopted);
+        return ($"{_prefix}-{_scope}-{content}", mayBeUnscoped ? $"{_prefix}-{content}" : null);
     }
 
     /// <summary>Accepts a job that was found by an unscoped key, if it belongs to this client and batch.</summary>

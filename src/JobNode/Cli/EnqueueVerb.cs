@@ -33,6 +33,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         "jobnode enqueue file.bin --iterations 1000000 --wait",
         "jobnode enqueue photos/ --iterations 1000 --wait >sums      # every file in it",
         "jobnode enqueue photos/ --iterations 1e9 --batch photos     # pull them later",
+        "jobnode enqueue seed.bin --iterations 2^20 --hash sha256 --wait",
         "jobnode enqueue file.bin --iterations 3 --again  # a second job",
         "tar c folder | jobnode enqueue - --iterations 3 --priority 5")
     {
@@ -41,16 +42,17 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
             Description = "Each file becomes a job. Directories are sent recursively, skipping symlinks; - is standard input.",
             Arity = ArgumentArity.OneOrMore,
         },
-        Flags.Iterations("--iterations", "How many times to apply SHA-512: 1000, 5M or 1e9.").Alias("-i").Required(),
+        Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M or 1e9.").Alias("-i").Required(),
+        Flags.Hash("The hash function (default sha512)."),
         Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority),
         Flags.Text("--batch", "NAME", "Batch name for these jobs; other commands can select by it.").Alias("-b"),
         Flags.Switch("--proof", "Record checkpoints so that 'jobnode verify' can check the result in parallel."),
         Flags.IdempotencyKey("Idempotency key, for a single file."),
         Flags.Switch("--again", "Create new jobs even if the cluster already has them. Without this flag, a file that you "
-            + "sent with the same bytes, batch, iterations, priority and --proof maps to the same job until that job expires "
-            + "(--retention)."),
-        Flags.Switch("--wait", "Wait for the results and print them in sha512sum format. If you interrupt it, repeat the "
-            + "command to continue.").Alias("-w"),
+            + "sent with the same bytes, batch, function, iterations, priority and --proof maps to the same job until that job "
+            + "expires (--retention)."),
+        Flags.Switch("--wait", "Wait for the results and print them in sha512sum or sha256sum format. If you interrupt it, "
+            + "repeat the command to continue.").Alias("-w"),
         Flags.Switch("--json", "Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
             + "\"sent\" is false if the cluster already had the job."),
     }
@@ -194,7 +196,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     }
 
     /// <summary>Formats like sha512sum, which escapes a name with a newline and starts that line with a backslash.</summary>
-    private static string ChecksumLine(string result, string name) => name.Contains('\n', StringComparison.Ordinal)
+    internal static string ChecksumLine(string result, string name) => name.Contains('\n', StringComparison.Ordinal)
         ? $@"\{result}  {name.Replace(@"\", @"\\", StringComparison.Ordinal).Replace("\n", @"\n", StringComparison.Ordinal)}"
         : $"{result}  {name}";
 }

@@ -51,6 +51,7 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
     private readonly int _priority = parsed.GetValue<int?>("--priority") ?? 0;
     private readonly string? _batch = parsed.GetValue<string>("--batch");
     private readonly bool _hasProof = parsed.GetValue<bool>("--proof");
+    private readonly string _hashParameter = ApiClient.HashParameter(parsed.Function);
     private readonly string? _key = parsed.GetValue<string>("--idempotency-key");
     private readonly UploadWindow _window = new(client.Time);
 
@@ -292,7 +293,7 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
         string name = InputFiles.IsStream(file) ? ""
             : Query.SanitizeFileName(Encoding.UTF8.GetByteCount(file) <= Limits.MaxNameBytes ? file : Path.GetFileName(file));
         return $"iterations={_iterations}&priority={_priority}&name={Uri.EscapeDataString(name)}"
-            + $"&batch={Uri.EscapeDataString(_batch ?? "")}{(_hasProof ? "&proof=true" : "")}";
+            + $"&batch={Uri.EscapeDataString(_batch ?? "")}{(_hasProof ? "&proof=true" : "")}{_hashParameter}";
     }
 
     /// <summary>

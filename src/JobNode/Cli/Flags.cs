@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Globalization;
 using System.Numerics;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Settings;
 
@@ -60,12 +62,29 @@ internal static class Flags
             name,
             "N",
             description,
-            (string text, out string? hint) => InputParser.TryParseCount(text, out ulong count, out hint)
+            (string text, out string? hint) => InputParser.TryParseCount(ExpandPower(text), out ulong count, out hint)
                 && count >= ulong.CreateTruncating(min) && count <= ulong.CreateTruncating(max) ? T.CreateChecked(count) : null,
             $"a whole number from {min} to {max}{example}");
 
     public static Option<ulong?> Iterations(string name, string description) =>
         Number(name, description, 1UL, Limits.MaxIterations, ", such as 1000, 5M or 1e9");
+
+    public static Option<HashFunction?> Hash(string description)
+    {
+        string[] names = [.. HashFunction.All.Select(function => function.Name)];
+        Option<HashFunction?> option = Value<HashFunction>(
+            "--hash",
+            string.Join('|', names),
+            description,
+            (string text, out string? hint) =>
+            {
+                hint = null;
+                return HashFunction.Find(text);
+            },
+            string.Join(" or ", names));
+        option.CompletionSources.Add(names);
+        return option;
+    }
 
     public static Option<TimeSpan?> Duration(string name, string description, bool needsUnit = false) => Value<TimeSpan?>(
         name,
@@ -172,6 +191,15 @@ internal static class Flags
                 return value;
             },
         };
+
+    /// <summary>Writes out a power such as 2^32 or 2**32. Any other text is returned as it is.</summary>
+    private static string ExpandPower(string text) =>
+        text.Split(["^", "**"], StringSplitOptions.TrimEntries) is [var radix, var exponent]
+        && uint.TryParse(radix, NumberStyles.None, CultureInfo.InvariantCulture, out uint number)
+        && byte.TryParse(exponent, NumberStyles.None, CultureInfo.InvariantCulture, out byte power)
+        && BigInteger.Pow(number, power) is var value && value <= ulong.MaxValue
+            ? $"{(ulong)value}"
+            : text;
 
     private static void Reject(ArgumentResult result, string name, string text, string? hint, string expected)
     {

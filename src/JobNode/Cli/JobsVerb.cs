@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Api;
+using JobNode.Hashing;
 using JobNode.Settings;
 using Spectre.Console;
 
@@ -57,9 +58,11 @@ internal static class JobsVerb
         return 0;
     });
 
-    internal static ResponsiveTable BuildTable(IEnumerable<JobView> jobs)
+    internal static ResponsiveTable BuildTable(IReadOnlyList<JobView> jobs)
     {
-        var table = new ResponsiveTable("ID", "STATE", ">DONE", "?>OF", ">LEFT", "?BATCH", "+?CLIENT", "?SENT", "~/NAME");
+        bool showsHash = jobs.Any(job => job.Hash != HashFunction.Sha512.Name);
+        var table = new ResponsiveTable(
+            "ID", "STATE", ">DONE", "?>OF", "+?*HASH", ">LEFT", "?BATCH", "+?CLIENT", "?SENT", "~/NAME");
         foreach (JobView job in jobs)
         {
             table.AddRow(
@@ -68,6 +71,7 @@ internal static class JobsVerb
                 StateOf(job),
                 HumanFormat.Percent(job.Progress),
                 HumanFormat.Compact(job.Iterations),
+                showsHash ? job.Hash : "",
                 Terminal.ShortEstimate(job.EtaSeconds),
                 job.Batch ?? "",
                 job.Client ?? "",
@@ -111,6 +115,7 @@ internal static class JobsVerb
             ("state", StateOf(job) + (job.Node is null ? "" : $" on {job.Node}")),
             ("progress", $"{HumanFormat.Percent(job.Progress)} of {job.Iterations} iterations"
                 + (job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")),
+            ("hash", job.Hash),
             ("starts", job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null),
             ("priority", $"{job.Priority}"),
             ("result", job.Result),

@@ -9,14 +9,17 @@ namespace JobNode.Cli;
 /// Computes chains on all local lanes for a foreground command. Unlike a node's hash threads, these run at normal priority,
 /// because a user is waiting.
 /// </summary>
-internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
+/// <param name="kernel">The kernels to use.</param>
+/// <param name="time">The clock.</param>
+/// <param name="function">The function of all chains; SHA-512 by default.</param>
+internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time, HashFunction? function = null)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>CPU time per kernel call, which bounds the cancellation latency.</summary>
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
 
-    private readonly ChainLanes _threadLanes = kernel.CreateLanes();
+    private readonly ChainLanes _threadLanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
     private readonly long _startedAt = time.GetTimestamp();
     private ulong _iterations;
 
@@ -73,7 +76,7 @@ internal sealed class LocalHasher(ChainKernel kernel, TimeProvider time)
 
     private void Compute(PartScheduler scheduler, CancellationToken cancellation)
     {
-        ChainLanes lanes = kernel.CreateLanes();
+        ChainLanes lanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
         List<(int Index, ChainPart Part)> running = [];
         while (scheduler.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
         {

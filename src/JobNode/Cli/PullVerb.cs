@@ -32,7 +32,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
     public static Verb Create() => new Verb(
         "pull",
-        "Pull results and print them in sha512sum format.",
+        "Pull results, in sha512sum or sha256sum format.",
         "jobnode pull --top 100",
         "jobnode pull --batch photos --all >sums         # every result that is ready",
         "jobnode pull --top 10 --order newest --json",

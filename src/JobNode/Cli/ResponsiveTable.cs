@@ -7,8 +7,8 @@ namespace JobNode.Cli;
 /// <summary>A borderless table that adapts to the terminal's width. Only text columns wrap, at word boundaries.</summary>
 /// <param name="headers">
 /// Column headers with optional prefixes: &gt; right-aligns, ~ allows wrapping, / keeps the end of a path that is too long, ?
-/// drops the column when space is short (rightmost first), and + shows it only on a terminal, because scripts rely on the piped
-/// columns.
+/// drops the column when space is short (rightmost first), * drops it if all its cells are empty, and + shows it only on a
+/// terminal, because scripts rely on the piped columns.
 /// </param>
 internal sealed class ResponsiveTable(params string[] headers) : Renderable
 {
@@ -24,7 +24,8 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
     protected override IEnumerable<Segment> Render(RenderOptions options, int maxWidth)
     {
         List<int> visible = [.. Enumerable.Range(0, headers.Length)
-            .Where(i => maxWidth < Terminal.RedirectedWidth || !headers[i].Contains('+'))];
+            .Where(i => maxWidth < Terminal.RedirectedWidth || !headers[i].Contains('+'))
+            .Where(i => !headers[i].Contains('*') || _rows.Exists(row => row.Cells[i].Length > 0))];
         while (visible.Sum(WidthOf) - ColumnGap > maxWidth
             && visible.FindLastIndex(i => headers[i].Contains('?')) is >= 0 and int optional)
         {
@@ -85,7 +86,7 @@ internal sealed class ResponsiveTable(params string[] headers) : Renderable
         return end == word ? word : $"…{end}";
     }));
 
-    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '/', '?', '+');
+    private string HeaderOf(int column) => headers[column].TrimStart('>', '~', '/', '?', '*', '+');
 
     private int WidthOf(int column)
     {

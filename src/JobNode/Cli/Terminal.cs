@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Hashing;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -32,6 +33,9 @@ internal static class Terminal
             ?? (!Console.IsInputRedirected && IsTerminal(parsed.Error) ? Console.In : null);
 
         public bool AsJson => parsed.GetValue<bool>("--json");
+
+        /// <summary>The value of <see cref="Flags.Hash"/>, or the default function.</summary>
+        public HashFunction Function => parsed.GetValue<HashFunction>("--hash") ?? HashFunction.Sha512;
 
         private VerbInvocation Invocation => (VerbInvocation)parsed.InvocationConfiguration;
 

@@ -24,6 +24,7 @@ internal static class WaitVerb
         JobSelection.ClientFlag("With --batch: wait only for jobs"),
         JobSelection.AllClientsFlag(),
         Flags.Duration("--timeout", "Give up after this long (default: never)."),
+        Flags.Switch("--sums", "With IDs: print each result with its job's name, in sha512sum or sha256sum format."),
         Flags.Switch("--json", "Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON."),
     }
     .WithApiAction(RunAsync);
@@ -61,8 +62,9 @@ internal static class WaitVerb
         return selection.ForEachIdAsync(parsed, async (_, index) =>
         {
             JobView job = await waiter.WaitAsync(index, cancellation);
-            parsed.PrintLine(
-                parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
+            parsed.PrintLine(parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation)
+                : parsed.GetValue<bool>("--sums") ? EnqueueVerb.ChecksumLine(job.Result!, job.Name ?? job.Id)
+                : job.Result!);
         });
     }
 

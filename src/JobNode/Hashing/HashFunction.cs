@@ -42,6 +42,9 @@ internal sealed class HashFunction
     /// <summary>In the order of <see cref="Index"/>.</summary>
     public static IReadOnlyList<HashFunction> All { get; } = [Sha512, Sha256];
 
+    /// <summary>The titles of all functions, as alternatives in a sentence.</summary>
+    public static string Titles => string.Join(" or ", All.Select(function => function.Title));
+
     public HashKind Kind { get; }
 
     public int Index => (int)Kind;
@@ -87,6 +90,9 @@ internal sealed class HashFunction
     public static HashFunction? Find(string name) => All.FirstOrDefault(function =>
         function.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
         || function.Title.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase));
+
+    /// <summary>Returns the function whose digests look like this, or null.</summary>
+    public static HashFunction? OfDigest(string hex) => All.FirstOrDefault(function => function.TryParse(hex, out _));
 
     public Digest512 Hash(ReadOnlySpan<byte> bytes)
     {

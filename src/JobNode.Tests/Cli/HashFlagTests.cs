@@ -1,0 +1,55 @@
+using System.Security.Cryptography;
+using JobNode.Tests.Deploy;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class HashFlagTests(SharedNode node) : IClassFixture<SharedNode>
+{
+    [Fact]
+    public async Task Results_of_SHA256_are_printed_as_sha256sum_prints_them()
+    {
+        string directory = node.MakeFiles(1);
+        string sums = await Shell.RunAsync($"sha256sum {directory}/0");
+        string enqueue = $"enqueue {directory} --iterations 1 --batch sums --hash SHA-256";
+        string id = (await node.RunAsync("ana", enqueue)).Output.Trim();
+
+        Assert.Equal(sums.Trim(), (await node.RunAsync("ana", $"{enqueue} --wait")).Output.Trim());
+        Assert.Equal(sums.Trim(), (await node.RunAsync("ana", $"wait {id} --sums")).Output.Trim());
+        Assert.Equal($"{sums[..64]}\n", (await node.RunAsync("ana", $"wait {id}")).Output);
+        Assert.Equal(sums.Trim(), (await node.RunAsync("ana", "pull --batch sums --all")).Output.Trim());
+        Assert.Contains("\nhash      sha256\n", (await node.RunAsync("ana", $"jobs {id}")).Output);
+        Assert.StartsWith("Right: SHA-256", (await node.RunAsync("ana", $"verify {directory}/0 {id}")).Output);
+    }
+
+    [Fact]
+    public async Task A_file_is_a_duplicate_only_with_the_same_function()
+    {
+        string enqueue = $"enqueue {node.MakeFiles(1)} --iterations 5 --batch functions";
+        List<string> ids = [];
+        foreach (string flag in (string[])["", " --hash sha512", " --hash sha256", " --hash sha256"])
+        {
+            ids.Add(Assert.Single(SharedNode.LinesOf(await node.RunAsync("ana", enqueue + flag))));
+        }
+
+        Assert.Equal([ids[0], ids[0], ids[2], ids[2]], ids);
+        Assert.NotEqual(ids[0], ids[2]);
+    }
+
+    [Fact]
+    public async Task Naming_the_default_changes_neither_the_request_nor_its_key()
+    {
+        string file = $"{node.MakeFiles(1)}/0";
+        await using FakeNode old = await FakeNode.StartAsync(_ => "{\"id\":\"a\"}");
+        await old.RunAsync($"enqueue {file} --iterations 3 --hash sha512");
+        string digest = Convert.ToHexStringLower(SHA512.HashData(await File.ReadAllBytesAsync(file)));
+        Assert.Matches($"&batch= cli-3-0-[0-9a-f]{{16}}-{digest}$", Assert.Single(old.Changes));
+    }
+
+    [Fact]
+    public async Task Another_function_is_rejected_with_the_names_of_the_two()
+    {
+        CliRun run = await CliRun.OfAsync("enqueue - --iterations 3 --hash md5");
+        Assert.Equal(2, run.Code);
+        Assert.Contains("Invalid value 'md5' for --hash: expected sha512 or sha256.", run.Errors);
+    }
+}

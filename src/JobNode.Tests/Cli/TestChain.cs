@@ -1,0 +1,54 @@
+using System.Security.Cryptography;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary>A chain from a random seed, computed with .NET's hash functions instead of jobnode's kernels.</summary>
+internal sealed class TestChain
+{
+    private readonly string _hash;
+    private readonly int _step;
+    private readonly byte[] _seed;
+
+    public TestChain(string hash, int pieces, int step)
+    {
+        (_hash, _step) = (hash, step);
+        _seed = Iterate(hash, Guid.NewGuid().ToByteArray(), 1);
+        Checkpoints = [Convert.ToHexStringLower(_seed)];
+        while (Checkpoints.Count <= pieces)
+        {
+            Checkpoints.Add(Convert.ToHexStringLower(Iterate(hash, Convert.FromHexString(Checkpoints[^1]), step)));
+        }
+    }
+
+    /// <summary>The seed, and the end of each piece.</summary>
+    public List<string> Checkpoints { get; }
+
+    public int Iterations => (Checkpoints.Count - 1) * _step;
+
+    public static byte[] Iterate(string hash, byte[] data, int iterations)
+    {
+        for (int i = 0; i < iterations; i++)
+        {
+            data = CryptographicOperations.HashData(new HashAlgorithmName(hash.ToUpperInvariant()), data);
+        }
+
+        return data;
+    }
+
+    /// <summary>Corrupts the end of a piece, counted from 1.</summary>
+    public void FlipBit(int piece)
+    {
+        byte[] digest = Convert.FromHexString(Checkpoints[piece]);
+        digest[^1] ^= 1;
+        Checkpoints[piece] = Convert.ToHexStringLower(digest);
+    }
+
+    public string SaveSeed(string path)
+    {
+        File.WriteAllBytes(path, _seed);
+        return path;
+    }
+
+    public string ToProof() => $"jobnode-proof 1 {_hash}\n1 {Convert.ToHexStringLower(Iterate(_hash, _seed, 1))}\n"
+        + string.Concat(Checkpoints.Index().Skip(1).Select(point => $"{point.Index * _step} {point.Item}\n"));
+}
