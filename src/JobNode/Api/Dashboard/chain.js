@@ -1,5 +1,5 @@
-// Web worker that computes SHA-512 (FIPS 180-4) of a file, and hash chains. Each 64-bit word is a pair of 32-bit integers,
-// because BigInt is slow.
+// Web worker that computes SHA-512 or SHA-256 (FIPS 180-4) of a file, and hash chains. Each 64-bit word is a pair of 32-bit
+// integers, because BigInt is slow.
 
 /**
  * The first 64 fractional bits of the square or cube roots of the first primes (FIPS 180-4, 4.2.3 and 5.3.5).
@@ -27,7 +27,7 @@ const constants = (count, degree) => {
 const iv = constants(8, 2n), k = constants(80, 3n), w = new Int32Array(160);
 
 /** Compresses the message block in w[0..31] into the state. @param {Int32Array} state */
-const compress = state => {
+const compress512 = state => {
   for (let i = 32; i < 160; i += 2) {
     const ah = w[i - 30], al = w[i - 29], bh = w[i - 4], bl = w[i - 3];
     const sh = (ah >>> 1 | al << 31) ^ (ah >>> 8 | al << 24) ^ ah >>> 7;
@@ -60,22 +60,52 @@ const compress = state => {
   }
 };
 
-/** One iteration, in place: digest = SHA-512(digest). @param {Int32Array} digest */
-export const step = digest => {
-  w.fill(0, 16, 31);
+/**
+ * Compresses the message block in w[0..15] into the state. SHA-256's constants are the high halves of SHA-512's.
+ * @param {Int32Array} state
+ */
+const compress256 = state => {
+  for (let i = 16; i < 64; i++) {
+    const x = w[i - 15], y = w[i - 2];
+    const s = (x >>> 7 | x << 25) ^ (x >>> 18 | x << 14) ^ x >>> 3, t = (y >>> 17 | y << 15) ^ (y >>> 19 | y << 13) ^ y >>> 10;
+    w[i] = s + t + w[i - 7] + w[i - 16];
+  }
+  let a = state[0], b = state[1], c = state[2], d = state[3], e = state[4], f = state[5], g = state[6], h = state[7];
+  for (let i = 0; i < 64; i++) {
+    const s = (e >>> 6 | e << 26) ^ (e >>> 11 | e << 21) ^ (e >>> 25 | e << 7);
+    const t = (a >>> 2 | a << 30) ^ (a >>> 13 | a << 19) ^ (a >>> 22 | a << 10);
+    const sum = h + s + (e & f ^ ~e & g) + k[2 * i] + w[i] | 0, top = sum + t + (a & b ^ a & c ^ b & c) | 0;
+    h = g; g = f; f = e; e = d + sum | 0; d = c; c = b; b = a; a = top;
+  }
+  state[0] += a; state[1] += b; state[2] += c; state[3] += d; state[4] += e; state[5] += f; state[6] += g; state[7] += h;
+};
+
+/** @typedef {{ initial: Int32Array, compress: (state: Int32Array) => void }} HashFunction a block is twice a digest */
+
+/** @type {Record<string, HashFunction>} */
+const functions = {
+  sha512: { initial: iv, compress: compress512 },
+  sha256: { initial: iv.filter((_, i) => i % 2 === 0), compress: compress256 },
+};
+
+/** One iteration, in place: replaces the digest with its hash. @param {HashFunction} hashFunction @param {Int32Array} digest */
+const step = ({ initial, compress }, digest) => {
+  const words = initial.length;
+  w.fill(0, words, 2 * words - 1);
   w.set(digest);
-  w[16] = -2147483648; // the padding's leading 1 bit
-  w[31] = 512; // message length in bits
-  digest.set(iv);
+  w[words] = -2147483648; // the padding's leading 1 bit
+  w[2 * words - 1] = 32 * words; // message length in bits
+  digest.set(initial);
   compress(digest);
 };
 
-/** @param {Blob} data */
-const hash = async data => {
-  const digest = new Int32Array(iv), block = new Uint8Array(128), view = new DataView(block.buffer);
+/** @param {HashFunction} hashFunction @param {Blob} data */
+const hashFile = async ({ initial, compress }, data) => {
+  const size = 8 * initial.length;
+  const digest = new Int32Array(initial), block = new Uint8Array(size), view = new DataView(block.buffer);
   let filled = 0;
   const finish = () => {
-    for (let i = 0; i < 32; i++) w[i] = view.getInt32(4 * i);
+    for (let i = 0; i < size / 4; i++) w[i] = view.getInt32(4 * i);
     compress(digest);
     block.fill(0);
     filled = 0;
@@ -83,25 +113,25 @@ const hash = async data => {
   const reader = data.stream().getReader();
   for (let read = await reader.read(); !read.done; read = await reader.read()) {
     for (let offset = 0; offset < read.value.length;) {
-      const chunk = read.value.subarray(offset, offset + 128 - filled);
+      const chunk = read.value.subarray(offset, offset + size - filled);
       block.set(chunk, filled);
       filled += chunk.length;
       offset += chunk.length;
-      if (filled === 128) finish();
+      if (filled === size) finish();
     }
   }
   block[filled] = 128;
-  if (filled >= 112) finish();
-  view.setBigUint64(120, 8n * BigInt(data.size));
+  if (filled >= size - size / 8) finish(); // the length field takes an eighth of a block
+  view.setBigUint64(size - 8, 8n * BigInt(data.size));
   finish();
   return digest;
 };
 
 // A task either hashes a file or advances a chain by `steps` iterations.
-addEventListener("message", async ({ data: { file, digest, steps } }) => {
+addEventListener("message", async ({ data: { hash, file, digest, steps } }) => {
   if (file) {
     try {
-      postMessage({ digest: await hash(file) });
+      postMessage({ digest: await hashFile(functions[hash], file) });
     } catch (error) {
       postMessage({ failure: String(error) });
     }
@@ -109,7 +139,7 @@ addEventListener("message", async ({ data: { file, digest, steps } }) => {
   }
   for (let left = steps; left > 0;) {
     const chunk = Math.min(left, 50000);
-    for (let i = 0; i < chunk; i++) step(digest);
+    for (let i = 0; i < chunk; i++) step(functions[hash], digest);
     left -= chunk;
     postMessage({ done: chunk });
   }

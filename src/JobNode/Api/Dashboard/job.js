@@ -1,7 +1,7 @@
 // The job detail view: fields, history, and actions.
 import { withoutControls } from "./bidi.js";
 import { cancelJob, confirmBulk, warnOfOthers } from "./confirm.js";
-import { bind, byId, copy, duration, el, formatTime, reconcile, setText } from "./common.js";
+import { bind, byId, copy, duration, el, formatTime, hashTitleOf, reconcile, setText } from "./common.js";
 import { ApiError, mayChange, ownersOf, request } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
 import { hrefOf, route } from "./route.js";
@@ -83,6 +83,7 @@ const render = job => {
   const finished = job.completedAt === null ? null : Date.parse(job.completedAt);
   reconcile(byId("job-facts"), /** @type {[string, string | null, string?][]} */ ([
     ["Result", job.result],
+    ["Function", hashTitleOf(job)],
     ["Iterations", iterationsOf(job)],
     ["Batch", job.batch, hrefOf({ batch: job.batch ?? "" })],
     ["Owner", job.client, hrefOf({ client: ownersOf(job)[0] })],

@@ -1,5 +1,5 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
-import { announce, byId, el, newKey, plural, save, setText } from "./common.js";
+import { announce, byId, el, hashOf, newKey, plural, save, setText } from "./common.js";
 import { ApiError, caller, request } from "./api.js";
 import { readJobs } from "./paging.js";
 
@@ -47,7 +47,15 @@ const cell = value => {
 };
 
 const fields = /** @type {const} */ (
-  ["id", "name", "batch", "client", "state", "iterations", "priority", "enqueuedAt", "completedAt", "result"]);
+  ["id", "name", "batch", "client", "state", "iterations", "priority", "enqueuedAt", "completedAt", "result", "hash"]);
+
+/** A checksum file has the results of one function. @param {string} hash */
+const sums = hash => ({
+  name: `${hash.toUpperCase()}SUMS`, type: "text/plain", head: "", end: "",
+  // GNU coreutils prefixes the line with a backslash if the name contains one.
+  write: (/** @type {string} */ page) => parse(page).filter(job => job.result && hashOf(job) === hash).map(
+    ({ id, name, result }) => `${name?.includes("\\") ? "\\" : ""}${result}  ${(name ?? id).replaceAll("\\", "\\\\")}\n`),
+});
 
 /**
  * Export formats. Pages are passed as raw JSON, because JSON.parse rounds integers above 2^53.
@@ -63,12 +71,8 @@ const formats = {
     name: "jobs.json", type: "application/json", head: "[\n", end: "\n]\n",
     write: page => parse(page).length > 0 ? [page.slice(page.indexOf("[") + 1, page.lastIndexOf("]"))] : [],
   },
-  sums: {
-    // GNU sha512sum prefixes the line with a backslash if the name contains one.
-    name: "SHA512SUMS", type: "text/plain", head: "", end: "",
-    write: page => parse(page).filter(job => job.result).map(({ id, name, result }) =>
-      `${name?.includes("\\") ? "\\" : ""}${result}  ${(name ?? id).replaceAll("\\", "\\\\")}\n`),
-  },
+  sha512: sums("sha512"),
+  sha256: sums("sha256"),
 };
 
 /** @param {string} page @returns {Job[]} */
@@ -95,11 +99,13 @@ export const saveList = async (wanted, type, onProgress, isWanted = () => true) 
       return isWanted();
     });
     if (!isWanted()) return { saved: null, message: "" };
+    const saved = type === "json" ? found : parts.length; // the other formats have a part per job that they include
+    if (saved === 0 && found > 0) return { saved: null, message: `None of these jobs has a ${type} result.` };
     const name = (wanted.batch ?? "").replace(/[^\p{L}\p{N}._-]+/gu, "-");
     save(name ? `${name}-${format.name}` : format.name,
       [format.head, ...type === "json" ? [parts.join(",\n")] : parts, format.end], format.type);
     const rest = hasMore ? " There are more: filter the list, and save it in parts." : "";
-    return { saved: found, message: `Saved ${plural(found, "job")}.${rest}` };
+    return { saved, message: `Saved ${saved < found ? `${saved.toLocaleString("en")} of ` : ""}${plural(found, "job")}.${rest}` };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     return { saved: null, message: `${error.message} Nothing was saved.` };

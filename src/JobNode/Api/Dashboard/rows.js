@@ -1,6 +1,6 @@
 // Table rows for jobs, and the cells that batch rows share with them.
 import { mayChange, ownersOf } from "./api.js";
-import { bind, compact, copy, el, formatTime, setText } from "./common.js";
+import { bind, compact, copy, defaultHash, el, formatTime, hashOf, hashTitleOf, setText } from "./common.js";
 import { cancelJob } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { hrefOf } from "./route.js";
@@ -40,11 +40,12 @@ export const makeRow = first => {
   const { id, name, batch, client } = first;
   const bar = el("progress", { max: 1, ariaLabel: "Progress" }), percent = el("span"), badge = el("span"), time = cell("time");
   const cancel = rowButton("Cancel", name ?? id), result = rowButton("Copy result", name ?? id);
+  const hash = hashOf(first) === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, `#job/${id}`, id)),
     cell("batch", batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : ""),
     cell("owner", client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : ""),
-    cell("state", badge), cell("progress", bar, percent), cell("iterations", compact(first.iterations)), time,
+    cell("state", badge), cell("progress", bar, percent), cell("iterations", compact(first.iterations), hash), time,
     cell("actions", cancel, result)), (/** @type {Job} */ job) => {
     showState(badge, stateOf(job));
     bar.hidden = !isOpen(job);

@@ -1,5 +1,5 @@
 // The form for new jobs, which also handles files and folders dropped on the page.
-import { announce, byId, plural, setText } from "./common.js";
+import { announce, byId, defaultHash, hashOf, plural, setText } from "./common.js";
 import { caller, readToken } from "./api.js";
 import { navigate } from "./route.js";
 import { bytes, sizeOf, upload } from "./upload.js";
@@ -18,7 +18,7 @@ export const isSender = () => caller.name !== ""
 
 const dialog = byId("send-dialog", HTMLDialogElement), form = byId("send", HTMLFormElement);
 const fileInput = byId("files", HTMLInputElement), textInput = byId("text", HTMLTextAreaElement);
-const batch = byId("batch", HTMLInputElement);
+const batch = byId("batch", HTMLInputElement), hash = byId("hash", HTMLSelectElement);
 const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
 
 /** Dropped files, held until the form is submitted. @type {JobData[]} */
@@ -41,6 +41,7 @@ dialog.onclose = () => {
 /** @param {Job} job */
 export const sendAgain = job => {
   iterations.value = String(job.iterations);
+  hash.value = hashOf(job);
   priority.value = String(job.priority);
   batch.value = job.batch ?? "";
   open(`The cluster does not keep files: choose ${job.name ?? "it"} again.`);
@@ -61,6 +62,7 @@ form.onsubmit = event => {
     iterations: iterations.value.trim(), priority: priority.value, batch: batch.value.trim(),
   });
   if (byId("proof", HTMLInputElement).checked) fields.set("proof", "true");
+  if (hash.value !== defaultHash) fields.set("hash", hash.value); // nodes before 0.13 reject the parameter
   upload(jobs, fields);
   localStorage.setItem(hasSentKey, "1");
   fileInput.value = textInput.value = "";

@@ -1,5 +1,5 @@
 // Verifies a result in the browser, without trusting the cluster. With a proof, the segments are checked on all cores.
-import { byId, setText } from "./common.js";
+import { byId, hashOf, setText } from "./common.js";
 import { ApiError, request } from "./api.js";
 import { timeLeft } from "./estimate.js";
 
@@ -27,7 +27,7 @@ const fromHex = digest => Int32Array.from(digest.match(/.{8}/g) ?? [], part => N
 
 /**
  * @param {Worker} worker
- * @param {{ file: Blob } | { digest: Int32Array, steps: number }} task
+ * @param {{ hash: string } & ({ file: Blob } | { digest: Int32Array, steps: number })} task
  * @param {(steps: number) => void} onProgress
  * @returns {Promise<string>} the digest
  */
@@ -65,13 +65,13 @@ const readProof = async job => {
  */
 const check = async (job, file, onProgress) => {
   const first = newWorker(), proof = await readProof(job), end = { position: job.iterations, digest: job.result ?? "" };
-  const points = [{ position: 1, digest: await compute(first, { file }, onProgress) }, ...proof, end];
+  const hash = hashOf(job), points = [{ position: 1, digest: await compute(first, { hash, file }, onProgress) }, ...proof, end];
   let next = 1, isCorrect = true;
   /** @param {Worker} worker */
   const work = async worker => {
     while (isCorrect && next < points.length) {
       const from = points[next - 1], to = points[next++], steps = to.position - from.position;
-      const digest = steps > 0 ? await compute(worker, { digest: fromHex(from.digest), steps }, onProgress) : from.digest;
+      const digest = steps > 0 ? await compute(worker, { hash, digest: fromHex(from.digest), steps }, onProgress) : from.digest;
       isCorrect &&= digest === to.digest;
     }
   };

@@ -1,0 +1,83 @@
+using JobNode.Tests.Cli;
+using JobNode.Tests.Cluster;
+using Microsoft.Playwright;
+using static Microsoft.Playwright.Assertions;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>The dashboard with both hash functions.</summary>
+public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
+{
+    [Fact]
+    public async Task A_job_of_SHA256_is_sent_shown_and_verified_with_its_proof()
+    {
+        await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.Page.Locator("#open-send").ClickAsync();
+        await open.Page.Locator("#text").FillAsync("abc");
+        await open.Page.GetByRole(AriaRole.Combobox, new() { Name = "Function" }).SelectOptionAsync("SHA-256");
+        await open.Field("Record a proof for faster verification").CheckAsync();
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Work("abc")).ToContainTextAsync("SHA-256");
+
+        await open.Work("abc").GetByRole(AriaRole.Link).First.ClickAsync();
+        ILocator facts = open.Page.Locator("#job-facts");
+        await Expect(facts).ToContainTextAsync(Convert.ToHexStringLower(TestChain.Iterate("sha256", "abc"u8.ToArray(), 1000)));
+        await Expect(facts).ToContainTextAsync("SHA-256");
+        await open.Button("Verify result").ClickAsync();
+        foreach ((string text, string verdict) in new[] { ("abc", "is correct"), ("abd", "does not match") })
+        {
+            await open.Field("or the text").FillAsync(text);
+            await open.Button("Verify").ClickAsync();
+            await Expect(open.Page.GetByText($"The result {verdict}.")).ToBeVisibleAsync();
+        }
+
+        open.AssertNoErrors();
+    }
+
+    [Theory]
+    [InlineData("sha512")]
+    [InlineData("sha256")]
+    public async Task The_worker_pads_files_of_every_length(string hash)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        string[] digests = await open.Page.EvaluateAsync<string[]>(
+            """
+            async hash => {
+              const worker = new Worker("dashboard/chain.js", { type: "module" }), found = [];
+              for (let length = 0; length < 260; length++) {
+                worker.postMessage({ hash, file: new Blob([new Uint8Array(length).fill(200)]) });
+                const { data } = await new Promise(done => worker.onmessage = done);
+                found.push(Array.from(data.digest, word => (word >>> 0).toString(16).padStart(8, "0")).join(""));
+              }
+              return found;
+            }
+            """,
+            hash);
+        Assert.Equal(
+            Enumerable.Range(0, 260).Select(
+                length => Convert.ToHexStringLower(TestChain.Iterate(hash, [.. Enumerable.Repeat((byte)200, length)], 1))),
+            digests);
+    }
+
+    [Fact]
+    public async Task A_checksum_file_has_the_results_of_one_function()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        foreach ((string hash, string result) in new[] { ("sha512", "aa"), ("sha256", "bb") })
+        {
+            node.AddJob("completed", 3, 1, null, result);
+            node.Jobs[^1] = node.Jobs[^1] with { Name = "file", Hash = hash };
+        }
+
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
+        await open.Button("Download").ClickAsync();
+        Assert.Equal("aa  file\n", await open.DownloadAsync("sha512sum"));
+        Assert.Equal("bb  file\n", await open.DownloadAsync("sha256sum"));
+        await Expect(open.Page.GetByText("Saved 1 of 2 jobs.")).ToBeVisibleAsync();
+        Assert.Contains(",bb,sha256\r\n", await open.DownloadAsync("CSV"));
+    }
+}
