@@ -76,8 +76,9 @@ export const clientOf = ({ part, owners }) => part || (owners?.length === 1 ? ow
 /** @param {Action} action @param {Batch[]} batches */
 export const changeBatches = (action, batches) => confirmBulk(
   action,
-  // Without a state, resuming also lifts a pause on the batch's future jobs.
-  batches.map(batch => ({ state: action === "resume" ? "" : "pending", batch: batch.name, client: clientOf(batch) })),
+  // Resuming also lifts a pause on the batch's future jobs, unless it names a narrower selection than the pause did.
+  batches.map(batch => action === "resume" ? { batch: batch.name, client: batch.part }
+    : { state: "pending", batch: batch.name, client: clientOf(batch) }),
   warnOfOthers(batches.map(clientOf)));
 
 /** @param {HTMLElement} parent @param {Batch} batch @param {string} view the list that the links open */

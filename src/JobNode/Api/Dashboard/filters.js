@@ -83,9 +83,10 @@ export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore
   const owner = client || (batch ? clientOf(batch) : "");
   for (const button of buttons) {
     const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
-    // Without a state, resuming also lifts a pause on the future jobs of the batch or client.
-    const state = action === "resume" && (name || client) ? "" : view === "paused" ? "paused" : "pending";
+    // Resuming also lifts a pause on future jobs, unless it names a narrower selection than the pause did.
+    const filter = action === "resume" && (name || client) ? { batch: name, client, search }
+      : { state: view === "paused" ? "paused" : "pending", batch: name, client: owner, search };
     button.hidden = (action === "pause" && !canPause) || (action === "resume" && !canResume);
-    button.onclick = () => confirmBulk(action, [{ state, batch: name, client: owner, search }], warnOfOthers([owner]));
+    button.onclick = () => confirmBulk(action, [filter], warnOfOthers([owner]));
   }
 };

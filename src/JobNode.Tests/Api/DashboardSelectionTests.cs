@@ -1,0 +1,171 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Net.Http.Headers;
+using JobNode.Api;
+using JobNode.Tests.Cluster;
+using Microsoft.Playwright;
+using static Microsoft.Playwright.Assertions;
+
+namespace JobNode.Tests.Api;
+
+/// <summary>Which jobs the page shows and changes, against a real node that several clients share.</summary>
+[SuppressMessage("Design", "CA1001", Justification = "xunit disposes of the cluster through IAsyncLifetime.DisposeAsync.")]
+public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Browser>, IAsyncLifetime
+{
+    private readonly string _tokenFile = Path.GetTempFileName();
+    private ClusterUnderTest _cluster = null!;
+
+    public async Task InitializeAsync()
+    {
+        await File.WriteAllLinesAsync(
+            _tokenFile,
+            [$"{TokenOf("op")} admin op", $"{TokenOf("ana")} enqueue,pull ana", $"{TokenOf("bob")} enqueue,pull bob"]);
+        _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = _tokenFile });
+        await _cluster.StartAsync();
+        await _cluster.WaitForLeaderAsync();
+        await EnqueueAsync("ana", "nightly", "a-1", "a-2", "Müller.pdf");
+        await EnqueueAsync("bob", "nightly", "b-1");
+        await EnqueueAsync("bob", "Übung", "b-2");
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _cluster.DisposeAsync();
+        File.Delete(_tokenFile);
+    }
+
+    [Fact]
+    public async Task My_work_shows_and_cancels_ones_own_part_of_a_shared_batch_as_it_was_counted()
+    {
+        await using OpenPage open = await OpenAsync("ana");
+        await Expect(open.Names).ToHaveTextAsync(["nightly"]);
+        await Expect(open.Row("nightly")).ToContainTextAsync("0 of 3");
+
+        await open.Button("Cancel: nightly").ClickAsync();
+        await Expect(open.Button("Cancel 3 jobs")).ToBeEnabledAsync();
+        await Expect(open.Dialog).ToContainTextAsync("would be cancelled");
+        await EnqueueAsync("ana", "nightly", "late");
+        await open.Button("Cancel 3 jobs").ClickAsync();
+        await Expect(open.Toast).ToContainTextAsync("3 jobs");
+        Assert.Equal(["Müller.pdf", "a-1", "a-2"], await NamesAsync("cancelled"));
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task An_admin_changes_its_own_jobs_unless_it_includes_other_clients()
+    {
+        await EnqueueAsync("op", "nightly", "o-1");
+        await using OpenPage open = await OpenAsync("op");
+        await open.Button("Pause: nightly").ClickAsync();
+        await Expect(open.Button("Pause 1 job")).ToBeEnabledAsync();
+        await open.Field("Include other clients' jobs").CheckAsync();
+        await open.Button("Pause 5 jobs").ClickAsync();
+        await Expect(open.Row("nightly").Locator(".badge")).ToHaveTextAsync("paused");
+        Assert.Equal(["Müller.pdf", "a-1", "a-2", "b-1", "o-1"], await NamesAsync("paused"));
+
+        await open.Field("Select all batches").CheckAsync();
+        await open.Button("Cancel selected").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("This affects the work of bob.");
+        await open.Button("Cancel 2 jobs").ClickAsync();
+        await Expect(open.Dialog).ToHaveCountAsync(0);
+        Assert.Equal(["b-2", "o-1"], await NamesAsync("cancelled"));
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Selected_rows_are_changed_by_ID_and_other_clients_jobs_are_left_alone()
+    {
+        await using OpenPage open = await OpenAsync("ana", "#all?sort=oldest");
+        await open.Field("Select: a-2").CheckAsync();
+        await open.Field("Select: b-1").ClickAsync(new() { Modifiers = [KeyboardModifier.Shift] });
+        await Expect(open.Page.GetByText("3 jobs selected")).ToBeVisibleAsync();
+        await open.Button("Download selected").ClickAsync();
+        Assert.Equal(1 + 3, (await open.DownloadAsync("CSV")).Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Length);
+        await open.Button("Close").ClickAsync();
+
+        await open.Button("Pause selected").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("Other clients' jobs are left unchanged.");
+        await open.Button("Pause 2 jobs").ClickAsync();
+        await Expect(open.Field("Select: a-2")).Not.ToBeCheckedAsync();
+        await open.Tab("Paused").ClickAsync();
+        await Expect(open.Names).ToHaveTextAsync(["a-2", "Müller.pdf"]);
+        await open.Button("Resume all that match").ClickAsync();
+        await open.Button("Resume 2 jobs").ClickAsync();
+        await Expect(open.Page.GetByText("No jobs are paused.")).ToBeVisibleAsync();
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Resuming_a_batch_also_lifts_the_pause_on_its_future_jobs()
+    {
+        (await SendAsync("op", HttpMethod.Post, "/jobs/pause?batch=Übung")).Read(ApiJson.Default.ChangedJobs);
+        await using OpenPage open = await OpenAsync("op");
+        await open.Button("Resume: Übung").ClickAsync();
+        await open.Button("Resume 1 job").ClickAsync();
+        await Expect(open.Dialog).ToHaveCountAsync(0);
+        await EnqueueAsync("bob", "Übung", "later");
+        Assert.Empty(await NamesAsync("paused"));
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Bulk_buttons_need_a_filter_and_the_right_to_use_them()
+    {
+        await using OpenPage open = await OpenAsync("ana", "#active");
+        await Expect(open.Names).ToHaveCountAsync(5);
+        await Expect(open.Button("Cancel all that match")).ToHaveCountAsync(0);
+        await open.Field("Client").SelectOptionAsync("ana (you)");
+        await Expect(open.Button("Cancel all that match")).ToBeVisibleAsync();
+
+        await open.Field("Client").SelectOptionAsync("bob");
+        await Expect(open.Names).ToHaveTextAsync(["b-1", "b-2"]);
+        await open.Field("Select all jobs").CheckAsync();
+        await Expect(open.Button("Download selected")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByRole(AriaRole.Button, new() { Name = "Cancel:" })).ToHaveCountAsync(0);
+        await Expect(open.Button("Cancel all that match").Or(open.Button("Cancel selected"))).ToHaveCountAsync(0);
+
+        await open.Tab("Batches").ClickAsync();
+        await Expect(open.Row("nightly")).ToContainTextAsync("0 of 1");
+        await Expect(open.Button("Cancel: nightly")).ToHaveCountAsync(0);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task The_search_ignores_accents_in_the_names_of_batches_and_jobs()
+    {
+        await using OpenPage open = await OpenAsync("op");
+        await Expect(open.Names).ToHaveTextAsync(["nightly", "Übung"]);
+        await open.Field("Search").FillAsync("ubung");
+        await Expect(open.Names).ToHaveTextAsync(["Übung"]);
+        await open.Field("Search").FillAsync("muller");
+        await Expect(open.Names).ToHaveTextAsync(["Müller.pdf"]);
+        open.AssertNoErrors();
+    }
+
+    private static string TokenOf(string client) => $"{client}-0123456789abcdef0123456789abcdef";
+
+    private Task<OpenPage> OpenAsync(string client, string fragment = "") => browser.OpenAsync(
+        $"{_cluster.Api(0, "/")}{fragment}", script: $"sessionStorage.setItem('jobnode-token', '{TokenOf(client)}')");
+
+    private async Task EnqueueAsync(string client, string batch, params string[] names)
+    {
+        foreach (string name in names)
+        {
+            (await SendAsync(client, HttpMethod.Put, $"/enqueue?iterations=9&batch={batch}&name={name}"))
+                .Read(ApiJson.Default.EnqueuedJob);
+        }
+    }
+
+    private async Task<string[]> NamesAsync(string state) =>
+    [
+        .. (await SendAsync("op", HttpMethod.Get, $"/jobs?state={state}")).Read(ApiJson.Default.JobPage).Jobs
+            .Select(job => job.Name!).Order(StringComparer.Ordinal),
+    ];
+
+    private async Task<HttpResponseMessage> SendAsync(string client, HttpMethod method, string path)
+    {
+        using var request = new HttpRequestMessage(method, _cluster.Api(0, path));
+        request.Content = method == HttpMethod.Put ? new StringContent("x") : null;
+        request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", TokenOf(client));
+        return await _cluster.Http.SendAsync(request);
+    }
+}
