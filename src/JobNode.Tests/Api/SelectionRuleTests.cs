@@ -24,7 +24,7 @@ public sealed class SelectionRuleTests
             await EnqueueSomeAsync();
             var action = BulkAction.Create(random, jobs);
             string where = $"seed {seed}, round {round}: {action.Caller} {action.Call}";
-            (string? owner, ModelJob[] counted, bool isRefused) = action.Select(jobs);
+            (string? owner, ModelJob[] counted, bool isRefused) = action.Select(jobs, rules);
             using HttpResponseMessage response = await shared.SendAsync(
                 action.Caller, $"POST /jobs/{action.Call}&dryRun=true", "", action.Headers);
             Assert.True(response.IsSuccessStatusCode != isRefused, where);
@@ -109,11 +109,15 @@ public sealed class SelectionRuleTests
             return new(random.GetItems([.. Clients, "op"], 1)[0], verb, query, random.Next(2) == 0);
         }
 
-        public (string? Owner, ModelJob[] Jobs, bool IsRefused) Select(List<ModelJob> jobs)
+        public (string? Owner, ModelJob[] Jobs, bool IsRefused) Select(
+            List<ModelJob> jobs, List<(string? Client, string? Batch, bool ByOperator)> rules)
         {
+            bool liftsSharedPause = Verb == "resume" && this["search"] is null
+                && rules.Exists(rule => rule.Client is null && (this["batch"] ?? rule.Batch) == rule.Batch);
             bool mayChangeOthers = Caller == "op" || (Caller != "guest" && Verb == "cancel" && this["id"] is not null);
             ModelJob[] inBatch = [.. jobs.Where(job => (this["batch"] ?? job.Batch) == job.Batch)];
-            bool isOwn = !mayChangeOthers || (PrefersOwn && this["id"] is null && inBatch.Any(job => job.Client == Caller));
+            bool isOwn = !mayChangeOthers
+                || (PrefersOwn && !liftsSharedPause && this["id"] is null && inBatch.Any(job => job.Client == Caller));
             string? owner = this["client"] ?? (isOwn ? Caller : null);
             ModelJob[] matches = [.. inBatch.Where(job => !job.IsCancelled
                 && (owner ?? job.Client) == job.Client

@@ -76,6 +76,20 @@ public sealed class SharedClusterTests
         Assert.Equal(2, (await shared.ChangeAsync("op", "resume?client=production")).Jobs);
     }
 
+    [Theory]
+    [InlineData("op", "batch=night")]
+    [InlineData("op", "state=paused")]
+    [InlineData("dev", "batch=night")]
+    public async Task A_pause_made_before_the_callers_first_job_ends_with_its_resume(string caller, string selection)
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        await shared.ChangeAsync(caller, "pause?batch=night", Own);
+        await shared.EnqueueAsync(caller, "iterations=9&batch=night");
+        Assert.Equal(1, (await shared.ChangeAsync(caller, $"resume?{selection}", Own)).Jobs);
+        await shared.EnqueueAsync(caller, "iterations=9&batch=night");
+        Assert.Empty(await shared.ListAsync("op", "state=paused"));
+    }
+
     [Fact]
     public async Task An_action_that_names_a_missing_or_foreign_job_or_has_an_empty_value_changes_nothing()
     {

@@ -149,7 +149,12 @@ internal sealed class BulkChanges(
             }
         }
 
-        selection = selection.WithOwner(http, jobs, allClients);
+        // A pause made before the caller's first job covers all clients, so the same request as a resume must too.
+        UInt128 batch = selection.ParseBatch()?[^1] ?? 0;
+        bool liftsSharedPause = kind == ChangeKind.Resume && selection.Search is null
+            && jobs.Read(tables => tables.Pauses.All.Any(
+                rule => rule is { HasClient: false, ClientName: "" } && (batch == 0 || rule.BatchKey.ToUInt128() == batch)));
+        selection = selection.WithOwner(http, jobs, allClients || liftsSharedPause);
         return mayChangeOthers ? selection
             : !allClients && (selection.Client ?? caller.Name) == caller.Name ? selection with { Client = caller.Name }
             : throw Ownership.Forbid(caller, "These jobs belong");
