@@ -5,6 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using JobNode.Security;
 using JobNode.Settings;
+using JobNode.Tests.Deploy;
 using JobNode.Tests.Hosting;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
@@ -87,7 +88,7 @@ public sealed class CertificateTests : IDisposable
         _cluster.Make("a");
         _time.Advance(TimeSpan.FromSeconds(2));
         Assert.NotEqual(first, await GetSerialNumberAsync(node));
-        Assert.Contains("Reloaded the API certificate", _log.Lines.Last());
+        Assert.Contains("Reloaded the changed API certificate", _log.Lines.Last());
     }
 
     [Theory]
@@ -211,10 +212,55 @@ public sealed class CertificateTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData("explicit", "explicit", "", "node.pem: the certificate CN=node")]
+    [InlineData("named_curve", "explicit", "", "node.pem: the certificate CN=node")]
+    [InlineData("explicit", "named_curve", "", "ca.pem: the certificate CN=authority")]
+    [InlineData("explicit", "named_curve", "cat ../ca.pem >>ca.pem", "ca.pem: the certificate CN=authority")]
+    public async Task A_certificate_with_explicit_curve_parameters_is_rejected_with_the_remedy(
+        string ca, string node, string then, string culprit) => AssertRejected(
+            await MakeWithOpenSslAsync(ca, node, then), $"{culprit} has explicit curve parameters", "ec_param_enc:named_curve");
+
+    [Theory]
+    [InlineData("openssl ec -param_enc explicit -in named.pem -out key.pem")]
+    [InlineData("openssl ec -param_enc explicit -in named.pem | openssl pkcs8 -topk8 -nocrypt -out key.pem")]
+    public async Task A_key_with_explicit_curve_parameters_works_after_the_suggested_conversion(string convert)
+    {
+        TlsFiles files = await MakeWithOpenSslAsync("named_curve", "named_curve", $"mv key.pem named.pem; {convert}");
+        string message = Assert.ThrowsAny<IOException>(() => Open(files)).Message;
+        Assert.Contains("key.pem has explicit curve parameters", message);
+
+        Assert.Equal(0, (await Shell.TryAsync(message[message.IndexOf("openssl ec", StringComparison.Ordinal)..])).Code);
+        Assert.NotNull(Open(files with { Key = $"{files.Key}.named" }).ClusterExpiry);
+    }
+
+    [Fact]
+    public async Task Explicit_curve_parameters_in_PKCS12_are_not_mistaken_for_a_password() => AssertRejected(
+        await MakeWithOpenSslAsync(
+            "named_curve", "explicit", "openssl pkcs12 -export -passout pass: -in node.pem -inkey key.pem -out p; mv p key.pem"),
+        "explicit curve parameters");
+
     public void Dispose()
     {
         _cluster.Dispose();
         _foreign.Dispose();
+    }
+
+    private async Task<TlsFiles> MakeWithOpenSslAsync(string caEncoding, string nodeEncoding, string then)
+    {
+        TlsFiles files = _cluster.Make("a");
+        string directory = Directory.CreateDirectory(_cluster.PathOf("openssl")).FullName;
+        Shell run = await Shell.TryAsync(
+            $"""
+            set -e; cd "$FOLDER"
+            new="openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc"
+            $new:{caEncoding} -subj /CN=authority -keyout ca-key.pem -out ca.pem
+            $new:{nodeEncoding} -subj /CN=node -keyout key.pem -out node.pem -CA ca.pem -CAkey ca-key.pem
+            {then}
+            """,
+            ("FOLDER", directory));
+        Assert.True(run.Code == 0, run.Output);
+        return files with { Ca = $"{directory}/ca.pem", Certificate = $"{directory}/node.pem", Key = $"{directory}/key.pem" };
     }
 
     private static Task<WebApplication> StartAsync(Action<ListenOptions> secure) => LocalServer.StartAsync(app =>

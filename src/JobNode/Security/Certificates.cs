@@ -173,14 +173,24 @@ internal sealed class Certificates(
     {
         (X509Certificate2 own, X509Certificate2Collection chain) = CertificateFile.ReadPair(files.Certificate, files.Key);
         X509Certificate2Collection trusted = files.Ca is null ? [] : CertificateFile.Read(files.Ca);
-        string? rejection = files.Ca is not null
-            ? FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
-                ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid)
-            : DateTime.Now > own.NotAfter
-            ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
-        return rejection is null
-            ? new Credentials(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
-            : throw new IOException($"{files.Certificate}: {rejection}");
+        try
+        {
+            string? rejection = files.Ca is not null
+                ? FindRejection(own, chain, trusted, TlsFiles.ServerAuthOid)
+                    ?? FindRejection(own, chain, trusted, TlsFiles.ClientAuthOid)
+                : DateTime.Now > own.NotAfter
+                ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
+            return rejection is null
+                ? new Credentials(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
+                : throw new IOException($"{files.Certificate}: {rejection}");
+        }
+        catch (CryptographicException)
+        {
+            // .NET throws if a chain has explicit curve parameters, because it does not know OpenSSL's error code for them.
+            CertificateFile.RequireNamedCurves(files.Certificate, chain);
+            CertificateFile.RequireNamedCurves(files.Ca ?? files.Certificate, trusted);
+            throw;
+        }
     }
 
     /// <exception cref="PeerRejectedException">

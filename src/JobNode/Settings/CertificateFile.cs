@@ -10,11 +10,26 @@ namespace JobNode.Settings;
 /// </summary>
 internal static class CertificateFile
 {
+    private const string EcPublicKeyOid = "1.2.840.10045.2.1";
+
     private static readonly string[] KeyLabels = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+
+    /// <summary>The OID prime-field in DER. A key contains it only as part of explicit curve parameters.</summary>
+    private static ReadOnlySpan<byte> PrimeField => [0x06, 0x07, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x01, 0x01];
 
     /// <summary>Reads all certificates in a file. The result is never empty.</summary>
     /// <exception cref="IOException">The file is unusable. The message names the file and the remedy.</exception>
-    public static X509Certificate2Collection Read(string path) => Import(path, ReadPem(path));
+    public static X509Certificate2Collection Read(string path)
+    {
+        X509Certificate2Collection all = Import(path, ReadPem(path));
+        // One unusable CA in a bundle is harmless until a chain needs it.
+        if (all.All(HasExplicitCurve))
+        {
+            RequireNamedCurves(path, all);
+        }
+
+        return all;
+    }
 
     /// <summary>Finds the certificate that matches the private key. Either file may contain both.</summary>
     /// <returns>The leaf certificate with its key, and all certificates found in the two files.</returns>
@@ -25,13 +40,30 @@ internal static class CertificateFile
         X509Certificate2Collection all = Import(certificate, pem);
         string[] keys = [.. FindBlocks(pem, "PRIVATE KEY")];
         X509Certificate2? leaf = keys.SelectMany(_ => all, TryAttachKey).OfType<X509Certificate2>().FirstOrDefault();
+        RequireNamedCurves(certificate, leaf is null ? all : [leaf]);
         return leaf is not null ? (leaf, all) : throw new IOException(
             pem.Contains("ENCRYPTED", StringComparison.Ordinal)
                 ? $"{key} has a passphrase, which a node cannot enter. Remove it with: openssl pkey "
                     + $"-in {InputParser.ShellQuote(key)} -out {InputParser.ShellQuote($"{key}.plain")}"
                 : keys.Length == 0
                 ? $"{key} has no private key: it must contain a line such as -----BEGIN PRIVATE KEY-----"
+                : keys.Any(HasExplicitCurve)
+                ? $"{key} has explicit curve parameters instead of a curve name. Convert it with: openssl ec -param_enc "
+                    + $"named_curve -in {InputParser.ShellQuote(key)} -out {InputParser.ShellQuote($"{key}.named")}"
                 : $"{key} is not the key of the certificate in {certificate}: use a matching certificate and key");
+    }
+
+    /// <summary>Rejects certificates that spell out their curve (RFC 5480, section 2.1.1), as OpenSSL does.</summary>
+    /// <inheritdoc cref="Read"/>
+    public static void RequireNamedCurves(string path, IEnumerable<X509Certificate2> certificates)
+    {
+        if (certificates.FirstOrDefault(HasExplicitCurve) is { } found)
+        {
+            throw new IOException(
+                $"{path}: the certificate {found.Subject} has explicit curve parameters, which TLS does not allow. LibreSSL, the "
+                + "openssl of macOS, writes them by default. Create the key and the certificate again, with 'jobnode certs' or "
+                + "with openssl's option -pkeyopt ec_param_enc:named_curve");
+        }
     }
 
     /// <summary>Checks for OpenSSL up front, because .NET aborts the process if it is missing on first use.</summary>
@@ -62,6 +94,12 @@ internal static class CertificateFile
         return found.Count > 0 ? found : throw new IOException(
             $"{path} has no certificate in PEM, DER or PKCS#12. 'openssl pkcs7 -print_certs' converts PKCS#7 to PEM");
     }
+
+    private static bool HasExplicitCurve(X509Certificate2 certificate) =>
+        certificate.GetKeyAlgorithm() == EcPublicKeyOid && certificate.GetKeyAlgorithmParameters() is [0x30, ..];
+
+    private static bool HasExplicitCurve(string key) => PemEncoding.TryFind(key, out PemFields fields)
+        && Convert.FromBase64String(key[fields.Base64Data]).AsSpan().IndexOf(PrimeField) >= 0;
 
     private static X509Certificate2? TryAttachKey(string key, X509Certificate2 certificate)
     {
@@ -117,8 +155,12 @@ internal static class CertificateFile
         }
         catch (CryptographicException error)
         {
+            const int InvalidPassword = unchecked((int)0x80070056);
             throw new IOException(
-                $"{path} has a password, which a node cannot enter. Remove it with: openssl pkcs12 -nodes "
+                (error.HResult == InvalidPassword
+                    ? $"{path} has a password, which a node cannot enter. Remove it"
+                    : $"{path} has a key that a node cannot load, such as one with explicit curve parameters. Convert it to PEM")
+                + " with: openssl pkcs12 -nodes "
                 + $"-in {InputParser.ShellQuote(path)} -out {InputParser.ShellQuote($"{path}.pem")}",
                 error);
         }
