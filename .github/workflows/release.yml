@@ -1,21 +1,50 @@
-# Publishes the output of 'make dist' as a GitHub release for each version tag, such as v0.3.0.
+# For each version tag, such as v0.3.0, whose tests pass: publishes the output of 'make dist' as a GitHub release, and its
+# images as ghcr.io/OWNER/REPOSITORY:0.3.0. A package on GHCR is private until its owner makes it public.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: write
+  contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
   release:
+    needs: test
+    permissions:
+      contents: write
+      packages: write
     # Debian 12 has a glibc old enough for every system that jobnode supports.
     runs-on: ubuntu-latest
     container: debian:12
+    defaults:
+      run: {shell: bash}
     steps:
-      - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev gh
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
+      - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev gh skopeo jq
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
       - run: make dist RELEASE="https://github.com/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
+      - name: Publish one image for both processors
+        env: {GH_TOKEN: "${{ github.token }}"}
+        run: |
+          # Merge the two OCI layouts, whose indexes each name one platform.
+          image=artifacts/build/image
+          for machine in amd64 arm64; do
+            mkdir -p $image
+            tar -xzf artifacts/dist/jobnode-image-$machine.tar.gz -C $image
+            mv $image/index.json $image-$machine.json
+          done
+          type=application/vnd.oci.image.index.v1+json
+          jq -s --arg type $type '{schemaVersion: 2, mediaType: $type, manifests: [.[].manifests[] | del(.annotations)]}' \
+            $image-amd64.json $image-arm64.json >$image.json
+          sum=$(sha256sum <$image.json | cut -d' ' -f1)
+          cp $image.json "$image/blobs/sha256/$sum"
+          jq -n --arg type $type --arg digest "sha256:$sum" --argjson size "$(stat -c %s $image.json)" \
+            '{schemaVersion: 2, manifests: [{mediaType: $type, $digest, $size}]}' >$image/index.json
+
+          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          skopeo copy --all oci:$image "docker://ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" artifacts/dist/* --generate-notes
         env: {GH_TOKEN: "${{ github.token }}"}

@@ -1,6 +1,10 @@
-# Runs the linters and all tests on every push.
+# Runs the linters and all tests on every push to a branch. release.yml calls it for tags.
 name: test
-on: [push, pull_request]
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+  workflow_call:
 permissions:
   contents: read
 jobs:
@@ -10,8 +14,8 @@ jobs:
     container: {image: "debian:12", options: --privileged}
     steps:
       - run: apt-get update && apt-get install -y ca-certificates curl git gcc make libicu72 zlib1g-dev
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
