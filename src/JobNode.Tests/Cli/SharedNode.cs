@@ -10,24 +10,25 @@ namespace JobNode.Tests.Cli;
 public sealed class SharedNode : IAsyncLifetime
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-cli-");
-    private ClusterUnderTest _cluster = null!;
 
-    internal string Address => _cluster.Api(0, "/").Authority;
+    internal string Address => Cluster.Api(0, "/").Authority;
+
+    private ClusterUnderTest Cluster { get; set; } = null!;
 
     public async Task InitializeAsync()
     {
         string tokens = Path.Combine(_directory.FullName, "tokens");
         await File.WriteAllTextAsync(
             tokens, $"{TokenOf("op")} admin op\n{TokenOf("ana")} enqueue,pull ana\n{TokenOf("bob")} enqueue,pull bob\n");
-        _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
-        _cluster.Http.DefaultRequestHeaders.Authorization = new("Bearer", TokenOf("op"));
-        await _cluster.StartAsync();
-        await _cluster.WaitForLeaderAsync();
+        Cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = tokens });
+        Cluster.Http.DefaultRequestHeaders.Authorization = new("Bearer", TokenOf("op"));
+        await Cluster.StartAsync();
+        await Cluster.WaitForLeaderAsync();
     }
 
     public async Task DisposeAsync()
     {
-        await _cluster.DisposeAsync();
+        await Cluster.DisposeAsync();
         _directory.Delete(recursive: true);
     }
 
