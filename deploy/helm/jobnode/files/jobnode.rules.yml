@@ -1,0 +1,1 @@
+../../../prometheus/jobnode.rules.yml

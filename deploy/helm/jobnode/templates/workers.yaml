@@ -1,0 +1,43 @@
+{{- $name := printf "%s-worker" (include "jobnode.fullname" .) }}
+{{- $autoscaling := .Values.workers.autoscaling }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "jobnode.labels" . | nindent 4 }}
+spec:
+  {{- if not $autoscaling.enabled }}
+  replicas: {{ .Values.workers.replicas }}
+  {{- end }}
+  selector:
+    matchLabels:
+      {{- include "jobnode.selectorLabels" . | nindent 6 }}
+      app.kubernetes.io/component: worker
+  template: {{- include "jobnode.pod" (list . "worker") | nindent 4 }}
+{{- if $autoscaling.enabled }}
+{{- if not (and .Values.serviceMonitor.enabled $autoscaling.prometheusUrl) }}
+{{- fail "Autoscaling reads Prometheus: set serviceMonitor.enabled and workers.autoscaling.prometheusUrl." }}
+{{- end }}
+{{- /* The metric counts every node that computes, which may include the voters. */}}
+{{- $computingVoters := eq (toString .Values.voters.threads) "0" | ternary 0 .Values.voters.replicas }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "jobnode.labels" . | nindent 4 }}
+spec:
+  scaleTargetRef: {name: {{ $name }}}
+  minReplicaCount: {{ $autoscaling.minReplicas }}
+  maxReplicaCount: {{ $autoscaling.maxReplicas }}
+  triggers:
+    - type: prometheus
+      metadata:
+        serverAddress: {{ $autoscaling.prometheusUrl | quote }}
+        query: clamp_min(max(jobnode_nodes_wanted{job="{{ include "jobnode.prometheusJob" . }}"}) - {{ $computingVoters }}, 0)
+        threshold: "1"
+        # A failed scrape must not remove the workers.
+        ignoreNullValues: "false"
+{{- end }}
