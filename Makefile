@@ -17,10 +17,10 @@ export MSBUILDDISABLENODEREUSE := 1
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 alerts lint clean
+.PHONY: help run test promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 kubernetes alerts lint clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' Makefile
 
 run: publish ## start one node on port 5000 (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)"
@@ -83,6 +83,10 @@ dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RE
 ec2: deb ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 	@bash scripts/install-tools.sh ip=iproute2 python3
 	@bash scripts/ec2-rehearsal.sh
+
+kubernetes: publish ## test the Helm chart under load, against a real control plane
+	@bash scripts/install-tools.sh ip=iproute2 iptables python3 curl jq openssl socat readelf=binutils promtool=prometheus
+	@bash scripts/kubernetes.sh
 
 alerts: ## test the Prometheus alerts
 	@bash scripts/install-tools.sh promtool=prometheus
