@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -35,8 +36,9 @@ internal sealed class SharedCluster : IAsyncDisposable
         await shared.Cluster.StartAsync();
         shared._node = (await shared.Cluster.WaitForLeaderAsync() + 1) % nodes;
 
-        // This waits until the voters have agreed on the protocol.
-        await shared.ChangeAsync("op", "resume?state=paused");
+        await ClusterUnderTest.UntilAsync(
+            () => shared.Cluster.Running.All(node => shared.Cluster.Get<VoterSet>(node).Supports(LogProtocol.Current)),
+            "the voters have agreed on the protocol");
         return shared;
     }
 

@@ -28,7 +28,7 @@ internal static class StatusVerbs
 
     public static Verb CreateStatus() => new Verb(
         "status",
-        "Show whether the cluster is healthy, and when its work is done.",
+        "Show the cluster's health and the time left.",
         "jobnode status",
         "jobnode status --watch                   # every 2 seconds, until Ctrl-C",
         "jobnode status --json --node 10.0.0.2:5000")
