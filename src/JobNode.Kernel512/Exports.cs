@@ -3,7 +3,7 @@ using JobNode.Hashing;
 
 namespace JobNode.Kernel512;
 
-/// <summary>The entry points that Hashing/Avx512Library.cs resolves by name.</summary>
+/// <summary>The entry points that Hashing/Sha512Paths.cs and Sha256Paths.cs resolve by name.</summary>
 internal static unsafe class Exports
 {
     [UnmanagedCallersOnly(EntryPoint = "advance4")]
@@ -37,4 +37,20 @@ internal static unsafe class Exports
     [UnmanagedCallersOnly(EntryPoint = "limit")]
     public static void Limit(ulong* state, ulong* scratch, ulong* constants, ulong steps) =>
         Avx512Kernels.Limit(state, scratch, constants, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_advance8")]
+    public static void Sha256Advance8(uint* state, uint* scratch, uint* constants, ulong steps) =>
+        Avx512Sha256Kernels.Advance8(state, scratch, constants, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_advance16")]
+    public static void Sha256Advance16(uint* state, uint* scratch, uint* constants, ulong steps) =>
+        Avx512Sha256Kernels.Advance16(state, scratch, constants, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_advance32")]
+    public static void Sha256Advance32(uint* state, uint* scratch, uint* constants, ulong steps) =>
+        Avx512Sha256Kernels.Advance32(state, scratch, constants, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_limit")]
+    public static void Sha256Limit(uint* state, uint* scratch, uint* constants, ulong steps) =>
+        Avx512Sha256Kernels.Limit(state, scratch, constants, steps);
 }

@@ -16,24 +16,17 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     private const int Lookahead = 5;
 
     /// <summary>
-    /// The first rounds are unrolled with constants folded, followed by a loop over eight rounds that ends here, and then the
-    /// rest. With sixteen rounds per iteration, two vectors plus a scalar chain could take twice as long, probably because the
-    /// loop overflowed the CPU's micro-op cache.
-    /// </summary>
-    private const int LoopEnd = 75;
-
-    /// <summary>
     /// The loop starts at the first round that extends the schedule, or after the last constant has been folded.
     /// </summary>
     private const int MinPeeled = 11;
     private const int PeeledForFolding = 27;
 
-    private readonly ScheduleRows _rows = new(Lanes(sets));
+    private readonly ScheduleRows _rows = RowsOf(sets);
 
     private readonly LaneSet[] _sets =
     [
         .. sets.Select((set, index) =>
-            new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), new ScheduleRows(Lanes(sets)), Lookahead)),
+            new LaneSet(index, set.Backend, set.Order, Lanes(sets.Take(index)), RowsOf(sets), Lookahead)),
     ];
 
     /// <summary>
@@ -46,12 +39,21 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
     /// <summary>The statements of one step, with the loop unrolled. Available after the kernel has been written.</summary>
     public IReadOnlyList<string> Step { get; private set; } = [];
 
+    private Sha2Spec Spec => Widest.Backend.Spec;
+
+    /// <summary>
+    /// The first rounds are unrolled with constants folded, followed by a loop over eight rounds that ends here, and then the
+    /// rest. With sixteen rounds per iteration, two vectors plus a scalar chain could take twice as long, probably because the
+    /// loop overflowed the CPU's micro-op cache.
+    /// </summary>
+    private int LoopEnd => Spec.Rounds - Lookahead;
+
     private string Widths =>
         string.Join(" and ", sets.CountBy(set => set.Backend.Lanes).Select(width => $"{width.Value} x {width.Key}"));
 
     /// <summary>Writes a kernel that repeatedly replaces each lane's digest with its hash.</summary>
     public string WriteAdvance() => Write(
-        KernelFiles.Header(method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", compact variant" : "")}."),
+        KernelFiles.Header(Spec, method, $"{Lanes(sets)} chains: {Widths}{(IsShort ? ", compact variant" : "")}."),
         IsShort ? MinPeeled : PeeledForFolding,
         enter: [.. _sets.SelectMany(set => set.Enter()), .. IsShort ? _sets.SelectMany(set => set.StorePadding()) : []],
         beginStep: [],
@@ -60,7 +62,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
 
     /// <summary>Writes a kernel that absorbs consecutive blocks of a different message in each lane.</summary>
     public string WriteAbsorb() => Write(
-        KernelFiles.Header(method, $"{Lanes(sets)} messages: {Widths}.", hasBlocks: true),
+        KernelFiles.Header(Spec, method, $"{Lanes(sets)} messages: {Widths}.", hasBlocks: true),
         MinPeeled,
         enter: ["nuint offset = 0;", .. _sets.SelectMany(set => set.EnterMessages())],
         beginStep: [.. _sets.SelectMany(set => set.BeginBlock()), "offset += 16;"],
@@ -76,7 +78,7 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
         Array.ForEach(_sets, set => set.IsInLoop = true);
         List<string> loopBody = Rounds(peeled, peeled + ScheduleRows.Rounds);
         Array.ForEach(_sets, set => set.LeaveLoop());
-        List<string> after = [.. Rounds(LoopEnd, Sha512Spec.Rounds), .. finishStep()];
+        List<string> after = [.. Rounds(LoopEnd, Spec.Rounds), .. finishStep()];
         Step = [.. before, .. Enumerable.Repeat(loopBody, tripCount).SelectMany(trip => trip), .. after];
 
         StringBuilder text = new(header);
@@ -105,10 +107,12 @@ internal sealed class KernelWriter(string method, params KernelSet[] sets)
         Append(text, 2, sets.Select(set => set.Backend.Prologue).Where(prologue => prologue.Length > 0).Distinct());
         string row = $"(t / {ScheduleRows.Rounds} * {_rows.Stride})";
         string constant = $"scratch[{row} + {_rows.ConstantIndex(0)} + (t % {ScheduleRows.Rounds})]";
-        Append(text, 2, [$"for (int t = 0; t < {Sha512Spec.Rounds}; t++)", "{"]);
+        Append(text, 2, [$"for (int t = 0; t < {Spec.Rounds}; t++)", "{"]);
         Append(text, 3, [$"{constant} = constants[t];"]);
         Append(text, 2, ["}", ""]);
     }
+
+    private static ScheduleRows RowsOf(KernelSet[] sets) => new(Lanes(sets), sets[0].Backend.Lanes);
 
     private static int Lanes(IEnumerable<KernelSet> sets) => sets.Sum(set => set.Backend.Lanes);
 

@@ -1,4 +1,4 @@
-using static JobNode.KernelGenerator.Sha512Spec;
+using static JobNode.KernelGenerator.Sha2Spec;
 
 namespace JobNode.KernelGenerator;
 
@@ -21,8 +21,8 @@ internal sealed class LaneSet(
     int index, VectorBackend backend, KernelOrder order, int firstLane, ScheduleRows rows, int lookahead)
 {
     private readonly string[] _slots = [.. "abcdefgh".Select(letter => $"{letter}{index}")];
-    private readonly Operand[] _state = [.. InitialState.Select(word => (Operand)word)];
-    private readonly Operand?[] _knownWords = FirstBlock();
+    private readonly Operand[] _state = [.. backend.Spec.InitialState.Select(word => (Operand)word)];
+    private readonly Operand?[] _knownWords = FirstBlock(backend.Spec);
     private readonly Dictionary<int, Operand> _partialWords = [];
 
     /// <summary>Whether the loop body is being written, where constants are loaded from the rows instead of folded.</summary>
@@ -33,6 +33,8 @@ internal sealed class LaneSet(
 
     /// <summary>The type of the locals.</summary>
     public string Type => backend.Type;
+
+    private Sha2Spec Spec => backend.Spec;
 
     /// <summary>The offset of this set's first word in the chain values, in vectors.</summary>
     private int StateOffset => 8 * firstLane / backend.Lanes;
@@ -60,7 +62,7 @@ internal sealed class LaneSet(
     /// Adds the initial state (FIPS 180-4 section 6.4.2, step 4): the digest is the next step's message.
     /// </summary>
     public IEnumerable<string> FinishStep() => Enumerable.Range(0, 8).Select(word =>
-        Store(word, backend.Value(backend.Sum(_state[word], InitialState[word]))) + ";");
+        Store(word, backend.Value(backend.Sum(_state[word], Spec.InitialState[word]))) + ";");
 
     /// <summary>Loads the messages' hash values into the working variables. None of their words is constant.</summary>
     public string[] EnterMessages()
@@ -103,7 +105,7 @@ internal sealed class LaneSet(
         void Emit(double position, IEnumerable<string> texts) =>
             statements.AddRange(texts.Select(text => new OrderedStatement(position, text)));
 
-        if (t + lookahead is >= 16 and < Rounds)
+        if (IsScheduled(t + lookahead))
         {
             Emit(order.FinishWord, FinishWord(t + lookahead));
         }
@@ -122,12 +124,12 @@ internal sealed class LaneSet(
         UseLocal(newE);
         Rotate(_slots, newA, newE);
         Rotate(_state, newA, newE);
-        if (t + lookahead + 1 is >= 16 and < Rounds)
+        if (IsScheduled(t + lookahead + 1))
         {
             Emit(order.BeginWord, BeginWord(t + lookahead + 1));
         }
 
-        if (t + 1 < Rounds)
+        if (t + 1 < Spec.Rounds)
         {
             Emit(order.NextInput, [$"{UseLocal($"k{index}")} = {backend.Value(RoundInput(t + 1))};"]);
         }
@@ -135,13 +137,15 @@ internal sealed class LaneSet(
         return statements;
     }
 
-    private static Operand?[] FirstBlock()
+    private static Operand?[] FirstBlock(Sha2Spec spec)
     {
-        // A 64-byte message: its eight words, then the 1 bit, zeros and the length (section 5.1.2).
-        Operand?[] words = new Operand?[Rounds];
-        Array.Fill(words, 0UL, 8, 8);
-        words[8] = 1UL << 63;
-        words[15] = 512UL;
+        // The first eight words are the digest, and the rest is constant.
+        Operand?[] words = new Operand?[spec.Rounds];
+        for (int word = 8; word < 16; word++)
+        {
+            words[word] = spec.Padding[word - 8];
+        }
+
         return words;
     }
 
@@ -151,6 +155,8 @@ internal sealed class LaneSet(
         variables[0] = newA;
         variables[4] = newE;
     }
+
+    private bool IsScheduled(int word) => word >= 16 && word < Spec.Rounds;
 
     private string UseLocal(string local)
     {
@@ -169,8 +175,8 @@ internal sealed class LaneSet(
     private string[] FirstRound(string newA, string newE)
     {
         ulong[] s = [.. _state.Select(word => word.Constant)];
-        ulong t1 = s[7] + BigSigma1(s[4]) + Choose(s[4], s[5], s[6]) + RoundConstants[0];
-        ulong t2 = BigSigma0(s[0]) + Majority(s[0], s[1], s[2]);
+        ulong t1 = s[7] + Spec.BigSigma(s[4], Spec.Big1) + Choose(s[4], s[5], s[6]) + Spec.RoundConstants[0];
+        ulong t2 = Spec.BigSigma(s[0], Spec.Big0) + Majority(s[0], s[1], s[2]);
         string word = UseLocal($"x{index}");
         return
         [
@@ -186,10 +192,10 @@ internal sealed class LaneSet(
         (string choose, string sigma1) = (UseLocal($"ch{index}"), UseLocal($"s{index}"));
         (string t1, string sigma0, string majority) = (UseLocal($"t{index}"), UseLocal($"u{index}"), UseLocal($"m{index}"));
         statements.Add(new(order.Choose, $"{choose} = {backend.Choose(s[4], s[5], s[6])};"));
-        statements.Add(new(order.Sigma1, $"{sigma1} = {backend.BigSigma(s[4], 14, 18, 41)};"));
+        statements.Add(new(order.Sigma1, $"{sigma1} = {backend.BigSigma(s[4], Spec.Big1)};"));
         statements.Add(new(order.T1, $"{t1} = {backend.Add(backend.Add($"k{index}", choose), sigma1)};"));
         statements.Add(new(order.NewE, $"{newE} = {backend.Value(backend.Sum(t1, _state[3]))};"));
-        statements.Add(new(order.Sigma0, $"{sigma0} = {backend.BigSigma(s[0], 28, 34, 39)};"));
+        statements.Add(new(order.Sigma0, $"{sigma0} = {backend.BigSigma(s[0], Spec.Big0)};"));
         if (backend.ReusesXor)
         {
             // Maj(a, b, c) = ((a ^ b) & (b ^ c)) ^ b, and this round's a ^ b is the next one's b ^ c.
@@ -214,8 +220,8 @@ internal sealed class LaneSet(
         if (!IsInLoop)
         {
             return !h.IsConstant && !word.IsConstant
-                ? backend.Sum(h, backend.Sum(word, RoundConstants[t]))
-                : backend.Sum(h, word, RoundConstants[t]);
+                ? backend.Sum(h, backend.Sum(word, Spec.RoundConstants[t]))
+                : backend.Sum(h, word, Spec.RoundConstants[t]);
         }
 
         return backend.Add(
@@ -227,7 +233,9 @@ internal sealed class LaneSet(
     {
         Operand source = Word(t - 15);
         string local = $"x{index}";
-        Operand sigma = source.IsConstant ? SmallSigma0(source.Constant) : backend.SmallSigma(local, 1, 8, 7);
+        Operand sigma = source.IsConstant
+            ? Spec.SmallSigma(source.Constant, Spec.Small0)
+            : backend.SmallSigma(local, Spec.Small0);
         Operand half = backend.Sum(Word(t - 16), sigma, Word(t - 7));
         _partialWords[t] = half.IsConstant ? half : $"q{index}{t % 2}";
         return half.IsConstant ? [] :
@@ -244,7 +252,9 @@ internal sealed class LaneSet(
         // The first half was computed before the loop or in its previous iteration, in the same local.
         Operand half = _partialWords.Remove(t, out Operand partialWord) ? partialWord : $"q{index}{t % 2}";
         string local = $"y{index}";
-        Operand sigma = source.IsConstant ? SmallSigma1(source.Constant) : backend.SmallSigma(local, 19, 61, 6);
+        Operand sigma = source.IsConstant
+            ? Spec.SmallSigma(source.Constant, Spec.Small1)
+            : backend.SmallSigma(local, Spec.Small1);
         Operand word = backend.Sum(half, sigma);
         _knownWords[t] = word.IsConstant ? word : (Operand?)null;
         return word.IsConstant ? [] :

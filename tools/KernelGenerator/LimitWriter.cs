@@ -27,15 +27,16 @@ internal sealed partial class LimitWriter(VectorBackend backend, IReadOnlyList<s
         List<string> kinds = Interleave(counts.Where(count => !IsLoad(count.Key)));
         int adds = 0;
         StringBuilder text = new();
-        text.Append(KernelFiles.Header("Limit", $"The instructions of {backend.Lanes} chains, without data dependencies."));
+        text.Append(KernelFiles.Header(
+            backend.Spec, "Limit", $"The instructions of {backend.Lanes} chains, without data dependencies."));
         for (int i = 0; i < backend.Accumulators; i++)
         {
-            text.Append($"        {backend.Vector}<ulong> v{i} = {backend.Load("state", i % 8)};\n");
+            text.Append($"        {backend.Type} v{i} = {backend.Load("state", i % 8)};\n");
         }
 
         for (int i = 0; i < ReadOnlyRegisters; i++)
         {
-            text.Append($"        {backend.Vector}<ulong> c{i} = {backend.Load("scratch", i)};\n");
+            text.Append($"        {backend.Type} c{i} = {backend.Load("scratch", i)};\n");
         }
 
         text.Append(backend.Prologue.Length > 0 ? $"        {backend.Prologue}\n" : "");

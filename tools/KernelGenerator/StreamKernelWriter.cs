@@ -4,7 +4,7 @@ namespace JobNode.KernelGenerator;
 
 /// <summary>
 /// Writes the kernels for a single message and a single chain. They compute the rounds in general-purpose registers (with RORX
-/// for rotations), and the message schedule in vectors, two words at a time.
+/// for rotations), and the message schedule in vectors, 128 bits at a time.
 /// </summary>
 /// <remarks>
 /// Based on "Fast SHA512 Implementations on Intel Architecture Processors" (Intel, 2012): the schedule for the next sixteen
@@ -16,47 +16,57 @@ namespace JobNode.KernelGenerator;
 /// <item>The new a is computed one round later, because the CPU issues older instructions first.</item>
 /// </list>
 /// </remarks>
-/// <param name="vectors">The instruction set for the schedule, with two lanes for each block.</param>
-internal sealed class StreamKernelWriter(VectorBackend vectors)
+/// <param name="vectors">The instruction set for the schedule, with 128 bits for each block.</param>
+internal sealed class StreamKernelWriter(Avx2Backend vectors)
 {
     private const int GroupRounds = 16;
-    private const int Vectors = 8;
 
     private readonly StringBuilder _text = new();
     private int _depth = 1;
 
-    private int Blocks => vectors.Lanes / 2;
+    private Sha2Spec Spec => vectors.Spec;
+
+    private string Pointer => $"{Spec.Word}*";
+
+    /// <summary>The number of one block's words in a vector.</summary>
+    private int Width => 128 / Spec.WordBits;
+
+    private int Vectors => 16 / Width;
+
+    private int Blocks => vectors.Lanes / Width;
+
+    private int BlockBytes => 16 * Vectors;
 
     /// <summary>
-    /// Scratch layout: the schedules with the constants added (W + K), then the constants, each pair repeated per block.
+    /// Scratch layout: the schedules with the constants added (W + K), then the constants, each vector repeated per block.
     /// </summary>
-    private int ConstantsOffset => Sha512Spec.Rounds * Blocks;
+    private int ConstantsOffset => Spec.Rounds * Blocks;
 
     private int SpillOffset => 2 * ConstantsOffset;
 
     /// <summary>Writes the message kernel, which processes two blocks at a time.</summary>
     public string WriteAbsorb()
     {
-        _text.Append(KernelFiles.Header("Absorb1", "One message.", hasBlocks: true));
+        _text.Append(KernelFiles.Header(Spec, "Absorb1", "One message.", hasBlocks: true));
         _depth++;
         Line("byte* next = (byte*)blocks[0];");
         WriteLocals();
         Line("Vector256<byte> swap = Vector256.Create(");
-        Line("    0x0001020304050607UL, 0x08090a0b0c0d0e0fUL, 0x0001020304050607UL, 0x08090a0b0c0d0e0fUL).AsByte();");
+        Line($"    {vectors.ByteSwapControl}).AsByte();");
         Open("while (true)");
-        Line("byte* second = steps > 1 ? next + 128 : next;");
+        Line($"byte* second = steps > 1 ? next + {BlockBytes} : next;");
         for (int i = 0; i < Vectors; i++)
         {
             string halves = $"Sse2.LoadVector128(next + {16 * i}), Sse2.LoadVector128(second + {16 * i})";
-            Line($"x{i} = Avx2.Shuffle(Vector256.Create({halves}), swap).AsUInt64();");
+            Line($"x{i} = Avx2.Shuffle(Vector256.Create({halves}), swap).AsUInt{Spec.WordBits}();");
             WriteWords($"x{i}", i);
         }
 
-        Spill(("state", "ulong*"), ("next", "byte*"), ("steps", "ulong"));
+        Spill(("state", Pointer), ("next", "byte*"), ("steps", "ulong"));
         for (int block = 0; block < Blocks; block++)
         {
             WriteBlock(block, word => $"state[{word}]");
-            Reload(("state", "ulong*"), ("next", "byte*"), ("steps", "ulong"));
+            Reload(("state", Pointer), ("next", "byte*"), ("steps", "ulong"));
             for (int word = 0; word < 8; word++)
             {
                 Line($"state[{word}] += {"abcdefgh"[word]};");
@@ -68,49 +78,55 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
             Line("");
         }
 
-        Line("next += 256;");
+        Line($"next += {Blocks * BlockBytes};");
         Line("steps -= 2;");
         Close("}");
         Close("}");
         return _text.ToString();
     }
 
-    /// <summary>Writes the chain kernel. Each message is the digest, a 1 bit, zeros and the length 512 (section 5.1.2).</summary>
+    /// <summary>Writes the chain kernel. Each message is the digest, a 1 bit, zeros and the length (section 5.1).</summary>
     public string WriteAdvance()
     {
-        _text.Append(KernelFiles.Header("Advance1", "One chain."));
+        _text.Append(KernelFiles.Header(Spec, "Advance1", "One chain."));
         _depth++;
         WriteLocals();
+        string one = $"1{Spec.Suffix} << {Spec.WordBits - 1}";
         for (int word = 0; word < 16; word++)
         {
-            string value = word < 8 ? $"state[{word}]" : word == 8 ? "(1UL << 63)" : word == 15 ? "512" : "0";
+            string value = word < 8 ? $"state[{word}]" : word == 8 ? $"({one})" : $"{Spec.Padding[word - 8]}";
             Line($"w[{word}] = constants[{word}] + {value};");
         }
 
-        Spill(("state", "ulong*"), ("steps", "ulong"));
+        Spill(("state", Pointer), ("steps", "ulong"));
         Open("do");
         for (int i = 0; i < Vectors / 2; i++)
         {
-            // These words were just stored. Loading two at once would defeat store-to-load forwarding.
-            string pair = $"Vector128.Create(w[{2 * i}], w[{(2 * i) + 1}])";
-            Line($"x{i} = Sse2.Subtract({pair}, {vectors.Load("w", (ConstantsOffset / 2) + i)});");
+            // These words were just stored. Loading several at once would defeat store-to-load forwarding.
+            string words = string.Join(", ", Enumerable.Range(Width * i, Width).Select(word => $"w[{word}]"));
+            Line($"x{i} = Sse2.Subtract(Vector128.Create({words}), {vectors.Load("w", (ConstantsOffset / Width) + i)});");
         }
 
-        Line("x4 = Vector128.Create(1UL << 63, 0);");
-        Line("x5 = x6 = Vector128<ulong>.Zero;");
-        Line("x7 = Vector128.Create(0, 512UL);");
-        WriteBlock(0, word => Hex(Sha512Spec.InitialState[word]));
+        string zeros = string.Join(", ", Enumerable.Repeat(0, Width - 1));
+        Line($"x{Vectors / 2} = Vector128.Create({one}, {zeros});");
+        if (Vectors == 8)
+        {
+            Line("x5 = x6 = Vector128<ulong>.Zero;");
+        }
+
+        Line($"x{Vectors - 1} = Vector128.Create({zeros}, {Spec.Padding[^1]}{Spec.Suffix});");
+        WriteBlock(0, word => Spec.Literal(Spec.InitialState[word]));
         for (int word = 0; word < 8; word++)
         {
             // The sum is the next message, which also needs the round constants added.
-            string constant = Hex(Sha512Spec.InitialState[word] + Sha512Spec.RoundConstants[word]);
+            string constant = Spec.Literal(Spec.InitialState[word] + Spec.RoundConstants[word]);
             Line($"w[{word}] = {"abcdefgh"[word]} + {constant};");
         }
 
         Close("}");
-        Line($"while (--w[{SpillOffset + 1}] != 0);");
+        Line($"while (--{SpillSlot(1)} != 0);");
         Line("");
-        Reload(("state", "ulong*"));
+        Reload(("state", Pointer));
         for (int word = 0; word < 8; word++)
         {
             Line($"state[{word}] = w[{word}] - w[{ConstantsOffset + word}];");
@@ -120,13 +136,13 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         return _text.ToString();
     }
 
-    private static string Hex(ulong value) => $"0x{value:x16}UL";
-
-    private static string BigSigma(string x, int first, int second, int third) =>
-        $"({Rotate(x, first)} ^ {Rotate(x, second)} ^ {Rotate(x, third)})";
+    private string BigSigma(string x, Sigma by) => $"({Rotate(x, by.First)} ^ {Rotate(x, by.Second)} ^ {Rotate(x, by.Third)})";
 
     /// <summary>Avoids BitOperations, because so many calls would exceed the JIT's inlining budget.</summary>
-    private static string Rotate(string x, int bits) => $"(({x} >> {bits}) | ({x} << {64 - bits}))";
+    private string Rotate(string x, int bits) => $"(({x} >> {bits}) | ({x} << {Spec.WordBits - bits}))";
+
+    /// <summary>The 64 bits that hold a spilled variable.</summary>
+    private string SpillSlot(int i) => Spec.WordBits == 64 ? $"w[{SpillOffset + i}]" : $"((ulong*)w)[{(SpillOffset / 2) + i}]";
 
     /// <summary>
     /// The names of the working variables a to h in a round. Nothing is copied: the new a reuses d, and the new e reuses h.
@@ -134,17 +150,21 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     private static string[] Names(int round) =>
         [.. Enumerable.Range(0, 8).Select(i => $"{"abcdefgh"[(i & 4) + ((i - round) & 3)]}")];
 
+    private static string Plus(int offset) => offset == 0 ? "" : $" + {offset}";
+
     private void WriteLocals()
     {
-        Line($"{vectors.Type} x0, x1, x2, x3, x4, x5, x6, x7, y;");
-        Line("ulong a, b, c, d, e, f, g, h, p, q;");
-        Line("ulong* w = scratch;");
+        Line($"{vectors.Type} {string.Join(", ", Enumerable.Range(0, Vectors).Select(i => $"x{i}"))}, y;");
+        Line($"{Spec.Word} a, b, c, d, e, f, g, h, p, q;");
+
+        // The loop over the groups that extend the schedule ends where a fourth group would.
+        int skipped = (5 * GroupRounds) - Spec.Rounds;
+        Line($"{Pointer} w = scratch{Plus(skipped * Blocks)};");
         Line(vectors.Prologue);
-        Open($"for (int i = 0; i < {Sha512Spec.Rounds}; i += 2)");
-        for (int block = 0; block < Blocks; block++)
+        Open($"for (int i = 0; i < {Spec.Rounds}; i += {Width})");
+        for (int lane = 0; lane < vectors.Lanes; lane++)
         {
-            Line($"w[{ConstantsOffset + (2 * block)} + ({Blocks} * i)] = constants[i];");
-            Line($"w[{ConstantsOffset + (2 * block) + 1} + ({Blocks} * i)] = constants[i + 1];");
+            Line($"w[{ConstantsOffset + lane} + ({Blocks} * i)] = constants[i{Plus(lane % Width)}];");
         }
 
         Close("}");
@@ -159,7 +179,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     {
         for (int i = 0; i < locals.Length; i++)
         {
-            Line($"w[{SpillOffset + i}] = (ulong){locals[i].Name};");
+            Line($"{SpillSlot(i)} = (ulong){locals[i].Name};");
         }
     }
 
@@ -167,11 +187,11 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
     {
         for (int i = 0; i < locals.Length; i++)
         {
-            Line($"{locals[i].Name} = ({locals[i].Type})w[{SpillOffset + i}];");
+            Line($"{locals[i].Name} = ({locals[i].Type}){SpillSlot(i)};");
         }
     }
 
-    /// <summary>Writes eighty rounds. Those of the first block include the schedule of all blocks.</summary>
+    /// <summary>Writes all rounds. Those of the first block include the schedule of all blocks.</summary>
     private void WriteBlock(int block, Func<int, string> state)
     {
         for (int word = 0; word < 8; word++)
@@ -180,16 +200,16 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         }
 
         // The first round also finishes the previous round's a, so seed a with the value that this step turns into the real a.
-        Line($"a = (b & c) + ((b ^ c) & d) + {BigSigma("b", 28, 34, 39)} + e - a;");
+        Line($"a = (b & c) + ((b ^ c) & d) + {BigSigma("b", Spec.Big0)} + e - a;");
 
-        // The pointer's low bits signal the end after four groups of rounds, which saves a counter register.
+        // The pointer's low bits signal the end of the loop, which saves a counter register.
         Line("do");
         WriteRounds(block, withSchedule: block == 0);
-        Line($"while (((nuint)w & {(4 * GroupRounds * Blocks * sizeof(ulong)) - 1}) != 0);");
+        Line($"while (((nuint)w & {(4 * GroupRounds * Blocks * Spec.WordBits / 8) - 1}) != 0);");
         Line("");
         WriteRounds(block, withSchedule: false);
         WriteNewA(GroupRounds - 1);
-        Line($"w -= {Sha512Spec.Rounds * Blocks};");
+        Line($"w -= {Spec.Rounds * Blocks};");
     }
 
     private void WriteRounds(int block, bool withSchedule)
@@ -197,12 +217,12 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         Open("");
         for (int i = 0; i < GroupRounds; i++)
         {
-            if (withSchedule && i % 2 == 0)
+            if (withSchedule && i % Width == 0)
             {
-                WriteSchedule(i / 2);
+                WriteSchedule(i / Width);
             }
 
-            WriteNewE(i, $"w[{(vectors.Lanes * (i / 2)) + (2 * block) + (i % 2)}]");
+            WriteNewE(i, $"w[{(vectors.Lanes * (i / Width)) + (Width * block) + (i % Width)}]");
             WriteNewA(i - 1);
         }
 
@@ -210,17 +230,44 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         Close("}");
     }
 
-    /// <summary>W[t-16] + sigma0(W[t-15]) + W[t-7] + sigma1(W[t-2]), two words at once (section 6.4.2, step 1).</summary>
+    /// <summary>W[t-16] + sigma0(W[t-15]) + W[t-7] + sigma1(W[t-2]), a vector at once (section 6.4.2, step 1).</summary>
     private void WriteSchedule(int vector)
     {
-        string X(int later) => $"x{(vector + later) % Vectors}";
-        Line($"y = {vectors.AlignRight(X(1), X(0))};");
-        Line($"{X(0)} = {vectors.Add(vectors.Add(X(0), vectors.AlignRight(X(5), X(4))), vectors.SmallSigma("y", 1, 8, 7))};");
-        Line($"{X(0)} = {vectors.Add(X(0), vectors.SmallSigma(X(7), 19, 61, 6))};");
+        string X(int word) => $"x{(vector + (word / Width)) % Vectors}";
+        Line($"y = {vectors.AlignRight(X(Width), X(0))};");
+        string sum = vectors.Add(X(0), vectors.AlignRight(X(8 + Width), X(8)));
+        Line($"{X(0)} = {vectors.Add(sum, vectors.SmallSigma("y", Spec.Small0))};");
+        if (Width == 2)
+        {
+            Line($"{X(0)} = {vectors.Add(X(0), vectors.SmallSigma(X(14), Spec.Small1))};");
+        }
+        else
+        {
+            // The last two words depend on the first two.
+            WriteSigmaOfPair(X(0), X(14), isUpper: false);
+            WriteSigmaOfPair(X(0), X(0), isUpper: true);
+        }
+
         WriteWords(X(0), vector + Vectors);
     }
 
-    /// <summary>Stores two schedule words of each block, with the round constants added.</summary>
+    /// <summary>
+    /// Adds sigma1 of two 32-bit words to the other half of the target. Each word is doubled first, so that a 64-bit shift
+    /// rotates it.
+    /// </summary>
+    private void WriteSigmaOfPair(string target, string source, bool isUpper)
+    {
+        const string Words = "0x0b0a090803020100UL";
+        const string Zeros = "ulong.MaxValue";
+        string Rotated(int bits) => $"{vectors.ShiftRight("y.AsUInt64()", bits)}.AsUInt32()";
+        string sigma = vectors.Xor3(
+            Rotated(Spec.Small1.First), Rotated(Spec.Small1.Second), vectors.ShiftRight("y", Spec.Small1.Third));
+        string control = string.Join(", ", Enumerable.Repeat(isUpper ? $"{Zeros}, {Words}" : $"{Words}, {Zeros}", Blocks));
+        Line($"y = {vectors.ShuffleWords(source, isUpper ? 0x50 : 0xfa)};");
+        Line($"{target} = {vectors.Add(target, vectors.ShuffleBytes(sigma, $"{vectors.Vector}.Create({control}).AsByte()"))};");
+    }
+
+    /// <summary>Stores a vector of schedule words, with the round constants added.</summary>
     private void WriteWords(string words, int vector)
     {
         string constants = vectors.Load("w", (ConstantsOffset / vectors.Lanes) + vector);
@@ -233,7 +280,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         Line($"{s[7]} += {s[3]};");
         Line($"{s[7]} += {word};");
         Line($"{s[7]} += (({s[5]} ^ {s[6]}) & {s[4]}) ^ {s[6]};");
-        Line($"{s[7]} += {BigSigma(s[4], 14, 18, 41)};");
+        Line($"{s[7]} += {BigSigma(s[4], Spec.Big1)};");
     }
 
     /// <summary>
@@ -253,7 +300,7 @@ internal sealed class StreamKernelWriter(VectorBackend vectors)
         Line($"{s[3]} -= {s[7]};");
         Line($"{s[3]} = p - {s[3]};");
         Line($"{s[3]} += q & {(isOdd ? s[2] : s[0])};");
-        Line($"{s[3]} += {BigSigma(s[0], 28, 34, 39)};");
+        Line($"{s[3]} += {BigSigma(s[0], Spec.Big0)};");
     }
 
     private void Open(string line)

@@ -1,16 +1,22 @@
 namespace JobNode.KernelGenerator;
 
 /// <summary>Writes expressions for one instruction set, in C# intrinsics.</summary>
-internal abstract class VectorBackend
+/// <param name="spec">The function, whose word size is the width of a lane.</param>
+internal abstract class VectorBackend(Sha2Spec spec)
 {
-    /// <summary>Number of 64-bit lanes in a register.</summary>
+    public Sha2Spec Spec => spec;
+
+    /// <summary>Number of lanes in a register.</summary>
     public abstract int Lanes { get; }
 
     /// <summary><c>Vector128</c> to <c>Vector512</c>.</summary>
-    public abstract string Vector { get; }
+    public string Vector => $"Vector{Bits}";
+
+    /// <summary>The width of a register.</summary>
+    public int Bits => Lanes * spec.WordBits;
 
     /// <summary>The type of local variables.</summary>
-    public virtual string Type => $"{Vector}<ulong>";
+    public virtual string Type => $"{Vector}<{spec.Word}>";
 
     /// <summary>
     /// Whether to compute Maj from an XOR that the next round reuses, for instruction sets without ternary logic.
@@ -23,7 +29,7 @@ internal abstract class VectorBackend
     /// <summary>Declares a variable before the kernel's loop, if necessary.</summary>
     public virtual string Prologue => "";
 
-    public virtual string Constant(ulong value) => $"{Vector}.Create(0x{value:x16}UL)";
+    public virtual string Constant(ulong value) => $"{Vector}.Create({spec.Literal(value)})";
 
     public virtual string Broadcast(string scalar) => $"{Vector}.Create({scalar})";
 
@@ -61,16 +67,14 @@ internal abstract class VectorBackend
         _ => throw new NotSupportedException($"the limit method does not support {name}"),
     };
 
-    /// <summary>In each half, the upper word of <paramref name="low"/> and the lower word of <paramref name="high"/>.</summary>
-    public virtual string AlignRight(string high, string low) => throw new NotSupportedException("requires AVX2");
-
     public abstract string Load(string pointer, int vectorIndex);
 
     public abstract string Store(string pointer, int vectorIndex, string value);
 
     /// <summary>
     /// Transposes two big-endian words of each lane's message into two registers. One register is loaded with the pairs of the
-    /// even lanes and one with those of the odd lanes, so that interleaving them puts the lanes in order.
+    /// even lanes and one with those of the odd lanes, so that interleaving them puts the lanes in order. Vectors support
+    /// this for 64-bit words only.
     /// </summary>
     /// <param name="pairs">For each lane, a <c>ulong*</c> to its two words.</param>
     /// <param name="even">A scratch local for the even lanes.</param>
@@ -88,12 +92,12 @@ internal abstract class VectorBackend
     public string Value(Operand operand) => operand.Text ?? Constant(operand.Constant);
 
     /// <summary>Uppercase sigma: three rotations.</summary>
-    public string BigSigma(string x, int first, int second, int third) =>
-        Xor3(RotateRight(x, first), RotateRight(x, second), RotateRight(x, third));
+    public string BigSigma(string x, Sigma by) =>
+        Xor3(RotateRight(x, by.First), RotateRight(x, by.Second), RotateRight(x, by.Third));
 
     /// <summary>Lowercase sigma: two rotations and a shift.</summary>
-    public string SmallSigma(string x, int first, int second, int shift) =>
-        Xor3(RotateRight(x, first), RotateRight(x, second), ShiftRight(x, shift));
+    public string SmallSigma(string x, Sigma by) =>
+        Xor3(RotateRight(x, by.First), RotateRight(x, by.Second), ShiftRight(x, by.Third));
 
     /// <summary>Writes a sum. Folds its constants, but keeps the order of the other operands.</summary>
     public Operand Sum(params ReadOnlySpan<Operand> operands)
@@ -102,7 +106,7 @@ internal abstract class VectorBackend
         string? text = null;
         foreach (Operand operand in operands)
         {
-            constant += operand.Constant;
+            constant = spec.Truncate(constant + operand.Constant);
         }
 
         foreach (Operand operand in operands)
@@ -120,9 +124,12 @@ internal abstract class VectorBackend
         return text is null ? constant : text;
     }
 
-    /// <summary>The shuffle mask that reverses the bytes of each word.</summary>
-    protected string ByteSwapMask =>
-        $"{Vector}.Create({string.Join(", ", Enumerable.Repeat("0x0001020304050607UL, 0x08090a0b0c0d0e0fUL", Lanes / 2))})";
+    /// <summary>The elements of the shuffle mask that reverses the bytes of each word.</summary>
+    public string ByteSwapControl => string.Join(", ", Enumerable.Repeat(
+        spec.WordBits == 64 ? "0x0001020304050607UL, 0x08090a0b0c0d0e0fUL" : "0x0405060700010203UL, 0x0c0d0e0f08090a0bUL",
+        Bits / 128));
+
+    protected string ByteSwapMask => $"{Vector}.Create({ByteSwapControl})";
 
     /// <summary>Reverses the bytes of each word.</summary>
     protected abstract string SwapBytes(string x);
@@ -137,16 +144,14 @@ internal abstract class VectorBackend
 }
 
 /// <summary>AVX-512F on 512-bit registers, or its 256-bit forms (VL). Both have rotations and ternary logic.</summary>
-internal sealed class Avx512Backend(int lanes) : VectorBackend
+internal sealed class Avx512Backend(Sha2Spec spec, int lanes) : VectorBackend(spec)
 {
-    private readonly string _ternaryIsa = lanes == 8 ? "Avx512F" : "Avx512F.VL";
-    private readonly string _baseIsa = lanes == 8 ? "Avx512F" : "Avx2";
+    private readonly string _ternaryIsa = lanes * spec.WordBits == 512 ? "Avx512F" : "Avx512F.VL";
+    private readonly string _baseIsa = lanes * spec.WordBits == 512 ? "Avx512F" : "Avx2";
 
     public override int Lanes => lanes;
 
     public override int Accumulators => 24;
-
-    public override string Vector => lanes == 8 ? "Vector512" : "Vector256";
 
     public override string Add(string left, string right) => $"{_baseIsa}.Add({left}, {right})";
 
@@ -160,32 +165,31 @@ internal sealed class Avx512Backend(int lanes) : VectorBackend
 
     public override string Majority(string x, string y, string z) => $"{_ternaryIsa}.TernaryLogic({x}, {y}, {z}, 0xE8)";
 
-    public override string Load(string pointer, int vectorIndex) => lanes == 8
+    public override string Load(string pointer, int vectorIndex) => Bits == 512
         ? $"Avx512F.LoadAlignedVector512({pointer} + {vectorIndex * lanes})"
         : $"Avx.LoadAlignedVector256({pointer} + {vectorIndex * lanes})";
 
     public override string Store(string pointer, int vectorIndex, string value) =>
-        $"{(lanes == 8 ? "Avx512F" : "Avx")}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
+        $"{(Bits == 512 ? "Avx512F" : "Avx")}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
 
     protected override string SwapBytes(string x) =>
-        $"{(lanes == 8 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
+        $"{(Bits == 512 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
 
     protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
-/// <summary>AVX2: a rotation is two shifts and an XOR, except by 8 bits, which is a byte shuffle.</summary>
-/// <param name="lanes">4 or 2.</param>
-internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
+/// <summary>AVX2: a rotation is two shifts and an XOR, except by SHA-512's 8 bits, which is a byte shuffle.</summary>
+/// <param name="spec">The function.</param>
+/// <param name="lanes">As many as fill 256 or 128 bits.</param>
+internal sealed class Avx2Backend(Sha2Spec spec, int lanes) : VectorBackend(spec)
 {
-    private readonly string _baseIsa = lanes == 4 ? "Avx2" : "Sse2";
-    private readonly string _shuffleIsa = lanes == 4 ? "Avx2" : "Ssse3";
-    private readonly string _memoryIsa = lanes == 4 ? "Avx" : "Sse2";
+    private readonly string _baseIsa = lanes * spec.WordBits == 256 ? "Avx2" : "Sse2";
+    private readonly string _shuffleIsa = lanes * spec.WordBits == 256 ? "Avx2" : "Ssse3";
+    private readonly string _memoryIsa = lanes * spec.WordBits == 256 ? "Avx" : "Sse2";
 
     public override int Lanes => lanes;
 
     public override int Accumulators => 12;
-
-    public override string Vector => $"Vector{64 * lanes}";
 
     public override bool ReusesXor => true;
 
@@ -194,15 +198,17 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
         get
         {
             string control = "0x0007060504030201UL, 0x080f0e0d0c0b0a09UL";
-            return $"{Vector}<byte> rotate8 = {Vector}.Create({(lanes == 4 ? $"{control}, {control}" : control)}).AsByte();";
+            return Spec.WordBits != 64
+                ? ""
+                : $"{Vector}<byte> rotate8 = {Vector}.Create({(lanes == 4 ? $"{control}, {control}" : control)}).AsByte();";
         }
     }
 
     public override string Add(string left, string right) => $"{_baseIsa}.Add({left}, {right})";
 
     public override string RotateRight(string x, int bits) => bits == 8
-        ? $"{_shuffleIsa}.Shuffle({x}.AsByte(), rotate8).AsUInt64()"
-        : Xor(ShiftRight(x, bits), ShiftLeft(x, 64 - bits));
+        ? ShuffleBytes(x, "rotate8")
+        : Xor(ShiftRight(x, bits), ShiftLeft(x, Spec.WordBits - bits));
 
     public override string ShiftLeft(string x, int bits) => $"{_baseIsa}.ShiftLeftLogical({x}, {bits})";
 
@@ -216,7 +222,12 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
 
     public override string And(string x, string y) => $"{_baseIsa}.And({x}, {y})";
 
-    public override string AlignRight(string high, string low) => $"{_shuffleIsa}.AlignRight({high}, {low}, 8)";
+    /// <summary>In each 128 bits, shifts <paramref name="low"/> down by a word, filling from <paramref name="high"/>.</summary>
+    public string AlignRight(string high, string low) => $"{_shuffleIsa}.AlignRight({high}, {low}, {Spec.WordBits / 8})";
+
+    public string ShuffleBytes(string x, string mask) => $"{_shuffleIsa}.Shuffle({x}.AsByte(), {mask}).AsUInt{Spec.WordBits}()";
+
+    public string ShuffleWords(string x, int control) => $"{_baseIsa}.Shuffle({x}, 0x{control:x2})";
 
     public override string Load(string pointer, int vectorIndex) =>
         $"{_memoryIsa}.LoadAligned{Vector}({pointer} + {vectorIndex * lanes})";
@@ -224,24 +235,22 @@ internal sealed class Avx2Backend(int lanes = 4) : VectorBackend
     public override string Store(string pointer, int vectorIndex, string value) =>
         $"{_memoryIsa}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
 
-    protected override string SwapBytes(string x) => $"{_shuffleIsa}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
+    protected override string SwapBytes(string x) => ShuffleBytes(x, $"{ByteSwapMask}.AsByte()");
 
     protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
 
 /// <summary>NEON: a rotation is a left shift followed by a shift-right-and-insert.</summary>
-internal sealed class AdvSimdBackend : VectorBackend
+internal sealed class AdvSimdBackend(Sha2Spec spec) : VectorBackend(spec)
 {
-    public override int Lanes => 2;
+    public override int Lanes => 128 / Spec.WordBits;
 
     public override int Accumulators => 24;
-
-    public override string Vector => "Vector128";
 
     public override string Add(string left, string right) => $"AdvSimd.Add({left}, {right})";
 
     public override string RotateRight(string x, int bits) =>
-        $"AdvSimd.ShiftRightAndInsert({ShiftLeft(x, 64 - bits)}, {x}, {bits})";
+        $"AdvSimd.ShiftRightAndInsert({ShiftLeft(x, Spec.WordBits - bits)}, {x}, {bits})";
 
     public override string ShiftLeft(string x, int bits) => $"AdvSimd.ShiftLeftLogical({x}, {bits})";
 
@@ -268,19 +277,17 @@ internal sealed class AdvSimdBackend : VectorBackend
 }
 
 /// <summary>Scalar code, for a chain in general-purpose registers: alone, or interleaved with vector sets.</summary>
-internal sealed class ScalarBackend : VectorBackend
+internal sealed class ScalarBackend(Sha2Spec spec) : VectorBackend(spec)
 {
     public override int Lanes => 1;
 
     public override int Accumulators => 1;
 
-    public override string Vector => "ulong";
-
-    public override string Type => Vector;
+    public override string Type => Spec.Word;
 
     public override bool ReusesXor => true;
 
-    public override string Constant(ulong value) => $"0x{value:x16}UL";
+    public override string Constant(ulong value) => Spec.Literal(value);
 
     public override string Broadcast(string scalar) => scalar;
 

@@ -38,8 +38,19 @@ internal static class BenchVerb
             return;
         }
 
+        await parsed.Out.WriteLineAsync(
+            $"{report.Machine}, {HumanFormat.Count(report.Threads, "thread")}, all figures per core");
+        foreach (HashFunction function in HashFunction.All)
+        {
+            await parsed.Out.WriteLineAsync($"\n{function.Title}");
+            Terminal.Open(parsed.Out).Write(CreateTable(report.RowsOf(function)));
+        }
+    }
+
+    private static ResponsiveTable CreateTable(IEnumerable<HashBenchmarkRow> rows)
+    {
         var table = new ResponsiveTable("KERNEL", ">LANES", ">HASHES/S", ">TO OPENSSL", ">OF LIMIT", ">GB/S", "~NOTE");
-        foreach (HashBenchmarkRow row in report.Rows)
+        foreach (HashBenchmarkRow row in rows)
         {
             table.AddRow(
                 Style.Plain,
@@ -52,9 +63,7 @@ internal static class BenchVerb
                 row.Note);
         }
 
-        await parsed.Out.WriteLineAsync(
-            $"{report.Machine}, {HumanFormat.Count(report.Threads, "thread")}, all figures per core");
-        Terminal.Open(parsed.Out).Write(table);
+        return table;
     }
 
     private static string Format(double? value, string format) =>

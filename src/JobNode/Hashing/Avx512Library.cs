@@ -1,4 +1,5 @@
 using System.IO.Compression;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
 using Microsoft.Win32.SafeHandles;
@@ -6,13 +7,16 @@ using Microsoft.Win32.SafeHandles;
 namespace JobNode.Hashing;
 
 /// <summary>
-/// Loads the AVX-512 kernels in Native AOT builds. They are embedded as a shared library (src/JobNode.Kernel512), which is loaded
-/// from a memfd and never written to disk.
+/// Loads the AVX-512 kernels in Native AOT builds, which target only AVX2. They are embedded as a shared library
+/// (src/JobNode.Kernel512), which is loaded from a memfd and never written to disk.
 /// </summary>
 internal static partial class Avx512Library
 {
     private const uint CloseOnExec = 1;
     private const uint Executable = 16;
+
+    private static readonly Lazy<nint?> s_library =
+        new(() => X86Base.IsSupported && !RuntimeFeature.IsDynamicCodeSupported && IsSupported ? LoadFromMemory() : null);
 
     /// <summary>Whether the CPU supports the required AVX-512 subsets and the OS has enabled their registers.</summary>
     public static bool IsSupported
@@ -51,24 +55,24 @@ internal static partial class Avx512Library
         return line[(line.IndexOf(':', StringComparison.Ordinal) + 1)..].Trim();
     }
 
-    /// <exception cref="DllNotFoundException">The library is not part of this build or could not be loaded.</exception>
-    public static KernelPath Load()
+    /// <summary>Returns the library's handle, or null if it is not needed, not supported or failed to load.</summary>
+    /// <param name="warnings">Receives the reason for a failure, unless it has it already.</param>
+    public static nint? TryLoad(List<string> warnings)
     {
-        nint library = LoadFromMemory();
-        LaneKernel LoadKernel(string name, int lanes, int vectorLanes) =>
-            new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
-        MessageKernel LoadAbsorb(string name, int lanes, int vectorLanes) =>
-            new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
-        return new KernelPath(
-            "avx512",
-            LoadKernel("advance4", 4, 4),
-            LoadKernel("advance8", 8, 8),
-            LoadKernel("advance16", 16, 8),
-            LoadKernel("advance17", 17, 8))
+        try
         {
-            MessageKernels = [LoadAbsorb("absorb4", 4, 4), LoadAbsorb("absorb8", 8, 8), LoadAbsorb("absorb16", 16, 8)],
-            Roofline = LoadKernel("limit", 8, 8),
-        };
+            return s_library.Value;
+        }
+        catch (Exception e) when (e is DllNotFoundException or IOException)
+        {
+            string warning = $"hash kernel avx512 is disabled: its library could not be loaded ({e.Message})";
+            if (!warnings.Contains(warning))
+            {
+                warnings.Add(warning);
+            }
+
+            return null;
+        }
     }
 
     private static nint LoadFromMemory()

@@ -1,6 +1,4 @@
-using System.Buffers.Binary;
 using System.Diagnostics;
-using System.Runtime.InteropServices;
 using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;
@@ -24,14 +22,19 @@ internal sealed record HashBenchmarkRow(
 
 /// <param name="Machine">The CPU model name.</param>
 /// <param name="Threads">The number of threads that ran concurrently.</param>
-/// <param name="Rows">In order: OpenSSL, the chain kernels from simplest to widest, long messages, warnings.</param>
-internal sealed record HashBenchmarkReport(string Machine, int Threads, IReadOnlyList<HashBenchmarkRow> Rows);
+/// <param name="Rows">For SHA-512, in order: OpenSSL, the chain kernels, a lone chain, long messages, warnings.</param>
+/// <param name="Sha256Rows">The same for SHA-256, without the warnings.</param>
+internal sealed record HashBenchmarkReport(
+    string Machine, int Threads, IReadOnlyList<HashBenchmarkRow> Rows, IReadOnlyList<HashBenchmarkRow> Sha256Rows)
+{
+    public IReadOnlyList<HashBenchmarkRow> RowsOf(HashFunction function) => function == HashFunction.Sha256 ? Sha256Rows : Rows;
+}
 
 /// <summary>
 /// Benchmarks the hash kernels against OpenSSL. Candidates are interleaved over many short rounds and each reports its median,
 /// which keeps the ratios reliable on a busy machine.
 /// </summary>
-internal static unsafe partial class HashBenchmark
+internal static unsafe class HashBenchmark
 {
     private const int Rounds = 21;
     private const int ChunkBytes = 64 << 10;
@@ -39,30 +42,52 @@ internal static unsafe partial class HashBenchmark
     public static HashBenchmarkReport Run(TimeSpan perRow, int threads, Action<string>? progress)
     {
         ChainKernel kernel = ChainKernel.Create(null);
-        bool hasOpenSsl = NativeLibrary.TryLoad("libcrypto.so.3", out _);
-        Candidate? openSsl = hasOpenSsl ? new(1, steps => AdvanceWithOpenSsl(new ulong[DigestWords], steps)) : null;
-        Candidate? openSslStream = hasOpenSsl ? new(1, HashChunksWithOpenSsl) : null;
-        var stream = new Candidate(1, HashChunks);
-        MessageKernel widest = kernel.MessagePlan.FirstKernel(kernel.MessagePlan.Lanes);
-        var uploads = new Candidate(widest.Lanes, chunks => HashChunksInLanes(widest, chunks));
-        Candidate[] paths = [.. kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select(path => Candidate.Of(path.Kernels[^1]))];
-        Candidate?[] rooflines = [.. kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select(path => path.Roofline is { } roofline ? Candidate.Of(roofline) : null)];
+        List<HashBenchmarkRow> RowsOf(HashFunction function) => Run(
+            kernel, function, candidates => Measure(
+                candidates, perRow / Rounds, threads, round => progress?.Invoke($"{function.Title}: {round}")));
+        return new HashBenchmarkReport(
+            Avx512Library.ReadCpuInfo("model name"),
+            threads,
+            [
+                .. RowsOf(HashFunction.Sha512),
+                .. kernel.Warnings.Select(warning => new HashBenchmarkRow("none", 0, null, null, warning)),
+            ],
+            RowsOf(HashFunction.Sha256));
+    }
 
-        Candidate?[] all = [openSsl, .. paths, .. rooflines, openSslStream, stream, uploads];
-        Measure([.. all.OfType<Candidate>()], perRow / Rounds, threads, progress);
+    private static List<HashBenchmarkRow> Run(ChainKernel kernel, HashFunction function, Action<Candidate[]> measure)
+    {
+        OpenSsl? library = OpenSsl.Find(function);
+        Candidate? openSsl = library is null ? null : new(1, steps => library.Advance(new ulong[DigestWords], steps));
+        Candidate? openSslStream = library is null ? null : new(1, chunks => library.HashRepeated(new byte[ChunkBytes], chunks));
+        var chain = new Candidate(1, steps => kernel.CreateLanes(function).Advance(1, steps));
+        var stream = new Candidate(1, chunks => HashChunks(function, chunks));
+        LanePlan<MessageKernel> plan = kernel.MessagePlanOf(function);
+        MessageKernel widest = plan.FirstKernel(plan.Lanes);
+        var uploads = new Candidate(widest.Lanes, chunks => HashChunksInLanes(widest, chunks));
+        KernelPath[] paths = [.. kernel.Paths.Where(path => path.Function == function)];
+        Candidate[] full = [.. paths.Select(path => Candidate.Of(path.Kernels[^1]))];
+        Candidate?[] rooflines = [.. paths.Select(path => path.Roofline is { } roofline ? Candidate.Of(roofline) : null)];
+
+        Candidate?[] all = [openSsl, chain, .. full, .. rooflines, openSslStream, stream, uploads];
+        measure([.. all.OfType<Candidate>()]);
 
         List<HashBenchmarkRow> rows =
         [
             openSsl is null
-                ? new("openssl", 1, null, null, "libcrypto.so.3 not found")
+                ? new("openssl", 1, null, null, $"{OpenSsl.Library} not found")
                 : new("openssl", 1, openSsl.Rate, 1, "its block function in a loop"),
         ];
-        rows.AddRange(kernel.Paths.Where(path => path.Function == HashFunction.Sha512).Select((path, i) =>
+        rows.AddRange(paths.Select((path, i) =>
         {
-            double? share = paths[i].RatioTo(rooflines[i]);
-            string note = share > 1 ? "above the limit of the vector units, because one chain does without them" : "";
-            return new HashBenchmarkRow(path.Name, path.Lanes, paths[i].Rate, paths[i].RatioTo(openSsl), note, share);
+            double? share = full[i].RatioTo(rooflines[i]);
+            bool hasScalarLane = path.Lanes % 2 == 1;
+            string note = share > 1 && hasScalarLane
+                ? "above the limit of the vector units, because one chain does without them"
+                : "";
+            return new HashBenchmarkRow(path.Name, path.Lanes, full[i].Rate, full[i].RatioTo(openSsl), note, share);
         }));
+        rows.Add(new("chain", 1, chain.Rate, chain.RatioTo(openSsl), "a lone job"));
         if (openSslStream is not null)
         {
             rows.Add(new("openssl-stream", 1, null, 1, "one long message", null, openSslStream.Rate * ChunkBytes));
@@ -71,11 +96,10 @@ internal static unsafe partial class HashBenchmark
         rows.Add(new("stream", 1, null, stream.RatioTo(openSslStream), "a lone upload", null, stream.Rate * ChunkBytes));
         double? gain = uploads.RatioTo(openSslStream);
         rows.Add(new("uploads", widest.Lanes, null, gain, "an upload per lane", null, uploads.Rate * ChunkBytes));
-        rows.AddRange(kernel.Warnings.Select(warning => new HashBenchmarkRow("none", 0, null, null, warning)));
-        return new HashBenchmarkReport(Avx512Library.ReadCpuInfo("model name"), threads, rows);
+        return rows;
     }
 
-    private static void Measure(Candidate[] candidates, TimeSpan slice, int threads, Action<string>? progress)
+    private static void Measure(Candidate[] candidates, TimeSpan slice, int threads, Action<string> progress)
     {
         foreach (Candidate candidate in candidates)
         {
@@ -89,7 +113,7 @@ internal static unsafe partial class HashBenchmark
             {
                 if (thread == 0)
                 {
-                    progress?.Invoke($"round {round + 1} of {Rounds}");
+                    progress($"round {round + 1} of {Rounds}");
                 }
 
                 foreach (Candidate candidate in candidates)
@@ -106,16 +130,16 @@ internal static unsafe partial class HashBenchmark
         Array.ForEach(others, thread => thread.Join());
     }
 
-    private static void HashChunks(ulong chunks)
+    private static void HashChunks(HashFunction function, ulong chunks)
     {
         byte[] chunk = new byte[ChunkBytes];
-        BodyHasher hasher = new();
+        BodyHasher hasher = new(function);
         for (; chunks > 0; chunks--)
         {
             hasher.Append(chunk);
         }
 
-        hasher.Finish(chunk.AsSpan(0, 64));
+        hasher.Finish();
     }
 
     private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
@@ -138,60 +162,6 @@ internal static unsafe partial class HashBenchmark
         }
     }
 
-    /// <summary>
-    /// Advances a chain with OpenSSL's single-block transform, avoiding the overhead of Init, Update and Final.
-    /// </summary>
-    internal static void AdvanceWithOpenSsl(Span<ulong> chain, ulong steps)
-    {
-        ulong* hash = stackalloc ulong[27];   // SHA512_CTX, which starts with the hash value.
-        ulong* block = stackalloc ulong[BlockWords];
-        chain.CopyTo(new Span<ulong>(hash, DigestWords));
-        new Span<ulong>(block, BlockWords).Clear();
-        block[8] = BinaryPrimitives.ReverseEndianness(1UL << 63);
-        block[15] = BinaryPrimitives.ReverseEndianness(512UL);
-        for (; steps > 0; steps--)
-        {
-            // Scalar on purpose: a vector load of the words just written would stall until the stores reach the cache.
-            for (int word = 0; word < DigestWords; word++)
-            {
-                block[word] = BinaryPrimitives.ReverseEndianness(hash[word]);
-            }
-
-            Hashing.Sha512.InitialState.CopyTo(new Span<ulong>(hash, DigestWords));
-            Transform(hash, block);
-        }
-
-        new Span<ulong>(hash, DigestWords).CopyTo(chain);
-    }
-
-    private static void HashChunksWithOpenSsl(ulong chunks)
-    {
-        byte* context = stackalloc byte[512];   // SHA512_CTX is 216 bytes.
-        fixed (byte* chunk = new byte[ChunkBytes])
-        {
-            Init(context);
-            for (; chunks > 0; chunks--)
-            {
-                Update(context, chunk, ChunkBytes);
-            }
-
-            Final(chunk, context);
-        }
-    }
-
-    // OpenSSL's low-level API, which is its fastest. Suppressing the GC transition makes these calls as cheap as from C.
-    [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Transform"), SuppressGCTransition]
-    private static partial void Transform(ulong* context, ulong* block);
-
-    [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Init"), SuppressGCTransition]
-    private static partial void Init(byte* context);
-
-    [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Update"), SuppressGCTransition]
-    private static partial void Update(byte* context, byte* data, nuint length);
-
-    [LibraryImport("libcrypto.so.3", EntryPoint = "SHA512_Final"), SuppressGCTransition]
-    private static partial void Final(byte* digest, byte* context);
-
     /// <summary>An implementation being measured. Each step advances all of its lanes.</summary>
     private sealed class Candidate(int lanes, Action<ulong> advance)
     {
@@ -209,8 +179,9 @@ internal static unsafe partial class HashBenchmark
         /// <summary>Determines how many steps fit into a time slice.</summary>
         public void Calibrate(TimeSpan slice)
         {
+            // The best of three, because a first call or a preemption would make a few steps look like a whole slice.
             double seconds;
-            while ((seconds = Time()) < slice.TotalSeconds / 4)
+            while ((seconds = Math.Min(Time(), Math.Min(Time(), Time()))) < slice.TotalSeconds / 8)
             {
                 _steps *= 2;
             }

@@ -69,6 +69,9 @@ internal sealed class HashFunction
 
     public required ReadOnlyMemory<ulong> InitialState { get; init; }
 
+    /// <summary>What follows a digest in its block: a one bit, zeros and the length in bits (FIPS 180-4, section 5.1).</summary>
+    public IReadOnlyList<ulong> Padding => [1UL << ((8 * WordBytes) - 1), 0, 0, 0, 0, 0, 0, 8 * (ulong)DigestBytes];
+
     /// <summary>As the kernels read them: native words of <see cref="WordBytes"/> each.</summary>
     public required ReadOnlyMemory<byte> RoundConstants { get; init; }
 
@@ -101,16 +104,10 @@ internal sealed class HashFunction
         return hasher.Finish();
     }
 
-    /// <summary>
-    /// The reference of a chain: repeatedly replaces a digest with its hash. Each step is a single block: the digest, a one bit,
-    /// zero padding and the message length in bits (FIPS 180-4, section 5.1).
-    /// </summary>
+    /// <summary>The reference of a chain: repeatedly replaces a digest with its hash, which takes a single block.</summary>
     public void Advance(Span<ulong> chain, int steps)
     {
-        Span<ulong> block = stackalloc ulong[BlockWords];
-        block.Clear();
-        block[DigestWords] = 1UL << ((8 * WordBytes) - 1);
-        block[^1] = 8 * (ulong)DigestBytes;
+        Span<ulong> block = [.. chain, .. Padding];
         for (; steps > 0; steps--)
         {
             chain.CopyTo(block);

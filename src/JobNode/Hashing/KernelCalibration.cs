@@ -13,8 +13,10 @@ internal static class KernelCalibration
     /// <summary>Kernels with a scalar lane run about 25% slower for the first 2 ms after a core wakes up.</summary>
     private const int WarmUpRounds = 8;
 
-    /// <summary>30 to 80 µs: long compared with the call overhead, and short compared with a scheduler time slice.</summary>
-    private const int BlocksPerSample = 512;
+    /// <summary>
+    /// In units of work, 10 to 80 µs: long compared with the call overhead, and short compared with a scheduler time slice.
+    /// </summary>
+    private const int WorkPerSample = 512;
     private const int MaxSteps = 192;
 
     /// <summary>Samples above this multiple of the median count as preempted. Sharing a core costs less than 2x.</summary>
@@ -28,7 +30,8 @@ internal static class KernelCalibration
         {
             for (int i = 0; i < kernels.Count; i++)
             {
-                samples[i][round] = kernels[i].MeasureStep(Math.Min(MaxSteps, BlocksPerSample / kernels[i].Lanes));
+                int blocks = WorkPerSample * (int)kernels[i].Function.IterationsPerUnit;
+                samples[i][round] = kernels[i].MeasureStep(Math.Min(MaxSteps, blocks / kernels[i].Lanes));
             }
         }
 

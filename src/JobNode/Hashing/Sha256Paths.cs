@@ -1,22 +1,70 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics.Arm;
+using System.Runtime.Intrinsics.X86;
+
 namespace JobNode.Hashing;
 
-/// <summary>The SHA-256 kernels of each instruction set.</summary>
+/// <summary>The SHA-256 kernels of each instruction set. Uploads are hashed one at a time.</summary>
 internal static unsafe class Sha256Paths
 {
-    public static readonly MessageKernel Stream = new(HashFunction.Sha256, 1, 1, code: 0);
-
-    public static List<KernelPath> Find(List<string> _) => 
-        [new("scalar", new LaneKernel(HashFunction.Sha256, 1, 1, (nint)(delegate* unmanaged<uint*, uint*, uint*, ulong, void>)&Advance))];
-
-    [System.Runtime.InteropServices.UnmanagedCallersOnly]
-    private static void Advance(uint* state, uint* scratch, uint* constants, ulong steps)
-    {
-        Span<ulong> chain = stackalloc ulong[8];
-        for (; steps > 0; steps--)
+    private static readonly KernelPath s_scalar = AdvSimd.Arm64.IsSupported
+        ? new("scalar", new LaneKernel(1, 1, &ScalarSha256Kernels.Advance1))
         {
-            for (int i = 0; i < 8; i++) { chain[i] = state[i]; }
-            HashFunction.Sha256.Advance(chain, 1);
-            for (int i = 0; i < 8; i++) { state[i] = (uint)chain[i]; }
+            MessageKernels = [new(1, 1, &ScalarSha256Kernels.Absorb1)],
         }
+        : new("scalar", new LaneKernel(1, 1, &StreamSha256Kernels.Advance1))
+        {
+            MessageKernels = [new(1, 1, &StreamSha256Kernels.Absorb1)],
+        };
+
+    /// <summary>The path that uses the CPU's SHA-256 instructions, if it has them.</summary>
+    private static readonly KernelPath? s_dedicated = System.Runtime.Intrinsics.Arm.Sha256.IsSupported
+        ? new("armsha256", new LaneKernel(1, 1, &ArmSha256Kernels.Advance1), new LaneKernel(2, 1, &ArmSha256Kernels.Advance2))
+        {
+            MessageKernels = [new(1, 1, &ArmSha256Kernels.Absorb1)],
+        }
+        : X86Sha256.FindPath();
+
+    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
+    public static MessageKernel Stream => (s_dedicated ?? s_scalar).MessageKernels[0];
+
+    public static List<KernelPath> Find(List<string> warnings)
+    {
+        List<KernelPath> paths = [s_scalar];
+        if (AdvSimd.Arm64.IsSupported)
+        {
+            paths.Add(new(
+                "neon", new LaneKernel(4, 4, &NeonSha256Kernels.Advance4), new LaneKernel(8, 4, &NeonSha256Kernels.Advance8)));
+        }
+        else
+        {
+            paths.Add(new("avx2", new LaneKernel(8, 8, &Avx2Sha256Kernels.Advance8))
+            {
+                Roofline = new LaneKernel(8, 8, &Avx2Sha256Kernels.Limit),
+            });
+        }
+
+        if (Avx512F.VL.IsSupported)
+        {
+            paths.Add(new(
+                "avx512",
+                new LaneKernel(8, 8, &Avx512Sha256Kernels.Advance8),
+                new LaneKernel(16, 16, &Avx512Sha256Kernels.Advance16),
+                new LaneKernel(32, 16, &Avx512Sha256Kernels.Advance32))
+            {
+                Roofline = new LaneKernel(16, 16, &Avx512Sha256Kernels.Limit),
+            });
+        }
+        else if (Avx512Library.TryLoad(warnings) is { } library)
+        {
+            LaneKernel Load(string name, int lanes, int vectorLanes) =>
+                new(HashFunction.Sha256, lanes, vectorLanes, NativeLibrary.GetExport(library, $"sha256_{name}"));
+            paths.Add(new("avx512", Load("advance8", 8, 8), Load("advance16", 16, 16), Load("advance32", 32, 16))
+            {
+                Roofline = Load("limit", 16, 16),
+            });
+        }
+
+        return s_dedicated is null ? paths : [.. paths, s_dedicated];
     }
 }

@@ -1,4 +1,4 @@
-using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
 using System.Runtime.Intrinsics.X86;
 
@@ -61,17 +61,18 @@ internal static unsafe class Sha512Paths
                 Roofline = new LaneKernel(8, 8, &Avx512Kernels.Limit),
             });
         }
-        else if (!RuntimeFeature.IsDynamicCodeSupported && Avx512Library.IsSupported)
+        else if (Avx512Library.TryLoad(warnings) is { } library)
         {
-            // The Native AOT binary itself targets only AVX2.
-            try
+            LaneKernel Load(string name, int lanes, int vectorLanes) =>
+                new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
+            MessageKernel LoadAbsorb(string name, int lanes, int vectorLanes) =>
+                new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
+            paths.Add(new KernelPath(
+                "avx512", Load("advance4", 4, 4), Load("advance8", 8, 8), Load("advance16", 16, 8), Load("advance17", 17, 8))
             {
-                paths.Add(Avx512Library.Load());
-            }
-            catch (Exception e) when (e is DllNotFoundException or EntryPointNotFoundException or IOException)
-            {
-                warnings.Add($"hash kernel avx512 is disabled: its library could not be loaded ({e.Message})");
-            }
+                MessageKernels = [LoadAbsorb("absorb4", 4, 4), LoadAbsorb("absorb8", 8, 8), LoadAbsorb("absorb16", 16, 8)],
+                Roofline = Load("limit", 8, 8),
+            });
         }
 
         return paths;
