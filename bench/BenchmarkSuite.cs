@@ -25,7 +25,7 @@ internal static class BenchmarkSuite
         new("micro", "Microbenchmarks", 1, run => Task.Run(() => MicroBenchmarks.Run(run.IsQuick, run.Directory))),
 
         // One section per instruction set, so that a run never overwrites figures that its CPU cannot produce.
-        new("hash", $"SHA-512 kernels on a CPU with {Machine.InstructionSet}", 1, MeasureKernelsAsync),
+        new("hash", $"Hash kernels on a CPU with {Machine.InstructionSet}", 1, MeasureKernelsAsync),
     ];
 
     public static string[] Names => [.. Benchmarks.Select(benchmark => benchmark.Name)];

@@ -11,7 +11,7 @@ public class KernelBenchmark
     private LaneKernel? _kernel;
     private ulong[] _chains = [];
 
-    public static IEnumerable<string> SupportedPaths => ChainKernel.Create(null).Paths.Select(path => path.Name);
+    public static IEnumerable<string> SupportedPaths => ChainKernel.Create(null).Paths.Select(NameOf);
 
     [ParamsSource(nameof(SupportedPaths))]
     public string Path { get; set; } = "";
@@ -19,10 +19,12 @@ public class KernelBenchmark
     [GlobalSetup]
     public void Setup()
     {
-        _kernel = ChainKernel.Create(Path).Best.Kernels[^1];
+        _kernel = ChainKernel.Create(null).Paths.Single(path => NameOf(path) == Path).Kernels[^1];
         _chains = new ulong[_kernel.Lanes * HashFunction.DigestWords];
     }
 
     [Benchmark(OperationsPerInvoke = Hashes)]
     public void Advance() => _kernel!.Advance(_chains, (ulong)(Hashes / _kernel.Lanes));
+
+    private static string NameOf(KernelPath path) => $"{path.Function} {path.Name}";
 }

@@ -13,6 +13,7 @@ internal static class MultiBuffer
     private const string OpenSsl = "OpenSSL";
     private const string IpsecMb = "ipsec-mb";
     private const string Chains = "chains (iterations/s)";
+    private const string OneChain = "one chain (iterations/s)";
     private const string Uploads = "uploads (GB/s)";
 
     public static async Task<string> RunAsync(BenchRun run)
@@ -26,19 +27,32 @@ internal static class MultiBuffer
             if (target == IpsecMb)
             {
                 string seconds = (run.Profile.LoadTime.TotalSeconds / 3).ToString(CultureInfo.InvariantCulture);
-                library = await ReadAsync<DriverReport>(Driver, seconds);
-                emit(Chains, library.IterationsPerSecond);
-                emit(Uploads, library.BytesPerSecond / 1e9);
+                foreach (HashFunction function in HashFunction.All)
+                {
+                    DriverReport figures = await ReadAsync<DriverReport>(Driver, function.Name, seconds);
+                    library ??= figures;
+                    emit($"{function.Title} {Chains}", figures.IterationsPerSecond);
+                    emit($"{function.Title} {Uploads}", figures.BytesPerSecond / 1e9);
+                }
+
                 return;
             }
 
             // One invocation interleaves jobnode and OpenSSL, so both targets of a round share its report.
             HashBenchmarkReport report = shared ?? await ReadAsync<HashBenchmarkReport>(run.Binary, "bench", "hash", "--json");
             shared = shared is null ? report : null;
-            HashBenchmarkRow[] rows =
-                [.. report.Rows.Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (target == OpenSsl))];
-            emit(Chains, rows.Max(row => row.IterationsPerSecond) ?? double.NaN);
-            emit(Uploads, rows.Max(row => row.BytesPerSecond) / 1e9 ?? double.NaN);
+            foreach (HashFunction function in HashFunction.All)
+            {
+                HashBenchmarkRow[] rows =
+                [
+                    .. report.RowsOf(function)
+                        .Where(row => row.Path.StartsWith("openssl", StringComparison.Ordinal) == (target == OpenSsl)),
+                ];
+                HashBenchmarkRow? alone = rows.FirstOrDefault(row => row.Path is "chain" or "openssl");
+                emit($"{function.Title} {Chains}", rows.Max(row => row.IterationsPerSecond) ?? double.NaN);
+                emit($"{function.Title} {OneChain}", alone?.IterationsPerSecond ?? double.NaN);
+                emit($"{function.Title} {Uploads}", rows.Max(row => row.BytesPerSecond) / 1e9 ?? double.NaN);
+            }
         });
         string libraryNote = library is null
             ? $"{IpsecMb}: **not measured**, because " + (hasLibrary
@@ -47,14 +61,15 @@ internal static class MultiBuffer
             : string.Create(CultureInfo.InvariantCulture, $"""
                 {IpsecMb}: Intel's library, version {library.Version} with {library.Architecture}, through its
                   multi-buffer job API without parameter checks. `bench/Peers/ipsec-mb.c` verifies the digests and keeps all lanes
-                  full, which is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one job at a time.
+                  full, which for SHA-512 is {library.BytesPerSecond / library.OneLaneBytesPerSecond:0.0} times as fast as one
+                  job at a time.
                   Uploads are 64 KB, because the job API of version 1.3 returns wrong digests at 100 KB. The library has no
                   chain primitive, so each iteration is a separate job.
                 """);
         return experiment.ToMarkdown() + $"""
 
-            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
-            - {OpenSsl}: from the same command, one message at a time. It has no multi-buffer SHA-512.
+            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy. SHA-256 uploads have one lane.
+            - {OpenSsl}: from the same command, one message at a time. Its multi-buffer code is not public API.
             - {libraryNote}
             """;
     }

@@ -1,4 +1,5 @@
-// Measures SHA-512 throughput of Intel's ipsec-mb on one core and prints a line of JSON. Usage: ipsec-mb SECONDS-PER-FIGURE
+// Measures the throughput of Intel's ipsec-mb on one core and prints a line of JSON.
+// Usage: ipsec-mb sha512|sha256 SECONDS-PER-FIGURE
 // Multi-buffer digests are checked against the single-buffer function, which is checked against a FIPS 180-4 test vector.
 #define _POSIX_C_SOURCE 200809L
 #include <intel-ipsec-mb.h>
@@ -12,6 +13,8 @@
 enum { MESSAGES = 32, DIGEST_BYTES = 64, UPLOAD_BYTES = 64000, STEPS = 1000 };
 
 static IMB_MGR *manager;
+static IMB_HASH_ALG algorithm;
+static size_t digest_bytes;
 static uint8_t uploads[MESSAGES][UPLOAD_BYTES];
 static uint8_t digests[MESSAGES][DIGEST_BYTES], upload_digests[MESSAGES][DIGEST_BYTES], chain_ends[MESSAGES][DIGEST_BYTES];
 
@@ -23,20 +26,25 @@ static void require(int condition, const char *failure)
     }
 }
 
-// Hashes MESSAGES contiguous messages into digests.
-static void hash_in_lanes(const uint8_t *messages, size_t length)
+static void hash_alone(const void *message, size_t length, void *digest)
+{
+    (algorithm == IMB_AUTH_SHA_512 ? manager->sha512 : manager->sha256)(message, length, digest);
+}
+
+// Hashes MESSAGES messages, which begin stride bytes apart, into digests.
+static void hash_in_lanes(const uint8_t *messages, size_t stride, size_t length)
 {
     for (size_t i = 0; i < MESSAGES; i++) {
         IMB_JOB *job = IMB_GET_NEXT_JOB(manager);
         job->cipher_mode = IMB_CIPHER_NULL;
         job->cipher_direction = IMB_DIR_ENCRYPT;
         job->chain_order = IMB_ORDER_HASH_CIPHER;
-        job->hash_alg = IMB_AUTH_SHA_512;
-        job->src = messages + i * length;
+        job->hash_alg = algorithm;
+        job->src = messages + i * stride;
         job->hash_start_src_offset_in_bytes = 0;
         job->msg_len_to_hash_in_bytes = length;
         job->auth_tag_output = digests[i];
-        job->auth_tag_output_len_in_bytes = DIGEST_BYTES;
+        job->auth_tag_output_len_in_bytes = digest_bytes;
         IMB_SUBMIT_JOB_NOCHECK(manager);
     }
     while (IMB_FLUSH_JOB(manager)) {
@@ -47,7 +55,7 @@ static void hash_chains(void)
 {
     memcpy(digests, upload_digests, sizeof digests);
     for (int step = 0; step < STEPS; step++) {
-        hash_in_lanes(digests[0], DIGEST_BYTES);
+        hash_in_lanes(digests[0], DIGEST_BYTES, digest_bytes);
     }
     require(!memcmp(digests, chain_ends, sizeof digests), "wrong digest for a chain");
 }
@@ -55,7 +63,7 @@ static void hash_chains(void)
 static void hash_uploads(void)
 {
     memset(digests, 0, sizeof digests);
-    hash_in_lanes(uploads[0], UPLOAD_BYTES);
+    hash_in_lanes(uploads[0], UPLOAD_BYTES, UPLOAD_BYTES);
     require(!memcmp(digests, upload_digests, sizeof digests), "wrong digest for an upload");
 }
 
@@ -65,8 +73,8 @@ static void hash_one_upload(void)
     IMB_JOB *job = IMB_GET_NEXT_JOB(manager);
     *job = (IMB_JOB){
         .cipher_mode = IMB_CIPHER_NULL, .cipher_direction = IMB_DIR_ENCRYPT, .chain_order = IMB_ORDER_HASH_CIPHER,
-        .hash_alg = IMB_AUTH_SHA_512, .src = uploads[0], .msg_len_to_hash_in_bytes = UPLOAD_BYTES,
-        .auth_tag_output = digests[0], .auth_tag_output_len_in_bytes = DIGEST_BYTES,
+        .hash_alg = algorithm, .src = uploads[0], .msg_len_to_hash_in_bytes = UPLOAD_BYTES,
+        .auth_tag_output = digests[0], .auth_tag_output_len_in_bytes = digest_bytes,
     };
     memset(digests[0], 0, DIGEST_BYTES);
     IMB_SUBMIT_JOB_NOCHECK(manager);
@@ -95,24 +103,28 @@ static double calls_per_second(void (*call)(void), double seconds)
 
 int main(int count, char **arguments)
 {
-    require(count == 2, "usage: ipsec-mb SECONDS-PER-FIGURE");
-    double seconds = atof(arguments[1]);
+    require(count == 3 && (!strcmp(arguments[1], "sha512") || !strcmp(arguments[1], "sha256")),
+            "usage: ipsec-mb sha512|sha256 SECONDS-PER-FIGURE");
+    int is_sha512 = !strcmp(arguments[1], "sha512");
+    algorithm = is_sha512 ? IMB_AUTH_SHA_512 : IMB_AUTH_SHA_256;
+    digest_bytes = is_sha512 ? 64 : 32;
+    double seconds = atof(arguments[2]);
     IMB_ARCH arch = IMB_ARCH_NONE;
     require((manager = alloc_mb_mgr(0)) != NULL, "cannot allocate a manager");
     init_mb_mgr_auto(manager, &arch);
     require(arch != IMB_ARCH_NONE, "the library does not support this CPU");
 
-    IMB_SHA512(manager, "abc", 3, digests[0]);
-    require(!memcmp(digests[0], "\xdd\xaf\x35\xa1\x93\x61\x7a\xba\xcc\x41\x73\x49\xae\x20\x41\x31", 16),
+    hash_alone("abc", 3, digests[0]);
+    require(!memcmp(digests[0], is_sha512 ? "\xdd\xaf\x35\xa1\x93\x61\x7a\xba" : "\xba\x78\x16\xbf\x8f\x01\xcf\xea", 8),
             "wrong digest for the test vector");
     for (int i = 0; i < MESSAGES; i++) {
         for (int byte = 0; byte < UPLOAD_BYTES; byte++) {
             uploads[i][byte] = (uint8_t)rand();
         }
-        IMB_SHA512(manager, uploads[i], UPLOAD_BYTES, upload_digests[i]);
+        hash_alone(uploads[i], UPLOAD_BYTES, upload_digests[i]);
         memcpy(chain_ends[i], upload_digests[i], DIGEST_BYTES);
         for (int step = 0; step < STEPS; step++) {
-            IMB_SHA512(manager, chain_ends[i], DIGEST_BYTES, chain_ends[i]);
+            hash_alone(chain_ends[i], digest_bytes, chain_ends[i]);
         }
     }
 

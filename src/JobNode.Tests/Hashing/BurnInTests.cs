@@ -11,16 +11,28 @@ public sealed class BurnInTests
         foreach ((int lane, JsonNode known) in Vectors.ReadList("burnin.json", "lanes").Index())
         {
             Assert.Equal(known.Get<string>("start"), $"{BurnIn.SeedOf(lane)}");
-            Assert.Equal(known.Get<string>("after 500000"), $"{BurnIn.ExpectedOf(lane)}");
+            Assert.Equal(known.Get<string>("after 500000"), BurnIn.ExpectedOf(lane, HashFunction.Sha512));
         }
     }
 
     [Fact]
-    public async Task Every_core_is_tested_at_least_once()
+    public void The_known_answers_of_SHA256_match_the_kernels()
+    {
+        ChainLanes lanes = ChainKernel.Create(null).CreateLanes(HashFunction.Sha256);
+        foreach (int[] seeds in Enumerable.Range(0, BurnIn.Seeds + 1).Chunk(lanes.Lanes))
+        {
+            Array.ForEach(seeds, seed => lanes.Load(seed - seeds[0], BurnIn.SeedOf(seed, lanes.Function).Bytes));
+            lanes.Advance(seeds.Length, BurnIn.Steps);
+            Assert.All(seeds, (seed, lane) => Assert.Equal(BurnIn.ExpectedOf(seed, lanes.Function), lanes.Format(lane)));
+        }
+    }
+
+    [Fact]
+    public async Task Every_core_is_tested_at_least_once_with_each_function()
     {
         TestedCore[] cores = await BurnIn.RunAsync(ChainKernel.Create(null), TimeSpan.Zero, default);
         Assert.InRange(cores.DistinctBy(core => core.Core).Count(), Environment.ProcessorCount, cores.Length);
-        Assert.All(cores, core => Assert.True(core is { Chains: > 0, Wrong: 0 }));
+        Assert.All(cores, core => Assert.True(core is { Chains: 2, Wrong: 0 }));
     }
 
     [Fact]

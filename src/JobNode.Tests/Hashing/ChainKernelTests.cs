@@ -63,6 +63,25 @@ public sealed unsafe partial class ChainKernelTests
         HashFunction.Sha512.Advance(expected, 17);
         Assert.Equal(expected, chain);
         Assert.Null(new MessageKernel(1, 1, &ArmMessageKernels.Absorb1).SelfTest());
+        Assert.Null(new LaneKernel(1, 1, &ScalarSha256Kernels.Advance1).SelfTest());
+        Assert.Null(new MessageKernel(1, 1, &ScalarSha256Kernels.Absorb1).SelfTest());
+    }
+
+    [Avx2Fact]
+    public void Forcing_instructions_that_only_one_function_has_does_not_restrict_the_other()
+    {
+        KernelPath[] found =
+        [
+            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)),
+            new("avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4)),
+            new("avx2", new LaneKernel(8, 8, &Avx2Sha256Kernels.Advance8)),
+            new("shani", new LaneKernel(1, 1, &StreamSha256Kernels.Advance1)),
+        ];
+        string[] Usable(string forced) =>
+            [.. ChainKernel.Create(forced, found, []).Paths.Select(path => $"{path.Function} {path.Name}")];
+        Assert.Equal(["sha512 scalar", "sha512 avx2", "sha256 shani"], Usable("shani"));
+        Assert.Equal(["sha512 avx2", "sha256 avx2"], Usable("avx2"));
+        Assert.Throws<PlatformNotSupportedException>(() => Usable("armsha512"));
     }
 
     [Fact]
@@ -125,7 +144,9 @@ public sealed unsafe partial class ChainKernelTests
     public void An_unknown_path_is_rejected_with_the_valid_names()
     {
         var error = Assert.Throws<PlatformNotSupportedException>(() => ChainKernel.Create("sse"));
-        Assert.Equal("There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512.", error.Message);
+        Assert.Equal(
+            "There is no hash kernel \"sse\". Choose one of scalar, avx2, avx512, neon, armsha512, shani, armsha256.",
+            error.Message);
     }
 
     [Theory]
@@ -176,6 +197,7 @@ public sealed unsafe partial class ChainKernelTests
         Assert.NotNull(wrong.SelfTest());
         Assert.Null(wrong.SelfTestOrFallback().SelfTest());
         Assert.Same(Sha512Paths.Stream, HashFunction.Sha512.Stream);
+        Assert.Same(Sha256Paths.Stream, HashFunction.Sha256.Stream);
     }
 
     [Avx2Fact]

@@ -7,7 +7,7 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace JobNode.Tests.Hashing;
 
-/// <summary>Tests the AVX-512 message kernels on CPUs without AVX-512, by emulating the intrinsics in C#.</summary>
+/// <summary>Tests AVX-512 kernels on CPUs without AVX-512, by emulating the intrinsics in C#.</summary>
 public sealed unsafe class EmulatedAvx512Tests
 {
     /// <summary>These classes are in the kernels' own namespace, so they shadow the real intrinsics.</summary>
@@ -24,11 +24,11 @@ public sealed unsafe class EmulatedAvx512Tests
         {
             public static V Add(V x, V y) => x + y;
             public static V ShiftRightLogical(V x, int bits) => x >>> bits;
-            public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (64 - bits));
+            public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (8 * sizeof(ulong) - bits));
             public static V LoadAlignedVector512(ulong* at) => (nuint)at % 64 == 0 ? Vector512.Load(at) : default;
             public static void StoreAligned(ulong* at, V x) => ((nuint)at % 64 == 0 ? x : default).Store(at);
-            public static V UnpackLow(V x, V y) => Vector512.Create(x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6]);
-            public static V UnpackHigh(V x, V y) => Vector512.Create(x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7]);
+            public static V UnpackLow(V x, V y) => Vector512.Create<ulong>(new[] { x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6] });
+            public static V UnpackHigh(V x, V y) => Vector512.Create<ulong>(new[] { x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7] });
 
             public static V TernaryLogic(V x, V y, V z, int table)
             {
@@ -41,7 +41,7 @@ public sealed unsafe class EmulatedAvx512Tests
 
             public static class VL
             {
-                public static H RotateRight(H x, int bits) => (x >>> bits) | (x << (64 - bits));
+                public static H RotateRight(H x, int bits) => (x >>> bits) | (x << (8 * sizeof(ulong) - bits));
                 public static H TernaryLogic(H x, H y, H z, int table) =>
                     Avx512F.TernaryLogic(x.ToVector512(), y.ToVector512(), z.ToVector512(), table).GetLower();
             }
@@ -56,34 +56,53 @@ public sealed unsafe class EmulatedAvx512Tests
         """;
 
     [ThreadStatic]
-    private static delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> t_code;
+    private static nint t_code;
+
+    [Avx2Fact]
+    public void The_SHA256_kernels_pass_their_self_test()
+    {
+        Type kernels = Compile("Avx512Sha256Kernels", Instructions.Replace("ulong", "uint", StringComparison.Ordinal));
+        foreach (int lanes in new[] { 8, 16, 32 })
+        {
+            t_code = kernels.GetMethod($"Advance{lanes}")!.MethodHandle.GetFunctionPointer();
+            delegate* unmanaged<uint*, uint*, uint*, ulong, void> entry = &Advance;
+            Assert.Null(new LaneKernel(HashFunction.Sha256, lanes, Math.Min(lanes, 16), (nint)entry).SelfTest());
+        }
+    }
 
     [Avx2Fact]
     public void The_kernels_for_messages_pass_their_self_test()
     {
-        string source = File.ReadAllText(Repository.PathOf("src/JobNode/Hashing/Avx512MessageKernels.g.cs"));
+        Type kernels = Compile("Avx512MessageKernels", Instructions);
+        foreach (int lanes in new[] { 4, 8, 16 })
+        {
+            t_code = kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
+            delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Absorb;
+            Assert.Null(new MessageKernel(HashFunction.Sha512, lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
+        }
+    }
+
+    private static Type Compile(string type, string instructions)
+    {
+        string source = File.ReadAllText(Repository.PathOf($"src/JobNode/Hashing/{type}.g.cs"));
         string[] libraries = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator);
         var compilation = CSharpCompilation.Create(
             "emulated",
-            [CSharpSyntaxTree.ParseText(source), CSharpSyntaxTree.ParseText(Instructions)],
+            [CSharpSyntaxTree.ParseText(source), CSharpSyntaxTree.ParseText(instructions)],
             libraries.Where(path => Path.GetFileName(path).StartsWith("System.", StringComparison.Ordinal))
                 .Select(path => MetadataReference.CreateFromFile(path)),
             new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, allowUnsafe: true));
         using var assembly = new MemoryStream();
         Assert.DoesNotContain(compilation.Emit(assembly).Diagnostics, found => found.Severity == DiagnosticSeverity.Error);
-
-        Type kernels = Assembly.Load(assembly.ToArray()).GetType("JobNode.Hashing.Avx512MessageKernels")!;
-        foreach (int lanes in new[] { 4, 8, 16 })
-        {
-            // The emulated kernels call other methods, so they must be entered as managed code.
-            t_code = (delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void>)
-                kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
-            delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Enter;
-            Assert.Null(new MessageKernel(HashFunction.Sha512, lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
-        }
+        return Assembly.Load(assembly.ToArray()).GetType($"JobNode.Hashing.{type}")!;
     }
 
+    // The emulated kernels call other methods, so they must be entered as managed code.
     [UnmanagedCallersOnly]
-    private static void Enter(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
-        t_code(state, scratch, constants, blocks, steps);
+    private static void Advance(uint* state, uint* scratch, uint* constants, ulong steps) =>
+        ((delegate*<uint*, uint*, uint*, ulong, void>)t_code)(state, scratch, constants, steps);
+
+    [UnmanagedCallersOnly]
+    private static void Absorb(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps) =>
+        ((delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void>)t_code)(state, scratch, constants, blocks, steps);
 }

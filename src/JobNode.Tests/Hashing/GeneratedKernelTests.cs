@@ -20,7 +20,9 @@ public sealed class GeneratedKernelTests
     [Fact]
     public void The_generator_derives_the_constants_of_the_reference_implementation()
     {
-        Assert.Equal(Sha512.RoundConstants.ToArray(), Sha512Spec.RoundConstants);
-        Assert.Equal(Sha512.InitialState.ToArray(), Sha512Spec.InitialState);
+        Assert.Equal(Sha512.RoundConstants.ToArray(), Sha2Spec.Sha512.RoundConstants);
+        Assert.Equal(Sha512.InitialState.ToArray(), Sha2Spec.Sha512.InitialState);
+        Assert.Equal(Sha256.RoundConstants.ToArray().Select(word => (ulong)word), Sha2Spec.Sha256.RoundConstants);
+        Assert.Equal(Sha256.InitialState.ToArray(), Sha2Spec.Sha256.InitialState);
     }
 }

@@ -9,10 +9,9 @@ public sealed class HashBenchmarkTests
     {
         HashBenchmarkReport report = HashBenchmark.Run(TimeSpan.FromMilliseconds(20), threads: 2, progress: null);
         Assert.NotEmpty(report.Machine);
-        Assert.Equal("openssl", report.Rows[0].Path);
         foreach (KernelPath path in ChainKernel.Create(null).Paths)
         {
-            HashBenchmarkRow row = Assert.Single(report.Rows, row => row.Path == path.Name);
+            HashBenchmarkRow row = Assert.Single(report.RowsOf(path.Function), row => row.Path == path.Name);
 
             // The benchmark recalibrates, and may decide differently about the extra scalar lane.
             Assert.InRange(row.Lanes, path.Lanes - 1, path.Lanes + 1);
@@ -20,19 +19,26 @@ public sealed class HashBenchmarkTests
             Assert.Equal(path.Roofline is not null, row.ShareOfLimit > 0);
         }
 
-        Assert.True(Assert.Single(report.Rows, row => row.Path == "stream").BytesPerSecond > 0);
-        Assert.True(Assert.Single(report.Rows, row => row.Path == "uploads").BytesPerSecond > 0);
+        foreach (IReadOnlyList<HashBenchmarkRow> rows in HashFunction.All.Select(report.RowsOf))
+        {
+            Assert.Equal("openssl", rows[0].Path);
+            Assert.True(Assert.Single(rows, row => row.Path == "chain").IterationsPerSecond > 0);
+            Assert.True(Assert.Single(rows, row => row.Path == "stream").BytesPerSecond > 0);
+            Assert.True(Assert.Single(rows, row => row.Path == "uploads").BytesPerSecond > 0);
+        }
     }
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(17)]
-    public void OpenSSL_computes_the_same_chain_as_the_kernels(int steps)
+    [InlineData("sha512", 1)]
+    [InlineData("sha512", 17)]
+    [InlineData("sha256", 17)]
+    public void OpenSSL_computes_the_same_chain_as_the_kernels(string name, int steps)
     {
+        HashFunction function = HashFunction.Find(name)!;
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
         ulong[] expected = [.. chain];
-        HashFunction.Sha512.Advance(expected, steps);
-        HashBenchmark.AdvanceWithOpenSsl(chain, (ulong)steps);
+        function.Advance(expected, steps);
+        OpenSsl.Find(function)!.Advance(chain, (ulong)steps);
         Assert.Equal(expected, chain);
     }
 }

@@ -5,14 +5,16 @@ namespace JobNode.Tests.Hashing;
 public sealed class KernelFaultTests
 {
     [Theory]
-    [InlineData("always", 1000, 1000)]
-    [InlineData("1/10", 50, 150)]
-    [InlineData("", 0, 0)]
-    public void An_injected_fault_corrupts_its_share_of_the_chains_but_passes_the_self_test(string text, int min, int max)
+    [InlineData("sha512", "always", 1000, 1000)]
+    [InlineData("sha256", "always", 1000, 1000)]
+    [InlineData("sha512", "1/10", 50, 150)]
+    [InlineData("sha512", "", 0, 0)]
+    public void An_injected_fault_corrupts_its_share_of_the_chains_but_passes_the_self_test(
+        string function, string text, int min, int max)
     {
         ChainKernel kernel = ChainKernel.Create("scalar", KernelFault.Parse(text));
         Assert.Empty(kernel.Warnings);
-        ChainLanes lanes = kernel.CreateLanes();
+        ChainLanes lanes = kernel.CreateLanes(HashFunction.Find(function));
         byte[] loaded = new byte[64];
         byte[] stored = new byte[64];
         int wrong = 0;

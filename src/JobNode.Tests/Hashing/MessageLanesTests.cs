@@ -19,7 +19,11 @@ public sealed unsafe class MessageLanesTests
     public void Uploads_of_any_length_and_chunking_have_the_right_digest_while_others_are_aborted(int seed)
     {
         var random = new Random(seed);
-        MessageKernel[] kernels = [.. ChainKernel.Create(null).Paths.SelectMany(path => path.MessageKernels)];
+        MessageKernel[] kernels =
+        [
+            .. ChainKernel.Create(null).Paths
+                .SelectMany(path => path.MessageKernels).Where(kernel => kernel.Function == HashFunction.Sha512),
+        ];
         var pool = new ManualQueue(threads: random.Next(1, 4));
         var lanes = new MessageLanes(new([kernels[seed % kernels.Length]]), pool);
         List<Upload> uploads = [.. Enumerable.Range(0, 40).Select(_ => new Upload(random))];
@@ -49,6 +53,20 @@ public sealed unsafe class MessageLanesTests
         }
 
         Assert.InRange(finished, 20, 40);
+    }
+
+    [Fact]
+    public void An_upload_of_another_function_does_not_enter_the_lanes()
+    {
+        var random = new Random(1);
+        byte[] bytes = new byte[100_001];
+        random.NextBytes(bytes);
+        MessageLanes lanes = CreateLanes(new ManualQueue(threads: 1));
+        BodyHasher hasher = Wait(lanes.AppendAsync(new(HashFunction.Sha256), Segments.Split(bytes, random), false).AsTask());
+        Assert.Equal([.. SHA256.HashData(bytes), .. new byte[32]], hasher.Finish().Bytes.ToArray());
+
+        // This class is unsafe code, which cannot await.
+        static BodyHasher Wait(Task<BodyHasher> task) => task.Result;
     }
 
     [Fact]

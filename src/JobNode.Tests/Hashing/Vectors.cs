@@ -25,6 +25,14 @@ internal static class Vectors
 
     public static Digest512 ToDigest(string hex) => Digest512.From(Convert.FromHexString(hex));
 
+    /// <summary>Returns a lane's digest in hex.</summary>
+    public static string Format(this ChainLanes lanes, int lane)
+    {
+        Digest512 digest = default;
+        lanes.Store(lane, digest.Bytes);
+        return lanes.Function.Format(digest);
+    }
+
     /// <summary>Computes the final digest of a segment.</summary>
     public static Digest512 Compute(ChainPart part)
     {
