@@ -40,7 +40,7 @@ export const openResults = wanted => {
 };
 
 // Prevents CSV injection: spreadsheets evaluate a cell that starts like a formula.
-/** @param {string | number | null} value */
+/** @param {string | number | null | undefined} value */
 const cell = value => {
   const text = String(value ?? "").replace(/^[=+\-@]/, "'$&");
   return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
