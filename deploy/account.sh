@@ -1,4 +1,4 @@
-# Sourced by deploy.sh and teardown.sh. Resolves the stack name, region, bucket, and local secrets directory.
+# Sourced by deploy.sh, connect.sh and teardown.sh. Resolves the stack name, region, bucket, and local secrets directory.
 # Environment: STACK (default jobnode), BUCKET, and the variables of the AWS CLI, such as AWS_PROFILE and AWS_REGION.
 # shellcheck shell=bash disable=SC2034
 
@@ -19,7 +19,8 @@ stack=${STACK:-jobnode}
 [[ $stack =~ ^[A-Za-z][A-Za-z0-9-]*$ ]] ||
     fail "STACK=$stack is not a valid stack name: use letters, digits and '-', and begin with a letter."
 AWS_REGION=${AWS_REGION:-${AWS_DEFAULT_REGION:-$(aws configure get region || true)}}
-export AWS_REGION AWS_DEFAULT_REGION=$AWS_REGION
+# Version 2 of the AWS CLI would wait in a pager.
+export AWS_REGION AWS_DEFAULT_REGION=$AWS_REGION AWS_PAGER=
 [ -n "$AWS_REGION" ] || fail "set the region, for example AWS_REGION=eu-central-1."
 account=$(run aws sts get-caller-identity --query Account --output text) ||
     fail "no valid AWS credentials. Run 'aws configure', or 'aws sso login'."
@@ -27,3 +28,15 @@ account=$(run aws sts get-caller-identity --query Account --output text) ||
 bucket=${BUCKET:-$(tr '[:upper:]' '[:lower:]' <<<"$stack")-artifacts-$account-$AWS_REGION}
 [ ${#bucket} -le 63 ] || fail "$bucket is too long for a bucket name: use a shorter STACK, or set BUCKET."
 secrets=$(dirname "${AWS_CONFIG_FILE:-$HOME/.aws/config}")/$stack-$AWS_REGION
+
+# The stack retains its log group, so that the log survives a rollback.
+delete_log() {
+    local output
+    output=$(run aws logs delete-log-group --log-group-name "/jobnode/$stack" 2>&1) || [[ $output = *ResourceNotFound* ]] ||
+        echo "Warning: the log group /jobnode/$stack could not be deleted: $output" >&2
+}
+
+delete_stack() {
+    run aws cloudformation delete-stack --stack-name "$stack"
+    run aws cloudformation wait stack-delete-complete --stack-name "$stack"
+}

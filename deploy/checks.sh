@@ -1,17 +1,20 @@
-# Sourced by deploy.sh. Preflight checks of permissions, quotas and instance availability, before anything is created.
+# Sourced by deploy.sh. Checks the caller's permissions before anything is created.
 # shellcheck shell=bash disable=SC2154
 
 # The IAM actions that deploy.sh and the stack need, in order of use.
 required_actions=(
-    ssm:PutParameter s3:CreateBucket s3:PutObject cloudformation:CreateChangeSet cloudformation:ExecuteChangeSet
-    ec2:CreateSecurityGroup ec2:AuthorizeSecurityGroupIngress ec2:CreateLaunchTemplate ec2:RunInstances ec2:CreateTags
-    iam:CreateRole iam:PutRolePolicy iam:CreateInstanceProfile iam:AddRoleToInstanceProfile iam:PassRole
-    logs:CreateLogGroup logs:PutRetentionPolicy elasticloadbalancing:CreateLoadBalancer elasticloadbalancing:CreateTargetGroup
-    elasticloadbalancing:CreateListener autoscaling:CreateAutoScalingGroup autoscaling:PutLifecycleHook
+    ssm:GetParameters ssm:GetParameter ssm:PutParameter s3:CreateBucket s3:PutObject cloudformation:CreateChangeSet
+    cloudformation:ExecuteChangeSet ec2:CreateSecurityGroup ec2:AuthorizeSecurityGroupIngress ec2:CreateLaunchTemplate
+    ec2:RunInstances ec2:CreateTags iam:CreateRole iam:PutRolePolicy iam:CreateInstanceProfile iam:AddRoleToInstanceProfile
+    iam:PassRole logs:CreateLogGroup logs:PutRetentionPolicy autoscaling:CreateAutoScalingGroup autoscaling:PutLifecycleHook
+)
+balancer_actions=(
+    elasticloadbalancing:CreateLoadBalancer elasticloadbalancing:CreateTargetGroup elasticloadbalancing:CreateListener
+    ec2:DescribeAccountAttributes ec2:DescribeInternetGateways
 )
 
 check_permissions() {
-    local who missing
+    local who denials roles role service missing unsure actions=("${required_actions[@]}") linked=(AutoScaling)
     who=$(run aws sts get-caller-identity --query Arn --output text)
     if [[ $who = *:assumed-role/* ]]; then
         who=${who#*:assumed-role/}
@@ -19,55 +22,40 @@ check_permissions() {
     fi
     # The root user has all permissions.
     [[ $who = arn:*:role/* || $who = arn:*:user/* ]] || return 0
-    missing=$(run aws iam simulate-principal-policy --policy-source-arn "$who" --action-names "${required_actions[@]}" \
-        --query "EvaluationResults[?EvalDecision!='allowed'].EvalActionName" --output text 2>/dev/null) || {
+    if has_balancer; then
+        actions+=("${balancer_actions[@]}")
+        linked+=(ElasticLoadBalancing)
+    fi
+    denials=$(simulate '' --action-names "${actions[@]}") || {
         echo "Note: your permissions could not be checked, because that needs iam:SimulatePrincipalPolicy." >&2
         return 0
     }
-    [ -z "$missing" ] || fail "$who lacks these permissions: ${missing//$'\t'/, }. If it has them only for some resources," \
+    # An account's first Auto Scaling group and first load balancer each create a service-linked role, as the caller.
+    if roles=$(run aws iam list-roles --path-prefix /aws-service-role/ --query 'Roles[].RoleName' --output text 2>/dev/null); then
+        for role in "${linked[@]}"; do
+            ! grep -qw "AWSServiceRoleFor$role" <<<"$roles" || continue
+            service=$(tr '[:upper:]' '[:lower:]' <<<"$role").amazonaws.com
+            denials+=$'\n'$(simulate "$service" --action-names iam:CreateServiceLinkedRole \
+                --resource-arns "${who%:*}:role/aws-service-role/$service/AWSServiceRoleFor$role" || true)
+        done
+    fi
+    # The simulator cannot evaluate an organization's policies that have conditions, and reports them as denials.
+    missing=$(awk 'NF && $2 != "False" && $3 == 0 && !seen[$1]++ { printf "%s%s", n++ ? ", " : "", $1 }' <<<"$denials")
+    unsure=$(awk 'NF && ($2 == "False" || $3 > 0) { n++ } END { print n + 0 }' <<<"$denials")
+    [ -z "$missing" ] || fail "$who lacks these permissions: $missing. If it has them only for some resources," \
         "which this check cannot see, set CHECKS=no."
+    [ "$unsure" = 0 ] ||
+        echo "Note: $unsure permissions could not be checked, because they depend on conditions or on your organization." >&2
 }
 
-# choose_instances: sets CoreInstanceType and SubnetIds. Picks the type with the most iterations per dollar (docs/ec2.md) that
-# three zones offer and that fits the vCPU quota, with room for one extra node during a rolling update.
-choose_instances() {
-    local nodes limit used types sizes offers where subnets in_zones type cpus
-    nodes=$(parameter CoreNodes)
-    nodes=${nodes:-3}
-    types=(c8a c7a c7i)
-    [ "$(parameter Processor)" != arm64 ] || types=(c8g c7g)
-    types=("${types[@]/%/.large}" "${types[@]/%/.medium}")
-    [ -z "$(parameter CoreInstanceType)" ] || types=("$(parameter CoreInstanceType)")
-
-    limit=$(run aws service-quotas get-service-quota --service-code ec2 --quota-code L-1216C47A --query Quota.Value \
-        --output text 2>/dev/null) || limit=1000000
-    used=$(run aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text \
-        --query "Reservations[].Instances[?InstanceLifecycle!='spot'][].CpuOptions.[CoreCount, ThreadsPerCore]" |
-        awk '{ sum += $1 * $2 } END { print sum + 0 }')
-    sizes=$(run aws ec2 describe-instance-types --filters "Name=instance-type,Values=$(join "${types[@]}")" --output text \
-        --query 'InstanceTypes[].[InstanceType, VCpuInfo.DefaultVCpus]')
-    offers=$(run aws ec2 describe-instance-type-offerings --location-type availability-zone --output text \
-        --filters "Name=instance-type,Values=$(join "${types[@]}")" --query 'InstanceTypeOfferings[].[InstanceType, Location]')
-    where=("Name=subnet-id,Values=$(parameter SubnetIds)")
-    [ -n "$(parameter SubnetIds)" ] || where=("Name=vpc-id,Values=$(parameter VpcId)" "Name=default-for-az,Values=true")
-    subnets=$(run aws ec2 describe-subnets --filters "${where[@]}" --query 'Subnets[].[AvailabilityZone, SubnetId]' \
-        --output text)
-
-    cpus=''
-    for type in "${types[@]}"; do
-        in_zones=$(awk -v type="$type" 'NF == 2 && $1 == type { has[$2] = 1 } has[$1] && !seen[$1]++ { print $2 }' \
-            <<<"$offers"$'\n'"$subnets")
-        [ "$(wc -w <<<"$in_zones")" -ge 3 ] || continue
-        cpus=$(awk -v type="$type" '$1 == type { print $2 }' <<<"$sizes")
-        [ $(((nodes + 1) * cpus)) -le $((${limit%.*} - used)) ] || continue
-        default CoreInstanceType "$type"
-        default SubnetIds "$(head -n 3 <<<"$in_zones" | paste -sd, -)"
-        return
-    done
-    [ -n "$cpus" ] || fail "a cluster needs subnets in three zones that offer ${types[*]}. Specify others: SubnetIds=...,...,..."
-    fail "your quota is ${limit%.*} vCPUs, of which $used are in use. This cluster needs $(((nodes + 1) * cpus)). Request" \
-        "an increase (free): aws service-quotas request-service-quota-increase --service-code ec2 --quota-code L-1216C47A" \
-        "--desired-value 32"
+# simulate LINKED-SERVICE OPTION...: prints each denied action, whether the organization allows it, and how many condition keys
+# the simulator lacked.
+simulate() {
+    local context=("ContextKeyName=aws:RequestedRegion,ContextKeyValues=$AWS_REGION,ContextKeyType=string")
+    [ -z "$1" ] || context+=("ContextKeyName=iam:AWSServiceName,ContextKeyValues=$1,ContextKeyType=string")
+    shift
+    local fields="EvalActionName, OrganizationsDecisionDetail.AllowedByOrganizations,"
+    fields+=" length([MissingContextValues, ResourceSpecificResults[].MissingContextValues][][])"
+    run aws iam simulate-principal-policy --policy-source-arn "$who" --context-entries "${context[@]}" "$@" --output text \
+        --query "EvaluationResults[?EvalDecision!='allowed'].[$fields]" 2>/dev/null
 }
-
-join() { (IFS=, && echo "$*"); }

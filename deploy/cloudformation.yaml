@@ -1,6 +1,6 @@
 AWSTemplateFormatVersion: "2010-09-09"
 Description: >-
-  A jobnode cluster across three availability zones behind a load balancer, with spot workers that scale with the queue.
+  A jobnode cluster across three availability zones, with a load balancer and spot workers that scale with the queue.
   Created by deploy/deploy.sh, removed by deploy/teardown.sh, and documented in docs/ec2.md.
 
 Parameters:
@@ -13,6 +13,11 @@ Parameters:
     Type: String
     Description: The address range allowed to call the API, for example 203.0.113.0/24. deploy.sh defaults to your public IP.
     AllowedPattern: '(\d{1,3}\.){3}\d{1,3}/\d{1,2}'
+  LoadBalancer:
+    Type: String
+    Default: "yes"
+    AllowedValues: ["yes", "no"]
+    Description: Without one, clients call any node directly. Some new accounts may not create load balancers.
   Scheme:
     Type: String
     Default: internet-facing
@@ -31,7 +36,7 @@ Parameters:
     Type: String
     Default: x86_64
     AllowedValues: [x86_64, arm64]
-    Description: CoreInstanceType, ImageId and the package must match it. deploy.sh sets them for arm64.
+    Description: CoreInstanceType, ImageId and the package must match it. deploy.sh chooses and checks them.
   SsmPath:
     Type: String
     Default: ""
@@ -48,6 +53,13 @@ Parameters:
   CoreInstanceType:
     Type: String
     Default: c7i.large
+  WorkerInstanceTypes:
+    Type: String
+    Default: ""
+    AllowedPattern: "|[a-z0-9.-]+(,[a-z0-9.-]+){0,5}"
+    Description: >-
+      Up to six comma-separated types, best first. deploy.sh chooses among those that the zones offer. If empty, a fixed list
+      applies, which only the largest regions offer in full.
   DataGiB:
     Type: Number
     Default: 20
@@ -67,6 +79,14 @@ Parameters:
   ImageId:
     Type: AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>
     Default: /aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64
+    Description: The SSM parameter that names the machine image.
+  PinnedImageId:
+    Type: String
+    Default: ""
+    AllowedPattern: "|ami-[0-9a-f]+"
+    Description: >-
+      Set by deploy.sh, and used instead of ImageId. CloudFormation resolves that anew in every update, so each image that
+      Amazon publishes would replace all nodes.
   Bucket:
     Type: String
     Description: Contains package-SHA256 and userdata-SHA256, uploaded by deploy.sh.
@@ -81,6 +101,15 @@ Conditions:
   HasCertificate: !Not [!Equals [!Ref CertificateArn, ""]]
   IsArm: !Equals [!Ref Processor, arm64]
   HasSecrets: !Not [!Equals [!Ref SsmPath, ""]]
+  HasBalancer: !Equals [!Ref LoadBalancer, "yes"]
+  HasPinnedImage: !Not [!Equals [!Ref PinnedImageId, ""]]
+  HasWorkerTypes: !Not [!Equals [!Ref WorkerInstanceTypes, ""]]
+  # Templates have no loops, and Select fails past the end of a list, hence the padding.
+  HasWorkerType2: !Not [!Equals [!Select [1, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
+  HasWorkerType3: !Not [!Equals [!Select [2, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
+  HasWorkerType4: !Not [!Equals [!Select [3, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
+  HasWorkerType5: !Not [!Equals [!Select [4, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
+  HasWorkerType6: !Not [!Equals [!Select [5, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]], ""]]
 
 Resources:
   BalancerSecurityGroup:
@@ -174,19 +203,21 @@ Resources:
     Properties:
       Roles: [!Ref NodeRole]
 
+  # Outlives a rollback, because it holds the reason. teardown.sh deletes it.
   Logs:
     Type: AWS::Logs::LogGroup
-    DeletionPolicy: Delete
+    DeletionPolicy: Retain
     UpdateReplacePolicy: Delete
     Properties:
       LogGroupName: !Sub "/jobnode/${AWS::StackName}"
       RetentionInDays: 30
 
+  # Any change to these values replaces every node.
   NodeTemplate:
     Type: AWS::EC2::LaunchTemplate
     Properties:
       LaunchTemplateData:
-        ImageId: !Ref ImageId
+        ImageId: !If [HasPinnedImage, !Ref PinnedImageId, !Ref ImageId]
         InstanceType: !Ref CoreInstanceType
         IamInstanceProfile: {Arn: !GetAtt NodeProfile.Arn}
         SecurityGroupIds: [!Ref NodeSecurityGroup]
@@ -195,20 +226,23 @@ Resources:
           - DeviceName: /dev/xvda
             Ebs: {VolumeType: gp3, VolumeSize: !Ref DataGiB, Encrypted: true, DeleteOnTermination: true}
         UserData:
-          Fn::Base64: !Sub |
-            #!/bin/bash
-            set -eu
-            export AWS_DEFAULT_REGION=${AWS::Region} AWS_MAX_ATTEMPTS=10
-            aws s3 cp --only-show-errors s3://${Bucket}/userdata-${UserDataSha256} /root/userdata
-            echo "${UserDataSha256}  /root/userdata" | sha256sum --check --status
-            export PACKAGE_URL=s3://${Bucket}/package-${PackageSha256} PACKAGE_SHA256=${PackageSha256}
-            export PEERS=aws:autoscaling:groupName=${AWS::StackName}-core EXPECT=${CoreNodes}
-            export SSM_PATH=${SsmPath} LOG_GROUP=${Logs} CLUSTER_NAME=${AWS::StackName}
-            export NODE_SETTINGS="JOBNODE_DRAIN_TARGET=${DrainTarget} JOBNODE_ALLOW_HOST=${Balancer.DNSName},${HostNames}"
-            bash /root/userdata
+          Fn::Base64: !Sub
+            - |
+              #!/bin/bash
+              set -eu
+              export AWS_DEFAULT_REGION=${AWS::Region} AWS_MAX_ATTEMPTS=10
+              aws s3 cp --only-show-errors s3://${Bucket}/userdata-${UserDataSha256} /root/userdata
+              echo "${UserDataSha256}  /root/userdata" | sha256sum --check --status
+              export PACKAGE_URL=s3://${Bucket}/package-${PackageSha256} PACKAGE_SHA256=${PackageSha256}
+              export PEERS=aws:autoscaling:groupName=${AWS::StackName}-core EXPECT=${CoreNodes}
+              export SSM_PATH=${SsmPath} LOG_GROUP=${Logs} CLUSTER_NAME=${AWS::StackName}
+              export NODE_SETTINGS="JOBNODE_DRAIN_TARGET=${DrainTarget} JOBNODE_ALLOW_HOST=${BalancerName},${HostNames}"
+              bash /root/userdata
+            - BalancerName: !If [HasBalancer, !GetAtt Balancer.DNSName, ""]
 
   Balancer:
     Type: AWS::ElasticLoadBalancingV2::LoadBalancer
+    Condition: HasBalancer
     Properties:
       Type: network
       Scheme: !Ref Scheme
@@ -219,6 +253,7 @@ Resources:
 
   Nodes:
     Type: AWS::ElasticLoadBalancingV2::TargetGroup
+    Condition: HasBalancer
     Properties:
       VpcId: !Ref VpcId
       Protocol: TCP
@@ -234,6 +269,7 @@ Resources:
 
   Listener:
     Type: AWS::ElasticLoadBalancingV2::Listener
+    Condition: HasBalancer
     Properties:
       LoadBalancerArn: !Ref Balancer
       Protocol: !If [HasCertificate, TLS, TCP]
@@ -247,7 +283,7 @@ Resources:
   # lose the queue.
   CoreGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
-    DependsOn: [BetweenNodes, Listener]
+    DependsOn: [BetweenNodes]
     UpdatePolicy:
       # The pause is long enough for a new node to become a voter.
       AutoScalingRollingUpdate:
@@ -262,7 +298,7 @@ Resources:
       MaxSize: 10
       DesiredCapacity: !Ref CoreNodes
       HealthCheckType: EC2
-      TargetGroupARNs: [!Ref Nodes]
+      TargetGroupARNs: !If [HasBalancer, [!Ref Nodes], !Ref AWS::NoValue]
       LaunchTemplate:
         LaunchTemplateId: !Ref NodeTemplate
         Version: !GetAtt NodeTemplate.LatestVersionNumber
@@ -292,24 +328,48 @@ Resources:
       MixedInstancesPolicy:
         InstancesDistribution:
           OnDemandPercentageAboveBaseCapacity: 0
-          SpotAllocationStrategy: price-capacity-optimized
+          # The best type is several times as fast as the cheapest, so order counts for more than price.
+          SpotAllocationStrategy: !If [HasWorkerTypes, capacity-optimized-prioritized, price-capacity-optimized]
         LaunchTemplate:
           LaunchTemplateSpecification:
             LaunchTemplateId: !Ref NodeTemplate
             Version: !GetAtt NodeTemplate.LatestVersionNumber
           Overrides: !If
-            - IsArm
-            - - InstanceType: c8g.large
-              - InstanceType: c7g.large
-              - InstanceType: m8g.large
-              - InstanceType: m7g.large
-            # All have AVX-512, which is twice as fast.
-            - - InstanceType: c7i.large
-              - InstanceType: c6i.large
-              - InstanceType: m7i.large
-              - InstanceType: m6i.large
-              - InstanceType: c7a.large
-              - InstanceType: m7a.large
+            - HasWorkerTypes
+            - - InstanceType: !Select [0, !Split [",", !Ref WorkerInstanceTypes]]
+              - !If
+                - HasWorkerType2
+                - InstanceType: !Select [1, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]]
+                - !Ref AWS::NoValue
+              - !If
+                - HasWorkerType3
+                - InstanceType: !Select [2, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]]
+                - !Ref AWS::NoValue
+              - !If
+                - HasWorkerType4
+                - InstanceType: !Select [3, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]]
+                - !Ref AWS::NoValue
+              - !If
+                - HasWorkerType5
+                - InstanceType: !Select [4, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]]
+                - !Ref AWS::NoValue
+              - !If
+                - HasWorkerType6
+                - InstanceType: !Select [5, !Split [",", !Join [",", [!Ref WorkerInstanceTypes, ",,,,"]]]]
+                - !Ref AWS::NoValue
+            - !If
+              - IsArm
+              - - InstanceType: c8g.large
+                - InstanceType: c7g.large
+                - InstanceType: m8g.large
+                - InstanceType: m7g.large
+              # All have AVX-512, which is twice as fast.
+              - - InstanceType: c7i.large
+                - InstanceType: c6i.large
+                - InstanceType: m7i.large
+                - InstanceType: m6i.large
+                - InstanceType: c7a.large
+                - InstanceType: m7a.large
       LifecycleHookSpecificationList:
         - LifecycleHookName: jobnode-launching
           LifecycleTransition: autoscaling:EC2_INSTANCE_LAUNCHING
@@ -320,6 +380,7 @@ Resources:
 
 Outputs:
   Address:
+    Condition: HasBalancer
     Description: The URL of the cluster's load balancer
     Value: !If
       - HasCertificate

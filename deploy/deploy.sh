@@ -2,90 +2,68 @@
 # Creates or updates a cluster on AWS, and prints every operation. Run 'make deb' first.
 # Usage: deploy/deploy.sh [Name=Value...]
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
-# Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz), TOKEN (API token; default: the first in SsmPath),
-# CHECKS=no (skip the preflight checks), and the variables of deploy/account.sh.
+# Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
+# the first in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions and quotas), and the
+# variables of deploy/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
 folder=$(cd "$(dirname "$0")" && pwd)
+artifacts=$(dirname "$folder")/artifacts
 template=$folder/cloudformation.yaml
 # shellcheck source=deploy/account.sh
 . "$folder/account.sh"
+# shellcheck source=deploy/parameters.sh
+. "$folder/parameters.sh"
 # shellcheck source=deploy/checks.sh
 . "$folder/checks.sh"
+# shellcheck source=deploy/instances.sh
+. "$folder/instances.sh"
 # shellcheck source=deploy/secrets.sh
 . "$folder/secrets.sh"
+# shellcheck source=deploy/client.sh
+. "$folder/client.sh"
+
+sha256() { openssl dgst -sha256 -r "$1" | cut -d' ' -f1; }
 
 names=$(sed -n '/^Parameters:/,/^Conditions:/s/^  \([A-Za-z0-9]*\):$/\1/p' "$template")
 for parameter in "$@"; do
     [[ $parameter = *=* && $'\n'$names$'\n' = *$'\n'${parameter%%=*}$'\n'* ]] ||
         fail "'$parameter' is not a setting. Write Name=Value with one of these names: ${names//$'\n'/, }."
+    parameters+=("$parameter")
 done
 
-parameters=("$@")
-if existing=$(run aws cloudformation describe-stacks --stack-name "$stack" --output text \
-    --query "Stacks[0].[join('=', ['StackStatus', StackStatus]), Parameters[].join('=', [ParameterKey, ParameterValue])][]" \
-    2>&1); then
-    existing=${existing//$'\t'/$'\n'}
-    [[ $existing != *StackStatus=ROLLBACK_* ]] ||
-        fail "a previous attempt failed; see the events of stack $stack. Run deploy/teardown.sh, then try again."
-    # A stack in review has no resources yet, so treat it as new.
-    [[ $existing != *StackStatus=REVIEW_IN_PROGRESS* ]] || existing=
-else
-    [[ $existing = *"does not exist"* ]] || fail "$existing"
-    existing=
-fi
+read_stack
+rolled_back=''
+case $(deployed StackStatus) in
+    # Such a stack has no resources, and can only be deleted.
+    ROLLBACK_COMPLETE) rolled_back=yes existing='' ;;
+    ROLLBACK_*) fail "a previous attempt failed; see the events of stack $stack. Run deploy/teardown.sh, then try again." ;;
+esac
+has_balancer || [ -z "$(parameter CertificateArn)" ] || fail "CertificateArn does not work with LoadBalancer=no."
 
-# list: the given parameters, then the stack's current ones. Bash 3.2 on macOS treats an empty array as unset.
-list() { printf '%s\n' ${parameters[@]+"${parameters[@]}"} "$existing"; }
-parameter() { list | awk -v name="$1=" 'index($0, name) == 1 && !found++ { print substr($0, length(name) + 1) }'; }
-is_set() { [ "$(list | grep -c "^$1=")" -gt 0 ]; }
-
-# default NAME VALUE: sets a parameter unless it already has a value.
-default() { [ -n "$(parameter "$1")" ] || parameters+=("$1=$2"); }
-
-# package_for ARCH: prints the package's path. 'make dist' moves packages to artifacts/dist.
-artifacts=$(dirname "$folder")/artifacts
-package_for() {
-    local package=jobnode-linux-$1.tar.gz
-    [ -r "$artifacts/$package" ] || [ ! -r "$artifacts/dist/$package" ] || package=dist/$package
-    echo "$artifacts/$package"
-}
-# A build on Apple silicon produces only Arm packages.
-[ -n "${PACKAGE:-}" ] || [ -r "$(package_for x64)" ] || [ ! -r "$(package_for arm64)" ] || default Processor arm64
-package=${PACKAGE:-$(package_for x64)}
-if [ "$(parameter Processor)" = arm64 ]; then
-    package=${PACKAGE:-$(package_for arm64)}
-    default ImageId /aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64
-fi
-[ -r "$package" ] || fail "$package does not exist. Run 'make deb' ('make dist' for arm64), or set PACKAGE to another package."
-
+choose_processor
+choose_package
 if [ -z "$(parameter AllowedCidr)" ]; then
-    own=$(run curl -4 -fsS --max-time 20 https://checkip.amazonaws.com || true)
-    [[ $own =~ ^[0-9]+(\.[0-9]+){3}$ ]] ||
-        fail "cannot determine your public IP. Specify who may call the API, for example AllowedCidr=203.0.113.0/24."
+    own=$(own_address)
+    [ -n "$own" ] || fail "cannot determine your public IP. Specify who may call the API, for example AllowedCidr=203.0.113.0/24."
     default AllowedCidr "$own/32"
 fi
+[[ $(parameter AllowedCidr) =~ ^[0-9]+(\.[0-9]+){3}/[0-9]+$ ]] || fail "AllowedCidr must be a range, such as 203.0.113.0/24."
 if [ -z "$(parameter VpcId)" ]; then
     vpc=$(run aws ec2 describe-vpcs --filters Name=is-default,Values=true --query 'Vpcs[0].VpcId' --output text)
     [[ $vpc = vpc-* ]] || fail "this region has no default VPC: specify VpcId=... and SubnetIds=...,...,..."
     default VpcId "$vpc"
 fi
-if [ -z "$existing" ] && [ "${CHECKS:-}" != no ]; then
-    check_permissions
-    choose_instances
-fi
-[ "$(parameter Processor)" != arm64 ] || default CoreInstanceType c7g.large
-if [ -z "$(parameter SubnetIds)" ]; then
-    subnets=$(run aws ec2 describe-subnets --filters "Name=vpc-id,Values=$(parameter VpcId)" \
-        Name=default-for-az,Values=true --query 'Subnets[:3].SubnetId' --output text)
-    default SubnetIds "${subnets//$'\t'/,}"
-fi
+[ -n "$existing" ] || [ "${CHECKS:-}" = no ] || check_permissions
+choose_instances
+[ "$processor" != "$fallback" ] || choose_package
+[ "$processor" != arm64 ] || default Processor arm64
 [[ $(parameter SubnetIds) = *,*,* ]] || fail "a cluster needs three subnets in three zones: specify SubnetIds=...,...,..."
+choose_image
 
-certificate=$(parameter CertificateArn)
-if [ -n "$certificate" ] && [ -z "$(parameter HostNames)" ]; then
-    names=$(run aws acm describe-certificate --certificate-arn "$certificate" --output text \
+if [ -n "$(parameter CertificateArn)" ] && [ -z "$(parameter HostNames)" ]; then
+    names=$(run aws acm describe-certificate --certificate-arn "$(parameter CertificateArn)" --output text \
         --query "Certificate.SubjectAlternativeNames[?!starts_with(@, '*')]")
     [ -n "$names" ] || fail "the certificate has only wildcard names. Specify a host name, such as HostNames=jobs.example.com."
     default HostNames "${names//$'\t'/,}"
@@ -110,118 +88,120 @@ else
         "deploy.sh SsmPath=/jobnode/$stack." >&2
 fi
 
-if ! run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
-    run aws s3 mb "s3://$bucket"
+# on_nodes COMMAND: runs a command as root on every node, with the settings of deploy/ec2.sh, and waits for it.
+on_nodes() {
+    local id status second
+    id=$(run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId \
+        --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" \
+        --parameters "commands=set -a; . /etc/jobnode/ec2.env; $1")
+    for ((second = 0; second < 300; second += 5)); do
+        status=$(run aws ssm list-commands --command-id "$id" --query 'Commands[0].Status' --output text)
+        case $status in Pending | InProgress | None) sleep 5 ;; *) break ;; esac
+    done
+    [ "$status" = Success ] || fail "not every node got its secrets ($status). See AWS Systems Manager, Run Command, and retry."
+}
+# Nodes reload their tokens only every 15 minutes, but the security group opens at once.
+if [ -n "$(deployed SsmPath)" ] && is_public "$(parameter AllowedCidr)" && ! is_public "$(deployed AllowedCidr)"; then
+    on_nodes "/usr/lib/jobnode/ec2 fetch_secrets"
 fi
 
 # Object names include the checksum, so that a changed file triggers a rolling replacement of the instances.
-upload() {
-    local sum
-    sum=$(openssl dgst -sha256 -r "$2" | cut -d' ' -f1)
-    run aws s3 cp --only-show-errors "$2" "s3://$bucket/$1-$sum"
-    uploaded=$sum
-}
-upload package "$package"
-parameters+=("Bucket=$bucket" "PackageSha256=$uploaded")
-upload userdata "$folder/ec2-userdata.sh"
-parameters+=("UserDataSha256=$uploaded")
+if [ -n "$package" ]; then
+    [ -n "${BUCKET:-}" ] || [ -z "$(deployed Bucket)" ] || bucket=$(deployed Bucket)
+    run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1 || run aws s3 mb "s3://$bucket"
+    userdata=$(sha256 "$folder/ec2-userdata.sh")
+    run aws s3 cp --only-show-errors "$package" "s3://$bucket/package-$checksum"
+    run aws s3 cp --only-show-errors "$folder/ec2-userdata.sh" "s3://$bucket/userdata-$userdata"
+    parameters+=("Bucket=$bucket" "PackageSha256=$checksum" "UserDataSha256=$userdata")
+    [ -z "$existing" ] || [ "$checksum" = "$(deployed PackageSha256)" ] ||
+        echo "$package is not the cluster's package, so the nodes will be replaced one at a time."
+fi
 
+show_log() {
+    echo "The end of the log in /jobnode/$stack:"
+    run aws logs filter-log-events --log-group-name "/jobnode/$stack" --start-time "$(($(date +%s) - 3600))000" \
+        --query 'events[].[message]' --output text 2>&1 | tail -n 40 || true
+}
+
+# update_stack [Name=Value...]
 update_stack() {
-    run aws cloudformation deploy --stack-name "$stack" --template-file "$template" \
-        --capabilities CAPABILITY_IAM --no-fail-on-empty-changeset --parameter-overrides "${parameters[@]}" "$@"
+    local reasons
+    [ -z "$rolled_back" ] || delete_stack
+    # A log group left by an earlier stack would fail this one.
+    [ -n "$existing" ] || delete_log
+    run aws cloudformation deploy --stack-name "$stack" --template-file "$template" --capabilities CAPABILITY_IAM \
+        --no-fail-on-empty-changeset --parameter-overrides ${parameters[@]+"${parameters[@]}"} "$@" && return
+    reasons=$(run aws cloudformation describe-stack-events --stack-name "$stack" --max-items 100 --output text --query \
+        "StackEvents[?ends_with(ResourceStatus, '_FAILED')].[Timestamp, LogicalResourceId, ResourceStatusReason]" || true)
+    echo "$reasons" >&2
+    if [[ $reasons = *"not support creating load balancers"* ]]; then
+        [ -z "$existing$(given LoadBalancer)$(parameter CertificateArn)" ] ||
+            fail "this account may not create load balancers. Ask AWS Support, or use LoadBalancer=no without CertificateArn."
+        echo "This account may not create load balancers, so the cluster gets none. Any node answers every request."
+        parameters+=(LoadBalancer=no)
+        rolled_back=yes
+        update_stack
+        return
+    fi
+    show_log >&2
+    [[ $reasons != *"not eligible for Free Tier"* ]] || fail "this account is on the free plan. Run this again with PLAN=free."
+    fail "the stack could not be deployed, see above. Fix the cause and run this again, or run deploy/teardown.sh."
 }
-read_address() {
-    run aws cloudformation describe-stacks --stack-name "$stack" --output text \
-        --query "Stacks[0].Outputs[?OutputKey=='Address'].OutputValue"
-}
+# The AWS CLI needs at least one.
+[ ${#parameters[@]} -gt 0 ] || parameters=("SsmPath=$path")
+
 if [ -n "$was_open" ]; then
     # The existing nodes would reject new nodes with TLS. Switch them all over at once first, which causes a brief outage.
     update_stack SsmPath=
-    run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId \
-        --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" --parameters \
-        "commands=set -a; . /etc/jobnode/ec2.env; SSM_PATH=$path /usr/lib/jobnode/ec2 secure"
-    address=$(read_address)
-    for ((second = 0; ; second += 5)); do
-        if [ "$(curl -sk --max-time 5 -o /dev/null -w '%{http_code}' "$address/backup")" = 401 ]; then break; fi
-        [ $second -lt 300 ] || fail "the nodes did not get their certificates. See AWS Systems Manager, Run Command."
-        sleep 5
-    done
+    on_nodes "SSM_PATH=$path /usr/lib/jobnode/ec2 secure"
 fi
 update_stack
-address=$(read_address)
 
-# The certificate does not cover the load balancer's name, and the custom name may not be in DNS yet.
-options=(-sS)
-if [ -n "$certificate" ]; then
-    balancer=${address#https://}
-    name=$(parameter HostNames)
-    name=${name%%,*}
-    address=https://$name
-    options+=(--connect-to "$name:443:$balancer:443")
-fi
-
-# wait_for ADDRESS
-wait_for() {
-    echo "waiting for a node to become ready at $1"
-    for ((second = 0; ; second += 5)); do
-        if curl "${options[@]}" -f --max-time 5 -o /dev/null "$1/readyz" 2>/dev/null; then break; fi
-        [ $second -lt 900 ] || fail "no node is reachable. Only $(parameter AllowedCidr) may call the API: is that your IP?" \
-            "To see the nodes' log: aws logs tail /jobnode/$stack"
+# wait_until WHAT COMMAND...
+wait_until() {
+    local deadline=$((SECONDS + 900))
+    echo "waiting for $1"
+    until "${@:2}"; do
+        if [ $SECONDS -ge $deadline ]; then
+            show_log >&2
+            fail "gave up waiting for $1. Only $(parameter AllowedCidr) may call the API."
+        fi
         sleep 5
     done
 }
-wait_for "$address"
-nodes=$(run aws ec2 describe-instances --output text --filters "Name=tag:aws:autoscaling:groupName,Values=$stack-core" \
-    Name=instance-state-name,Values=running \
-    --query 'Reservations[].Instances[].[InstanceId, PublicIpAddress || PrivateIpAddress, PublicIpAddress]')
-while read -r _ host public; do
-    if [ -z "$certificate" ] && [ "$public" != None ]; then wait_for "http://$host:5000"; fi
-done <<<"$nodes"
+are_in_service() {
+    [ "$(run aws autoscaling describe-auto-scaling-groups --auto-scaling-group-names "$stack-core" --output text --query \
+        "AutoScalingGroups[0].[length(Instances[?LifecycleState=='InService']) >= DesiredCapacity]")" = True ]
+}
+is_ready() { [ "$(status_of /readyz)" = 200 ]; }
 
-token=
-if [ -n "$path" ] && [ -z "$everybody" ]; then
-    options+=(-H "Authorization: Bearer $TOKEN")
-    # shellcheck disable=SC2016  # expanded by the user's shell
-    token=' -H "Authorization: Bearer $TOKEN"'
+# An instance is in service once its node reports that it is ready and, if it must vote, has caught up (deploy/ec2.sh).
+wait_until "the nodes to be in service" are_in_service
+read_cluster
+read_credentials
+write_env
+if is_locked_out; then
+    printf '\nThe nodes are in service, but no test job was sent. To use the cluster:\n'
+    print_usage
+    explain_lockout
+    exit
 fi
+while read -r _ ip name public; do
+    [[ -z $site && $public != None ]] || continue
+    address_of "$name" "$ip"
+    wait_until "$url" is_ready
+done <<<"$nodes"
+address_of "$entry"
+wait_until "$url" is_ready
 
 echo "sending a test job"
 hash() { openssl dgst -sha512 -binary; }
 wanted=$(printf deployed | hash | hash | hash | od -An -v -tx1 | tr -d ' \n')
-job=$(curl "${options[@]}" -X PUT --data-binary deployed "$address/enqueue?iterations=3&batch=deploy")
+job=$(call "/enqueue?iterations=3&batch=deploy" -X PUT --data-binary deployed)
 [[ $job =~ \"id\":\"([^\"]+) ]] || fail "the cluster does not accept jobs: $job"
-answer=$(curl "${options[@]}" "$address/jobs/${BASH_REMATCH[1]}?wait=60s")
+answer=$(call "/jobs/${BASH_REMATCH[1]}?wait=60s")
 [[ $answer = *$wanted* ]] || fail "the cluster returned a wrong result: $answer"
-curl "${options[@]}" -o /dev/null -X POST "$address/pullCompleted?top=1&batch=deploy"
+call "/pullCompleted?top=1&batch=deploy" -o /dev/null -X POST
 
-# Write an environment file for managing the cluster with the jobnode CLI from this machine.
-if [ -n "$path" ]; then
-    manager=$address
-    # User-supplied certificates may not cover the load balancer's name.
-    if [ -z "$certificate" ] &&
-        curl -fs --max-time 5 -o /dev/null --cacert "$secrets/ca.pem" "https://${address#http://}/readyz"; then
-        manager=https://${address#http://}
-    fi
-    (
-        umask 077
-        echo "export JOBNODE_NODE=$manager JOBNODE_TOKEN=$TOKEN TOKEN=$TOKEN"
-        [ "$manager" = "$address" ] || echo "export JOBNODE_CA=$secrets/ca.pem"
-        [ ! -x "$artifacts/jobnode" ] || echo "export PATH=\"\$PATH:$artifacts\""
-    ) >"$secrets/env"
-fi
-
-[ -z "$certificate" ] || printf '\nIn the DNS, make %s an alias (CNAME) of %s.\n' "$name" "$balancer"
 printf '\nThe cluster is ready, and has computed a job. Try it:\n'
-[ -z "$token" ] || echo "    . $secrets/env"
-echo "    head -c 100000 /dev/urandom >dummy"
-lines() {
-    printf '\n%s\n' "$1"
-    echo "    curl \"$2/enqueue?iterations=3\" -F \"data=@dummy\" -X PUT$token"
-    echo "    curl -X POST \"$2/pullCompleted?top=10\"$token"
-}
-while read -r id host _; do
-    [ -n "$certificate" ] || lines "Node $id:" "http://$host:5000"
-done <<<"$nodes"
-lines "Any node, through the balancer:" "$address"
-[ -z "$path" ] || printf '\nManage the cluster:\n    . %s\n    jobnode status\n' "$secrets/env"
-printf '\nGet a shell on a node:\n    aws ssm start-session --region %s --target %s\n' "$AWS_REGION" "${nodes%%[[:space:]]*}"
+print_usage

@@ -8,7 +8,7 @@ NODE_SETTINGS=${NODE_SETTINGS:-}
 # AWS throttles API calls, and a new Auto Scaling group makes many at once.
 export AWS_MAX_ATTEMPTS=10
 readonly SETTINGS=/etc/jobnode AGENT=/usr/lib/jobnode/ec2 UNITS=/etc/systemd/system API=http://127.0.0.1:5000
-readonly IDLE=/run/jobnode-workers-idle
+readonly IDLE=/run/jobnode-workers-idle LOG=/var/log/jobnode.log
 
 fail() {
     echo "jobnode-ec2: $*" >&2
@@ -167,23 +167,52 @@ UNIT
 }
 
 # The CloudWatch agent cannot read the journal, only files.
-send_log() {
-    local agent=/opt/aws/amazon-cloudwatch-agent log=/var/log/jobnode.log
-    [ -d $agent ] || dnf -q -y install amazon-cloudwatch-agent
-    printf 'StandardOutput=append:%s\nStandardError=append:%s\n' $log $log >>"$UNITS/jobnode.service.d/ec2.conf"
-    printf '%s {\n%s\n%s\n%s\n%s\n}\n' $log 'size 50M' 'rotate 1' copytruncate missingok >/etc/logrotate.d/jobnode
+log_to_file() {
+    printf 'StandardOutput=append:%s\nStandardError=append:%s\n' $LOG $LOG >>"$UNITS/jobnode.service.d/ec2.conf"
+    printf '%s {\n%s\n%s\n%s\n%s\n}\n' $LOG 'size 50M' 'rotate 1' copytruncate missingok >/etc/logrotate.d/jobnode
+}
+
+start_log_agent() {
+    local agent=/opt/aws/amazon-cloudwatch-agent attempts=0
+    # At boot, the SSM agent updates itself. dnf then fails instead of waiting for the RPM lock, or loses its downloads.
+    until [ -d $agent ] || timeout 120 dnf -q -y install amazon-cloudwatch-agent; do
+        [ $((++attempts)) -lt 8 ] && [ "$SECONDS" -lt 300 ] || return 1
+        sleep $((2 * attempts))
+    done
     cat >$agent/etc/jobnode.json <<JSON
 {"logs": {"logs_collected": {"files": {"collect_list": [
-  {"file_path": "$log", "log_group_name": "$LOG_GROUP", "log_stream_name": "{instance_id}"}]}}}}
+  {"file_path": "$LOG", "log_group_name": "$LOG_GROUP", "log_stream_name": "{instance_id}"}]}}}}
 JSON
     $agent/bin/amazon-cloudwatch-agent-ctl -a fetch-config -m ec2 -s -c file:$agent/etc/jobnode.json
 }
 
-# Completes the launch lifecycle hook once the node is ready. The group replaces instances that never complete it.
+# Sends the end of the boot's output and the node's log to CloudWatch, without the agent. An instance that fails to start is
+# terminated, and its disk with it.
+send_boot_log() {
+    local stream text
+    [ -n "$LOG_GROUP" ] || return 0
+    stream=$(metadata instance-id)-boot
+    text=$(tail -n 20 /var/log/cloud-init-output.log $LOG 2>/dev/null | tr -cd ' -~\n' | cut -c-500 |
+        sed 's/[\\"]/\\&/g; s/$/\\n/' | tr -d '\n') || true
+    aws logs create-log-stream --log-group-name "$LOG_GROUP" --log-stream-name "$stream" || true
+    aws logs put-log-events --log-group-name "$LOG_GROUP" --log-stream-name "$stream" \
+        --log-events "[{\"timestamp\": $(date +%s)000, \"message\": \"$stream:\\n$text\"}]" >/dev/null
+}
+
+# Prints the reason and the HTTP status. /readyz alone succeeds before a new voter has caught up, and a rolling update would
+# then terminate the next one too early. Versions before 0.12 have nothing better.
+probe() {
+    local answer
+    answer=$(curl -sS --max-time 5 -w ' %{http_code}' $API/readyz/voter 2>&1) || true
+    [[ $answer != *' 404' ]] || answer=$(curl -sS --max-time 5 -w ' %{http_code}' $API/readyz 2>&1) || true
+    echo "$answer"
+}
+
+# Completes the launch lifecycle hook once the node is in service. The group replaces instances that never complete it.
 report_when_ready() {
     local before group
-    until curl -fs --max-time 5 $API/readyz; do
-        [ "$SECONDS" -lt 600 ] || fail "the node is not ready after 10 minutes: $(curl -sS $API/readyz 2>&1)"
+    until [[ $(probe) = *' 200' ]]; do
+        [ "$SECONDS" -lt 600 ] || fail "the node is not ready after 10 minutes: $(probe)"
         sleep 3
         before=$(<"$SETTINGS/jobnode.env")
         $AGENT configure || continue
@@ -203,11 +232,12 @@ fi
 
 AWS_DEFAULT_REGION=$(metadata placement/region)
 export AWS_DEFAULT_REGION
+trap '[ $? = 0 ] || send_boot_log' EXIT
 systemd-sysusers jobnode.conf
 systemd-tmpfiles --create jobnode.conf
 [ -z "$SSM_PATH" ] || fetch_secrets
 write_units
-[ -z "$LOG_GROUP" ] || send_log
+[ -z "$LOG_GROUP" ] || log_to_file
 until $AGENT configure; do
     [ "$SECONDS" -lt 600 ] || fail "the node could not be configured within 10 minutes."
     sleep 3
@@ -217,4 +247,8 @@ systemctl enable jobnode
 systemctl restart jobnode
 [ -z "$SSM_PATH" ] || systemctl enable --now jobnode-secrets.timer
 [ -z "$CLUSTER_NAME" ] || systemctl enable --now jobnode-publish.timer
+if [ -n "$LOG_GROUP" ] && ! start_log_agent; then
+    echo "jobnode-ec2: the CloudWatch agent could not be started, so this node's log is only in $LOG." >&2
+    send_boot_log || true
+fi
 report_when_ready

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Removes what deploy/deploy.sh created, and prints every operation. This deletes the queue and all results, so save them
-# with 'jobnode backup' first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
+# with a backup first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
 # --secrets also deletes the certificates and tokens. They cost nothing, and the next cluster of this name reuses them.
 set -euo pipefail
 
@@ -27,8 +27,8 @@ fi
 
 path=$(run aws cloudformation describe-stacks --stack-name "$stack" --output text \
     --query "Stacks[0].Parameters[?ParameterKey=='SsmPath'].ParameterValue" 2>/dev/null) || path=/jobnode/$stack
-run aws cloudformation delete-stack --stack-name "$stack"
-run aws cloudformation wait stack-delete-complete --stack-name "$stack"
+delete_stack
+delete_log
 if [ -n "${BUCKET:-}" ]; then
     # A user-supplied bucket may contain other files.
     run aws s3 rm --recursive "s3://$bucket" --exclude '*' --include 'package-*' --include 'userdata-*'

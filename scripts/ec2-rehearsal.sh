@@ -1,20 +1,19 @@
 #!/usr/bin/env bash
 # Runs the steps of docs/ec2.md against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each host is a
 # network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
-# Usage: scripts/ec2-rehearsal.sh [newcomer] [open] [-- COMMAND...]
+# Usage: scripts/ec2-rehearsal.sh [newcomer] [student] [regions] [open] [-- COMMAND...]
 # Runs the named scenarios (default: all), or runs COMMAND in a sandbox that can reach only the mock.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tools=$PWD/artifacts/tools/aws
-work=$PWD/artifacts/ec2
 if [ "${1:-}" != inside ]; then
     if [ ! -e "$tools/ready" ]; then
         python3 -m venv --system-site-packages "$tools"
         "$tools/bin/pip" install -q 'awscli>=1.40' 'moto[server]>=5.1'
         touch "$tools/ready"
     fi
-    [ $# -gt 0 ] || set -- newcomer open
+    [ $# -gt 0 ] || set -- newcomer student regions open
     while [ $# -gt 0 ]; do
         part=("$1")
         [ "$1" != -- ] || part=("$@")
@@ -25,13 +24,14 @@ if [ "${1:-}" != inside ]; then
     exit
 fi
 shift
+work=$PWD/artifacts/ec2/${1/--/sandbox}
 
 begin=$SECONDS
 step() { printf '%3d s  %s\n' $((SECONDS - begin)) "$*"; }
 
 fail() {
     echo "ec2-rehearsal: $*" >&2
-    tail -n 20 "$work"/*.log "$work"/hosts/*/tree/var/log/jobnode.log >&2
+    tail -n 20 "$work"/*.log "$work"/hosts/*/tree/var/log/{cloud-init-output,jobnode}.log >&2
     exit 1
 }
 
@@ -41,7 +41,13 @@ fail() {
 api() { curl -fsS --max-time 5 "$address/$1" "${@:2}"; }
 voters_are() { [ "$(api status | grep -o '"role":"[a-z]*","alive"' | grep -c 'voter\|leader')" = "$1" ]; }
 are_in_service() { [ "$(grep -c 'autoscaling CompleteLifecycleAction answered' "$work/cloud.log")" = "$1" ]; }
-has_group() { [[ $(aws autoscaling describe-auto-scaling-groups --output text) = *jobnode-core* ]]; }
+is_refused() { [ "$(curl -s -o /dev/null -w '%{http_code}' -X "$1" "$address/$2")" = 401 ]; }
+deployed() {
+    aws cloudformation describe-stacks --stack-name jobnode --output text \
+        --query "Stacks[0].Parameters[?ParameterKey=='$1'].ParameterValue"
+}
+says() { grep -qF -- "$1" "$work/deploy.log" || fail "the output lacks: $1"; }
+replacements() { grep -c 'replacing the nodes' "$work/cloud.log" || true; }
 
 # document HEADING: prints the shell blocks under a heading of docs/ec2.md.
 document() {
@@ -50,38 +56,48 @@ document() {
 
 # deploy SETTINGS...: creates a cluster of three instances.
 deploy() {
-    document "A cluster" | sed "s|^deploy/deploy.sh|& $*|" >"$work/lines"
+    document "A cluster" | sed "s|^deploy/deploy.sh|& $*|; s/eu-central-1/$AWS_REGION/" >"$work/lines"
     bash -eu "$work/lines" >"$work/deploy.log" 2>&1 &
-    local deploying=$! name
-    until_true has_group
-    address=$(aws cloudformation describe-stacks --stack-name jobnode --output text --query 'Stacks[0].Outputs[0].OutputValue')
+    local deploying=$! name first
+    until_true has_created_stack
     launch_new
-    until_true are_in_service 3
     # Simulate the load balancer by resolving its name to the first node.
-    name=${address#http://}
+    name=$(aws elbv2 describe-load-balancers --output text --query 'LoadBalancers[].DNSName')
     first=$(aws ec2 describe-instances --output text --query 'Reservations[0].Instances[0].PrivateIpAddress')
-    add_host_name "${name%:*}" "$first"
-    until_true voters_are 3
+    [ -z "$name" ] || add_host_name "$name" "$first"
+    address=http://${name:-$first}:5000
     wait $deploying || fail "deploy.sh failed"
+    are_in_service 3 || fail "deploy.sh did not wait for the nodes"
+}
+
+has_created_stack() {
+    grep -q 'Successfully created' "$work/deploy.log" && return
+    kill -0 "$deploying" 2>/dev/null || fail "deploy.sh failed"
+    return 1
+}
+
+# Every command that deploy.sh printed must work verbatim. The argument is the number of addresses.
+run_printed_lines() {
+    sed -n 's/^    //p' "$work/deploy.log" >"$work/lines"
+    (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
+    [ "$(grep -c '^\[{"id"' "$work/lines.log")" = "$1" ] || fail "not every address returned a result"
 }
 
 play_newcomer() {
     deploy WorkersMax=2 DrainTarget=10s
-    step "deploy.sh created a cluster of three instances, which computed a job"
+    voters_are 3 || fail "a node was in service before it was a voter"
+    step "deploy.sh created a cluster of three $(deployed CoreInstanceType), despite a dnf lock, and it computed a job"
 
-    # Every command that deploy.sh printed must work verbatim.
-    sed -n 's/^    //p' "$work/deploy.log" >"$work/lines"
-    (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
-    [ "$(grep -c '^\[{"id"' "$work/lines.log")" = 4 ] || fail "not every address returned a result"
+    run_printed_lines 4
     step "every command that it printed works, through the load balancer and on each node"
 
     document Managing | sed "s/i-0123456789abcdef0/$(aws ec2 describe-instances --output text \
         --query 'Reservations[0].Instances[0].InstanceId')/" >"$work/lines"
     (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >managing.log 2>&1) || fail "a command in docs/ec2.md fails"
-    [ -s "$work/jobs.backup" ] || fail "there is no backup"
+    [[ -s $work/jobs.backup && -s $work/curl.backup ]] || fail "there is no backup"
     # shellcheck source=/dev/null
     . "$HOME/.aws/jobnode-eu-central-1/env"
-    [ "$(curl -s -o /dev/null -w '%{http_code}' -X DELETE "$address/jobs/1")" = 401 ] || fail "anybody can cancel jobs"
+    is_refused DELETE jobs/1 || fail "anybody can cancel jobs"
     step "its administrator can get a backup, and a shell on a node"
 
     head -c 100000 /dev/urandom >"$work/dummy"
@@ -106,6 +122,7 @@ play_newcomer() {
     left=$(aws ec2 describe-instances --filters Name=instance-state-name,Values=pending,running --output text
         aws elbv2 describe-load-balancers --output text
         aws s3 ls
+        aws logs describe-log-groups --output text
         aws ssm describe-parameters --parameter-filters Key=Type,Values=SecureString --output text)
     [ -z "$left" ] || fail "teardown.sh left this behind: $left"
     step "teardown.sh removed everything"
@@ -180,19 +197,32 @@ play_open() {
     deploying=$!
     until_true command_was_sent
     command=$(aws ssm list-commands --output text --query 'Commands[0].Parameters.commands[0]')
-    for id in "${!unshared[@]}"; do inside "$id" bash -c "$command" >>"$work/command.log" 2>&1 & done
+    commands=()
+    for id in "${!unshared[@]}"; do
+        inside "$id" bash -c "$command" >>"$work/command.log" 2>&1 &
+        commands+=($!)
+    done
+    # One of these hosts has been terminated.
+    wait "${commands[@]}" || true
+    account command "done"
     wait $deploying || fail "deploy.sh failed"
     all_done 20 || fail "enabling TLS lost results"
-    [ "$(curl -s -o /dev/null -w '%{http_code}' -X DELETE "$address/jobs/1")" = 401 ] || fail "anybody can cancel jobs"
+    is_refused DELETE jobs/1 || fail "anybody can cancel jobs"
     step "TLS and tokens are enabled, and the results are intact"
 }
 
 all_done() { api status | grep -q "\"completed\":$1,"; }
 command_was_sent() { grep -q 'SendCommand answered' "$work/cloud.log"; }
 
+# shellcheck source=scripts/ec2-rehearsal/accounts.sh
+. scripts/ec2-rehearsal/accounts.sh
+
 rm -rf "$work"
 start_cloud
 case $1 in
     --) "${@:2}" ;;
-    *) "play_$1" ;;
+    *)
+        echo "$1:"
+        "play_$1"
+        ;;
 esac

@@ -27,8 +27,24 @@ answers() { curl -fs --max-time 5 -o /dev/null "$1"; }
 # add_host_name NAME ADDRESS: resolves on this machine only, not on the instances.
 add_host_name() { echo "$2 $1" >>/etc/hosts; }
 
+# account NAME VALUE: changes a setting of scripts/ec2-rehearsal/account.py.
+account() { echo "$2" >"$work/account/$1"; }
+
+use_region() { export AWS_REGION=$1 AWS_DEFAULT_REGION=$1; }
+
+# As on macOS, openssl writes explicit curve parameters unless it is told otherwise.
+use_a_mac() {
+    install /dev/stdin "$work/bin/openssl" <<OPENSSL
+#!/usr/bin/env bash
+[[ \$* != *ec_paramgen_curve* || \$* = *ec_param_enc* ]] || set -- "\$@" -pkeyopt ec_param_enc:explicit
+exec $(command -v openssl) "\$@"
+OPENSSL
+    printf '#!/bin/sh\necho Darwin\n' | install /dev/stdin "$work/bin/uname"
+    hash -r
+}
+
 start_cloud() {
-    mkdir -p "$work"/{hosts,cgroup,bin,home}
+    mkdir -p "$work"/{hosts,cgroup,bin,home,account}
     mount -t tmpfs tmpfs /run
     mount -t tmpfs tmpfs "$work/hosts"
     mount -t cgroup2 cgroup2 "$work/cgroup"
@@ -43,12 +59,14 @@ start_cloud() {
     mount --bind "$work/names" /etc/hosts
     add_host_name checkip.amazonaws.com $CALLER
 
+    cp scripts/ec2-rehearsal/cli.py "$tools"
     # A wrapper that points the AWS CLI at the mock.
     cat >"$work/bin/aws" <<AWS
 #!/usr/bin/env bash
 export AWS_ENDPOINT_URL=http://$CALLER:80 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test
 export AWS_EC2_METADATA_DISABLED=true AWS_RETRY_MODE=standard
-exec "$tools/bin/python" -m awscli "\$@"
+[ "\$1" != --serve ] || exec "$tools/bin/python" "$tools/cli.py" --serve
+exec "$tools/bin/python" -S "$tools/cli.py" "\$@"
 AWS
     # The plugin that the AWS CLI starts for a shell on an instance. It inherits the caller's stdin.
     cat >"$work/bin/session-manager-plugin" <<PLUGIN
@@ -58,14 +76,20 @@ target=\$(sed 's/.*"Target": "\([^"]*\)".*/\1/' <<<"\$5")
 exec nsenter --target "\$(pgrep --parent "\$(<"$work/\$target.pid")")" --all --root --wd \\
     env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin sh
 PLUGIN
+    cat >"$work/bin/curl" <<CURL
+#!/usr/bin/env bash
+[[ \$* != *Bearer* || \$* != *http://* ]] || { echo "curl: a token would be sent in plain text" >&2; exit 1; }
+exec $(command -v curl) "\$@"
+CURL
     # 'make ec2' has already built the package, so make is a no-op.
     cp /bin/true "$work/bin/make"
     chmod +x "$work/bin/"*
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=checkip.amazonaws.com \
         -addext subjectAltName=DNS:checkip.amazonaws.com -keyout "$work/cloud-key.pem" -out "$work/cloud.pem" 2>/dev/null
     export PATH=$work/bin:$PATH HOME=$work/home CURL_CA_BUNDLE=$work/cloud.pem
-    export AWS_REGION=eu-central-1 AWS_DEFAULT_REGION=eu-central-1
-    "$tools/bin/python" scripts/ec2-rehearsal/cloud.py $CALLER "$work" >"$work/cloud.log" 2>&1 &
+    use_region eu-central-1
+    "$tools/bin/python" -B scripts/ec2-rehearsal/cloud.py $CALLER "$work" >"$work/cloud.log" 2>&1 &
+    aws --serve >"$work/cli.log" 2>&1 &
     until_true answers http://$CALLER/moto-api/
 }
 
@@ -86,7 +110,7 @@ launch() {
     mkdir -p "$data" "$work/hosts/$id/"{upper,scratch,tree}
     echo "$2" >"$data/local-ipv4"
     echo "$3" >"$data/placement-availability-zone"
-    echo eu-central-1 >"$data/placement-region"
+    echo "$AWS_REGION" >"$data/placement-region"
     echo "$5" >"$data/public-hostname"
     if [ "$6" = jobnode-worker ]; then echo spot; else echo on-demand; fi >"$data/instance-life-cycle"
     echo "$id" >"$data/instance-id"
@@ -100,7 +124,7 @@ launch() {
     ip -n "$id" link set eth0 up
     # The public address is reachable only if the security group admits the caller.
     if [ -n "$(aws ec2 describe-security-groups --filters Name=description,Values='jobnode nodes' \
-        "Name=ip-permission.cidr,Values=$CALLER/32,172.31.0.0/16" --query 'SecurityGroups[].GroupId' --output text)" ]; then
+        "Name=ip-permission.cidr,Values=$CALLER/32,0.0.0.0/0" --query 'SecurityGroups[].GroupId' --output text)" ]; then
         ip -n "$id" addr add "$4/32" dev eth0
         ip route add "$4/32" dev hosts
         add_host_name "$5" "$4"
@@ -108,10 +132,19 @@ launch() {
     ip netns exec "$id" python3 scripts/ec2-rehearsal/metadata.py "$data" &
 
     mount -t overlay overlay -o "lowerdir=/,upperdir=$work/hosts/$id/upper,workdir=$work/hosts/$id/scratch" "$tree"
-    install -D /bin/true "$tree/opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"
-    mkdir -p "$tree/opt/aws/"{amazon-cloudwatch-agent/etc,cli}
+    # The first call collides with the SSM agent's update, as it can on Amazon Linux 2023.
+    install /dev/stdin "$tree/usr/local/bin/dnf" <<'DNF'
+#!/bin/sh
+if mkdir /run/dnf-collided 2>/dev/null; then
+    echo "RPM: error: can't create transaction lock on /var/lib/rpm/.rpm.lock (Resource temporarily unavailable)" >&2
+    exit 1
+fi
+install -D /bin/true /opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl
+mkdir /opt/aws/amazon-cloudwatch-agent/etc
+DNF
+    mkdir -p "$tree/opt/aws/cli"
     mount --bind "$tools" "$tree/opt/aws/cli"
-    sed "s:$tools:/opt/aws/cli:" "$work/bin/aws" | install /dev/stdin "$tree/usr/local/bin/aws"
+    sed "s:$tools:/opt/aws/cli:g" "$work/bin/aws" | install /dev/stdin "$tree/usr/local/bin/aws"
     # On Amazon Linux, Session Manager users have passwordless sudo.
     printf '#!/bin/sh\nexec bash -l\n' | install /dev/stdin "$tree/usr/local/bin/sudo"
     aws ec2 describe-instance-attribute --instance-id "$id" --attribute userData --output text --query UserData.Value |
@@ -126,7 +159,8 @@ launch() {
     echo $! >"$work/$id.pid"
     disown
     until_true is_up "$id"
-    inside "$id" bash /root/user-data >"$work/$id.log" 2>&1 &
+    inside "$id" systemd-run --quiet /usr/local/bin/aws --serve
+    inside "$id" bash /root/user-data >>"$tree/var/log/cloud-init-output.log" 2>&1 &
 }
 
 is_up() { inside "$1" systemctl is-system-running 2>/dev/null | grep -q 'running\|degraded'; }

@@ -1,4 +1,6 @@
+using System.Formats.Tar;
 using System.Globalization;
+using System.IO.Compression;
 using System.Text.RegularExpressions;
 using JobNode.Tests.Support;
 
@@ -11,6 +13,11 @@ public sealed class Ec2Tests : IDisposable
     private static readonly string s_agent = File.ReadAllText(Repository.PathOf("deploy/ec2.sh"));
     private static readonly string s_template = File.ReadAllText(Repository.PathOf("deploy/cloudformation.yaml"));
 
+    /// <summary>The AWS CLI's description of a cluster that has the default package.</summary>
+    private const string Deployed = "STACK_HAS=\"SsmPath=/jobnode/jobnode AllowedCidr=203.0.113.0/24 VpcId=vpc-1 Bucket=mine "
+        + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 ResolvedImageId=ami-01d "
+        + "PackageSha256=$(sha256sum <$PACKAGE | cut -c-64)\" SECRETS=all";
+
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
 
     public Ec2Tests()
@@ -20,19 +27,33 @@ public sealed class Ec2Tests : IDisposable
             case $* in
                 *Arn*) echo arn:aws:iam::123456789012:user/me ;;
                 "sts get-caller-identity"*) echo 123456789012 ;;
+                *iam:CreateServiceLinkedRole*) echo "${LACKS_LINKED:-}" ;;
                 *simulate-principal-policy*) echo "${LACKS:-}" ;;
+                *list-roles*) echo "${ROLES:-}" ;;
+                *get-account-plan-state*) echo "${ACCOUNT_PLAN:-PAID}" ;;
                 *get-service-quota*) echo "${VCPUS:-64.0}" ;;
                 *describe-vpcs*) echo vpc-1 ;;
-                *describe-instance-types*) printf 'c8a.large\t2\nc7a.large\t2\nc7a.medium\t1\nc8g.large\t2\n' ;;
+                *describe-instance-types*) printf '%s\n' {c8a,c7a}".large 2 False x86_64" "c7a.medium 1 False x86_64" \
+                    "m7i-flex.large 2 True x86_64" "c8g.large 2 False arm64" ;;
                 *describe-instance-type-offerings*)
-                    printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,c8g.large}\ {a,b,c} ;;
+                    printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,m7i-flex.large,c8g.large}\ {a,b,c} ;;
+                *get-parameters*ami-amazon*) echo ami-0e3 ;;
+                *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;
+                *"get-parameter --name"*.pem*) cat "$HOME/node.pem" 2>/dev/null || true ;;
+                *put-parameter*) cp "${9#file://}" "$HOME/${7##*/}" ;;
+                *list-commands*) echo Success ;;
+                *describe-auto-scaling-groups*) echo True ;;
                 *describe-subnets*) printf '%s\n' "a subnet-1" "b subnet-2" "c subnet-3" ;;
                 *head-bucket*) exit 254 ;;
                 *describe-certificate*) printf 'jobs.example.com\tqueue.example.com\n' ;;
                 *OutputKey==*) echo "${ADDRESS:-http://balancer:5000}" ;;
-                *describe-stacks*) [ -z "${STACK_HAS:-}" ] && echo "Stack does not exist" >&2 && exit 254; echo "$STACK_HAS" ;;
-                *"get-parameter --name"*api-tokens*) printf 'the-token-of-the-admin admin\n%s\n' "${EVERYBODY-* enqueue,pull}" ;;
-                *describe-instances*) printf 'i-1\t203.0.113.1\t203.0.113.1\ni-2\t203.0.113.2\t203.0.113.2\n' ;;
+                *describe-stacks*)
+                    [ -n "${STACK_HAS:-}" ] || { echo "Stack does not exist" >&2; exit 254; }
+                    tr ' ' '\t' <<<"$STACK_HAS" ;;
+                *"get-parameter --name"*api-tokens*) cat "$HOME/api-tokens" ;;
+                *CpuOptions*) ;;
+                *describe-instances*)
+                    for n in 1 2; do echo i-$n 203.0.113.$n ec2-$n.eu-central-1.compute.amazonaws.com 203.0.113.$n; done ;;
             esac
             """);
 
@@ -41,12 +62,16 @@ public sealed class Ec2Tests : IDisposable
             echo "$*" >>"$CALLS.curl"
             hash() { openssl dgst -sha512 -binary; }
             case $* in
-                *checkip*) echo 203.0.113.77 ;;
+                *checkip*) echo "${OWN:-203.0.113.77}" ;;
+                */readyz) [ -n "${OWN:-}" ] && echo 000 || echo 200 ;;
                 */enqueue*) echo "${ENQUEUED:-{\"id\":\"1\"\}}" ;;
                 */jobs/1*) printf deployed | hash | hash | hash | od -An -v -tx1 | tr -d ' \n' ;;
             esac
             """);
         File.WriteAllText(Calls, "");
+        File.WriteAllText(Path.Combine(_directory, "api-tokens"), "the-token-of-the-admin admin\n* enqueue,pull\n");
+        CreatePackage("x64", elfMachine: 62);
+        CreatePackage("arm64", elfMachine: 183);
     }
 
     private string Calls => Path.Combine(_directory, "calls");
@@ -63,9 +88,9 @@ public sealed class Ec2Tests : IDisposable
         IEnumerable<string> called = Regex.Matches(s_userData + s_agent + s_template, @"\baws ([a-z0-9]+) ([a-z-]+) ")
             .Select(call => $"{call.Groups[1]} {call.Groups[2]}")
             .Select(call => call == "s3 cp" ? "s3:GetObject" : IamActionOf(call));
-        IEnumerable<string> allowed = Regex.Matches(s_template, @"\b(ec2|autoscaling|s3|cloudwatch|ssm):[A-Z][a-z]\w+")
+        IEnumerable<string> allowed = Regex.Matches(s_template, @"\b(ec2|autoscaling|s3|cloudwatch|ssm|logs):[A-Z][a-z]\w+")
             .Select(action => action.Value)
-            .Where(action => action != "ssm:UpdateInstanceInformation"); // Session Manager's agent
+            .Where(action => action is not ("ssm:UpdateInstanceInformation" or "logs:DescribeLogStreams")); // AWS's agents
         Assert.Equal(called.Distinct().Order(), allowed.Distinct().Order());
     }
 
@@ -81,8 +106,9 @@ public sealed class Ec2Tests : IDisposable
             lines.Where(line => line.StartsWith("+ aws", StringComparison.Ordinal)).Select(line => line[2..].Replace("\\", "")));
         Assert.Contains(
             "CoreNodes=5 AllowedCidr=203.0.113.77/32 VpcId=vpc-1 CoreInstanceType=c7a.large "
-            + "SubnetIds=subnet-1,subnet-2,subnet-3 SsmPath=/jobnode/jobnode Bucket=",
+            + "SubnetIds=subnet-1,subnet-2,subnet-3 WorkerInstanceTypes=c7a.large,m7i-flex.large ImageId=",
             File.ReadAllText(Calls));
+        Assert.Contains("PinnedImageId=ami-0e3 SsmPath=/jobnode/jobnode Bucket=", File.ReadAllText(Calls));
         foreach (string address in (string[])["203.0.113.1", "203.0.113.2", "balancer"])
         {
             int line = Array.IndexOf(lines, $"    curl \"http://{address}:5000/enqueue?iterations=3\" -F \"data=@dummy\" -X PUT");
@@ -92,33 +118,91 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("aws ssm start-session --region eu-central-1 --target i-1", lines[^1]);
     }
 
-    [IsolatedFact]
-    public async Task A_cluster_without_anonymous_access_needs_the_token_in_every_request()
+    [IsolatedTheory]
+    [InlineData("deploy/deploy.sh AllowedCidr=0.0.0.0/0")]
+    [InlineData("SECRETS=all deploy/deploy.sh AllowedCidr=128.0.0.0/1")]
+    [InlineData($"{Deployed} deploy/deploy.sh AllowedCidr=0.0.0.0/0")]
+    public async Task A_cluster_that_strangers_can_reach_needs_a_token_which_travels_only_over_TLS(string command)
     {
-        Shell run = await RunAsync("EVERYBODY= deploy/deploy.sh AllowedCidr=0.0.0.0/0");
+        Shell run = await RunAsync($"{MakeCertificate("named_curve", "mine")}; {command}");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Contains("-H Authorization: Bearer the-token-of-the-admin", File.ReadAllText($"{Calls}.curl"));
-        Assert.Contains("pullCompleted?top=10\" -H \"Authorization: Bearer $TOKEN\"", run.Output);
+        Assert.DoesNotContain("*", File.ReadAllText(Path.Combine(_directory, "api-tokens")));
+        string[] calls = [.. File.ReadAllLines($"{Calls}.curl"), .. run.Output.Split('\n')];
+        Assert.Contains(calls, call => call.Contains("pullCompleted?top=10") && call.Contains("Bearer $TOKEN"));
+        Assert.All(
+            calls.Where(call => call.Contains("Bearer")),
+            call => Assert.Matches("(?=.*https://)(?=.*(--cacert|--pinnedpubkey sha256//.))", call));
+        Assert.Contains("JOBNODE_NODE=https://", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
+    }
+
+    [IsolatedTheory]
+    [InlineData("jobnode CA of jobnode", 0, "Replacing the certificates of an earlier attempt")]
+    [InlineData("mine", 1, "your certificates in /jobnode/jobnode have explicit curve parameters")]
+    public async Task Certificates_with_explicit_curves_are_replaced_only_if_the_script_made_them(
+        string name, int code, string message)
+    {
+        Shell run = await RunAsync($"{MakeCertificate("explicit", name)}; SECRETS=all deploy/deploy.sh");
+
+        Assert.True(run.Code == code, run.Output);
+        Assert.Contains(message, run.Output);
+        Assert.Equal(code == 0 ? 3 : 0, File.ReadAllLines(Calls).Count(call => call.Contains("put-parameter")));
+    }
+
+    [IsolatedTheory]
+    [InlineData("VCPUS=5.0 deploy/deploy.sh", "CoreInstanceType=c7a.medium")]
+    [InlineData("ACCOUNT_PLAN=FREE deploy/deploy.sh", "CoreInstanceType=m7i-flex.large .*WorkerInstanceTypes=m7i-flex.large ")]
+    [InlineData("PLAN=free VCPUS=5.0 CHECKS=no deploy/deploy.sh", "CoreInstanceType=m7i-flex.large")]
+    [InlineData("PACKAGE=~/arm64 deploy/deploy.sh", "CoreInstanceType=c8g.large .*Processor=arm64 ImageId=[^ ]*-arm64")]
+    [InlineData(
+        $"{Deployed} PACKAGE=~/arm64 deploy/deploy.sh Processor=arm64",
+        "CoreInstanceType=c8g.large WorkerInstanceTypes=c8g.large ImageId=[^ ]*-arm64 PinnedImageId=ami-0e3")]
+    [InlineData($"{Deployed} deploy/deploy.sh", "overrides PinnedImageId=ami-01d Bucket=mine ")]
+    [InlineData($"{Deployed} PACKAGE=deployed deploy/deploy.sh WorkersMax=2", "overrides WorkersMax=2 PinnedImageId=ami-01d\n")]
+    [InlineData($"{Deployed} PACKAGE=README.md deploy/deploy.sh", "overrides WorkerInstanceTypes=.* PinnedImageId=ami-0e3")]
+    [InlineData("LACKS='ec2:RunInstances False 0' deploy/deploy.sh", "cloudformation deploy")]
+    [InlineData("LACKS='ec2:RunInstances None 1' deploy/deploy.sh", "cloudformation deploy")]
+    [InlineData(
+        "ROLES=AWSServiceRoleForAutoScaling LACKS_LINKED='iam:CreateServiceLinkedRole None 0' deploy/deploy.sh LoadBalancer=no",
+        "overrides LoadBalancer=no")]
+    public async Task The_stack_fits_the_account_and_changes_no_more_than_it_must(string command, string expected)
+    {
+        Shell run = await RunAsync(command);
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Matches(expected, File.ReadAllText(Calls));
     }
 
     [IsolatedFact]
-    public async Task A_new_account_with_a_low_vCPU_quota_gets_small_instances()
+    public async Task Connecting_from_another_address_changes_nothing_and_names_the_remedy()
     {
-        Shell run = await RunAsync("VCPUS=5.0 deploy/deploy.sh");
+        Shell run = await RunAsync($"{Deployed} OWN=198.51.100.1 deploy/connect.sh");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Contains("CoreInstanceType=c7a.medium", File.ReadAllText(Calls));
+        Assert.Contains("PACKAGE=deployed deploy/deploy.sh AllowedCidr=198.51.100.1/32", run.Output);
+        Assert.Contains("TOKEN=the-token-of-the-admin", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
+        Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \w+ (get|describe)-", call));
+    }
+
+    [IsolatedTheory]
+    [InlineData(200, 503, 200)]
+    [InlineData(503, 200, 503)]
+    [InlineData(404, 200, 200)]
+    [InlineData(404, 503, 503)]
+    public async Task A_node_is_in_service_once_it_votes_or_is_too_old_to_say(int voter, int ready, int expected)
+    {
+        CreateStub("curl", $"[[ $* = */readyz/voter ]] && echo why {voter} || echo why {ready}");
+
+        Assert.Equal($"why {expected}", (await RunAsync("bash deploy/ec2.sh probe")).Output.Trim());
     }
 
     [IsolatedFact]
     public async Task A_cluster_keeps_its_settings_and_stays_open_unless_reconfigured()
     {
-        Shell run = await RunAsync(
-            "STACK_HAS=$'SsmPath=\\tAllowedCidr=203.0.113.0/24\\tVpcId=vpc-9\\tSubnetIds=a,b,c' deploy/deploy.sh CoreNodes=4");
+        Shell run = await RunAsync($"{Deployed.Replace("=/jobnode/jobnode", "=")} deploy/deploy.sh CoreNodes=4");
 
         Assert.True(run.Code == 0, run.Output);
-        Assert.Contains("--parameter-overrides CoreNodes=4 Bucket=", File.ReadAllText(Calls));
+        Assert.Contains("--parameter-overrides CoreNodes=4 PinnedImageId=ami-01d Bucket=", File.ReadAllText(Calls));
         Assert.Contains("anyone in 203.0.113.0/24 can cancel jobs", run.Output);
         Assert.DoesNotContain("aws ssm", File.ReadAllText(Calls));
     }
@@ -128,8 +212,18 @@ public sealed class Ec2Tests : IDisposable
     [InlineData("deploy/deploy.sh --help", "Write Name=Value with one of these names: VpcId, SubnetIds, AllowedCidr")]
     [InlineData("PACKAGE=/nowhere deploy/deploy.sh", "/nowhere does not exist. Run 'make deb'")]
     [InlineData("STACK=my_stack deploy/deploy.sh", "STACK=my_stack is not a valid stack name")]
-    [InlineData("LACKS=iam:CreateRole deploy/deploy.sh", "user/me lacks these permissions: iam:CreateRole")]
-    [InlineData("VCPUS=3.0 deploy/deploy.sh", "your quota is 3 vCPUs, of which 0 are in use. This cluster needs 4.")]
+    [InlineData("LACKS='iam:CreateRole None 0' deploy/deploy.sh", "user/me lacks these permissions: iam:CreateRole")]
+    [InlineData("LACKS_LINKED='iam:CreateServiceLinkedRole True 0' deploy/deploy.sh", "iam:CreateServiceLinkedRole. If")]
+    [InlineData("ACCOUNT_PLAN=FREE VCPUS=5.0 deploy/deploy.sh", "This cluster needs 6. Request an increase")]
+    [InlineData("ACCOUNT_PLAN=FREE deploy/deploy.sh CoreInstanceType=c7a.large", "in eu-central-1 on the free plan")]
+    [InlineData("deploy/deploy.sh WorkerInstanceTypes=c7a.large,c9z.large", "c9z.large is not an instance type")]
+    [InlineData("deploy/deploy.sh Processor=arm64", "is for x86_64, but the nodes are arm64")]
+    [InlineData($"{Deployed} PACKAGE=~/arm64 deploy/deploy.sh", "is for arm64, but the nodes are x86_64")]
+    [InlineData($"{Deployed} deploy/deploy.sh CoreInstanceType=c8g.large", "is not an instance type for Processor=x86_64")]
+    [InlineData("deploy/deploy.sh LoadBalancer=no CertificateArn=arn:aws:acm:1", "does not work with LoadBalancer=no")]
+    [InlineData("deploy/deploy.sh AllowedCidr=203.0.113.7", "AllowedCidr must be a range")]
+    [InlineData("deploy/connect.sh", "there is no stack jobnode in eu-central-1")]
+    [InlineData("VCPUS=2.0 deploy/deploy.sh", "your quota is 2 vCPUs, of which 0 are in use. This cluster needs 3.")]
     [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
     [InlineData("deploy/teardown.sh --all", "unexpected argument: --all")]
     [InlineData("PACKAGE_URL= deploy/ec2-userdata.sh", "Set PACKAGE_URL at the top of this script")]
@@ -159,20 +253,9 @@ public sealed class Ec2Tests : IDisposable
 
         Assert.True(run.Code == 0, run.Output);
         Assert.Contains("HostNames=jobs.example.com,queue.example.com", File.ReadAllText(Calls));
-        Assert.Contains("--connect-to jobs.example.com:443:balancer:443 -f", File.ReadAllText($"{Calls}.curl"));
+        Assert.Contains("--connect-to jobs.example.com:443:balancer:443", File.ReadAllText($"{Calls}.curl"));
         Assert.Contains("make jobs.example.com an alias (CNAME) of balancer.", run.Output);
         Assert.Contains("curl \"https://jobs.example.com/enqueue?iterations=3\"", run.Output);
-    }
-
-    [IsolatedFact]
-    public async Task One_setting_selects_Arm_instances()
-    {
-        Shell run = await RunAsync("deploy/deploy.sh AllowedCidr=203.0.113.0/24 Processor=arm64");
-
-        Assert.True(run.Code == 0, run.Output);
-        Assert.Contains(
-            "ImageId=/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-arm64 VpcId=vpc-1 CoreInstanceType=c8g.large",
-            File.ReadAllText(Calls));
     }
 
     [IsolatedFact]
@@ -183,6 +266,7 @@ public sealed class Ec2Tests : IDisposable
 
         Assert.Equal(0, (await RunAsync("deploy/teardown.sh --secrets <<<jobnode")).Code);
         Assert.Contains("aws cloudformation delete-stack --stack-name jobnode", File.ReadAllText(Calls));
+        Assert.Contains("aws logs delete-log-group --log-group-name /jobnode/jobnode", File.ReadAllText(Calls));
         Assert.Contains("aws ssm delete-parameters --names /jobnode/jobnode/ca.pem", File.ReadAllText(Calls));
     }
 
@@ -190,6 +274,18 @@ public sealed class Ec2Tests : IDisposable
     private static string IamActionOf(string call) => CultureInfo.InvariantCulture.TextInfo
         .ToTitleCase(call[call.IndexOf(' ')..].Replace('-', ' ')).Replace(" ", "")
         .Insert(0, call[..call.IndexOf(' ')] + ":");
+
+    private static string MakeCertificate(string encoding, string name) => "openssl req -x509 -nodes -newkey ec -pkeyopt "
+        + $"ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:{encoding} -subj '/CN={name}' -keyout ~/key -out ~/node.pem";
+
+    private void CreatePackage(string name, byte elfMachine)
+    {
+        using var archive = new TarWriter(new GZipStream(File.Create(Path.Combine(_directory, name)), CompressionLevel.Fastest));
+        archive.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, "usr/bin/jobnode")
+        {
+            DataStream = new MemoryStream([.. new byte[18], elfMachine, 0]),
+        });
+    }
 
     private void CreateStub(string name, string script)
     {
@@ -205,6 +301,6 @@ public sealed class Ec2Tests : IDisposable
         ("HOME", _directory),
         ("PATH", $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}"),
         ("CALLS", Calls),
-        ("PACKAGE", Repository.PathOf("README.md")),
+        ("PACKAGE", Path.Combine(_directory, "x64")),
         ("AWS_REGION", "eu-central-1"));
 }

@@ -1,0 +1,141 @@
+# Sourced by deploy.sh and connect.sh. Calls the cluster from this machine, and shows the user how to.
+# shellcheck shell=bash disable=SC2154
+
+# read_cluster: sets $balancer to the load balancer's host name, if any, and $nodes to lines of ID, IP address and host name.
+read_cluster() {
+    local ip='PublicIpAddress || PrivateIpAddress'
+    balancer=''
+    if has_balancer; then
+        balancer=$(run aws cloudformation describe-stacks --stack-name "$stack" --output text \
+            --query "Stacks[0].Outputs[?OutputKey=='Address'].OutputValue")
+        balancer=${balancer#*://}
+        balancer=${balancer%:*}
+    fi
+    nodes=$(run aws ec2 describe-instances --output text --filters "Name=tag:aws:autoscaling:groupName,Values=$stack-core" \
+        Name=instance-state-name,Values=pending,running \
+        --query "Reservations[].Instances[].[InstanceId, $ip, PublicDnsName || $ip, PublicIpAddress]")
+    [ -n "$nodes" ] || fail "the cluster has no nodes. To see why: aws autoscaling describe-scaling-activities --region" \
+        "$AWS_REGION --auto-scaling-group-name $stack-core"
+    # With a certificate, only the load balancer is reachable, under the certificate's name.
+    site=''
+    [ -z "$(parameter CertificateArn)" ] || site=$(parameter HostNames | cut -d, -f1)
+    entry=${balancer:-$(awk 'NR == 1 { print $3 }' <<<"$nodes")}
+}
+
+# read_credentials: copies the CA certificate to $secrets. Sets TOKEN, and $needs_token unless anonymous calls are allowed.
+read_credentials() {
+    local tokens
+    needs_token='' certificate=''
+    [ -n "$path" ] || return 0
+    (umask 077 && mkdir -p "$secrets")
+    read_secret ca.pem >"$secrets/ca.pem"
+    certificate=$(read_secret node.pem)
+    tokens=$(read_secret api-tokens)
+    TOKEN=${TOKEN:-$(awk '$1 ~ /^[^#*]/ && !found++ { print $1 }' <<<"$tokens")}
+    if ! grep -q "$anonymous" <<<"$tokens"; then
+        needs_token=yes
+    elif is_public "$(parameter AllowedCidr)"; then
+        echo "Warning: anyone in $(parameter AllowedCidr) can send jobs and pull results. To require a token, remove the line" \
+            "'*' from the parameter $path/api-tokens." >&2
+    fi
+}
+
+# is_certified HOST: whether the nodes' certificate has this name. One that the user supplied may not.
+is_certified() {
+    local names
+    names=$(openssl x509 -noout -text <<<"$certificate" 2>/dev/null || true)
+    grep -qxF -e "DNS:$1" -e "DNS:*.${1#*.}" <<<"$(tr , ' ' <<<"$names" | tr ' ' '\n')"
+}
+
+# address_of HOST [PLAIN-HOST]: sets $url, and curl's $options for it. A request with a token always goes over TLS.
+address_of() {
+    options=()
+    if [ -n "$site" ]; then
+        url=https://$site
+    elif [ -z "$needs_token" ]; then
+        url=http://${2:-$1}:5000
+    elif is_certified "$1"; then
+        url=https://$1:5000 options=(--cacert "$secrets/ca.pem")
+    else
+        # curl checks a pinned key even with --insecure, which here skips only the name and the CA.
+        url=https://$1:5000 options=(--insecure --pinnedpubkey "sha256//$(openssl x509 -noout -pubkey <<<"$certificate" |
+            openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | openssl base64)")
+    fi
+}
+
+# call PATH OPTION...: calls $url. The certificate's name may not be in the DNS yet.
+call() {
+    local more=(-sS)
+    [ -z "$site" ] || more+=(--connect-to "$site:443:$balancer:443")
+    [ -z "$needs_token" ] || more+=(-H "Authorization: Bearer $TOKEN")
+    curl ${options[@]+"${options[@]}"} "${more[@]}" "${@:2}" "$url$1"
+}
+status_of() { call "$1" --max-time 10 -o /dev/null -w '%{http_code}' 2>/dev/null || true; }
+
+# is_locked_out: whether AllowedCidr excludes this machine. It may still get through, such as over a VPN.
+is_locked_out() {
+    own=${own:-$(own_address)}
+    address_of "$entry"
+    [ -n "$own" ] && ! contains "$(parameter AllowedCidr)" "$own" && [ "$(status_of /readyz)" = 000 ]
+}
+
+explain_lockout() {
+    printf '\nThe cluster does not answer this machine: only %s may call it, and your address is %s.\n' \
+        "$(parameter AllowedCidr)" "$own"
+    echo "To admit your address instead, which replaces no node: PACKAGE=deployed deploy/deploy.sh AllowedCidr=$own/32"
+}
+
+# Writes the environment for the jobnode CLI and for the printed commands.
+write_env() {
+    local node=https://$entry:5000 ca=$secrets/ca.pem
+    [ -n "$path" ] || return 0
+    if [ -n "$site" ]; then
+        node=https://$site ca=''
+    elif ! is_certified "$entry" && is_private "$(parameter AllowedCidr)"; then
+        node=http://$entry:5000 ca=''
+    elif ! is_certified "$entry"; then
+        echo "Note: the nodes' certificate does not have the name $entry. For jobnode commands, set JOBNODE_NODE to a name" \
+            "that it has, or run them on a node." >&2
+    fi
+    (
+        umask 077
+        {
+            printf 'export JOBNODE_NODE=%q JOBNODE_TOKEN=%q TOKEN=%q\n' "$node" "$TOKEN" "$TOKEN"
+            if [ -n "$ca" ]; then printf 'export JOBNODE_CA=%q\n' "$ca"; else echo "unset JOBNODE_CA"; fi
+            [ ! -x "$artifacts/jobnode" ] || [ "$(uname -s)" != Linux ] || echo "export PATH=\"\$PATH:$artifacts\""
+        } >"$secrets/env"
+    )
+}
+
+# print_calls TITLE HOST [PLAIN-HOST]
+print_calls() {
+    local rest=''
+    address_of "${@:2}"
+    [ ${#options[@]} = 0 ] || rest=$(printf ' %q' "${options[@]}")
+    # shellcheck disable=SC2016  # expanded by the user's shell
+    [ -z "$needs_token" ] || rest+=' -H "Authorization: Bearer $TOKEN"'
+    printf '\n%s\n' "$1"
+    echo "    curl \"$url/enqueue?iterations=3\" -F \"data=@dummy\" -X PUT$rest"
+    echo "    curl -X POST \"$url/pullCompleted?top=10\"$rest"
+}
+
+print_usage() {
+    local id ip name
+    [ -z "$needs_token" ] || printf '    . %q\n' "$secrets/env"
+    echo "    head -c 100000 /dev/urandom >dummy"
+    while read -r id ip name _; do
+        [ -n "$site" ] || print_calls "Node $id:" "$name" "$ip"
+    done <<<"$nodes"
+    if [ -n "$balancer" ]; then
+        print_calls "Any node, through the balancer:" "$balancer"
+    else
+        printf '\nThere is no load balancer. When nodes are replaced, deploy/connect.sh prints their new addresses.\n'
+    fi
+    [ -z "$site" ] || printf '\nIn the DNS, make %s an alias (CNAME) of %s.\n' "$site" "$balancer"
+    if [ "$(uname -s)" != Linux ]; then
+        printf "\nThe jobnode command runs only on Linux. To manage the cluster, run 'sudo -i' and 'jobnode status' on a node.\n"
+    elif [ -n "$path" ]; then
+        printf '\nManage the cluster:\n    . %q\n    jobnode status\n' "$secrets/env"
+    fi
+    printf '\nGet a shell on a node:\n    aws ssm start-session --region %s --target %s\n' "$AWS_REGION" "${nodes%%[[:space:]]*}"
+}

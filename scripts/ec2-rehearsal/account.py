@@ -1,0 +1,127 @@
+"""The restrictions of real accounts and regions, which moto does not enforce.
+
+Each setting is a file that the rehearsal may change at any time:
+    plan       FREE allows only the instance types of the free plan. Without a plan, as in older accounts, asking for it fails.
+    quota      on-demand vCPUs; 5 by default, as in a new account
+    balancers  refused: the account may not create load balancers
+    policy     no-linked-roles: the caller may not create service-linked roles; one-region: an organization allows one region
+    image      newer: Amazon has published another machine image
+    boot       what the nodes log before they fail to start
+    hosts      none: instances and commands succeed without simulated hosts
+    command    done: the hosts have run the latest SSM command
+"""
+
+import base64
+import io
+import json
+import pathlib
+import re
+import tarfile
+from typing import Any
+
+from moto.core.responses import ActionResult
+from moto.ec2.models.instance_types import INSTANCE_TYPE_OFFERINGS, INSTANCE_TYPES
+from moto.iam.responses import IamResponse
+from moto.s3.models import s3_backends
+from moto.servicequotas.models import ServiceQuotasBackend
+from moto.ssm.models import SimpleSystemManagerBackend
+from werkzeug.wrappers import Response
+
+ID = "123456789012"
+IMAGES = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-"
+ELF_MACHINES = {62: "x86_64", 183: "arm64"}
+
+settings = pathlib.Path()
+image_processors: dict[str, str] = {}
+
+
+class Refusal(Exception):
+    """Why AWS would fail to create or update a resource."""
+
+
+def setting(name: str) -> str:
+    file = settings / name
+    return file.read_text().strip() if file.exists() else ""
+
+
+def get_quota() -> float:
+    return float(setting("quota") or 5)
+
+
+def get_plan() -> Response:
+    if plan := setting("plan"):
+        return Response(json.dumps({"accountId": ID, "accountPlanType": plan, "accountPlanStatus": "ACTIVE"}))
+    return Response(json.dumps({"__type": "ResourceNotFoundException", "message": "Missing data for account"}), 400)
+
+
+def simulate_policy(response: IamResponse) -> ActionResult:
+    """As the real simulator does, denies everything under an organization's region policy, whatever the context."""
+    policy = setting("policy")
+    return ActionResult({"EvaluationResults": [
+        {
+            "EvalActionName": action,
+            "EvalDecision": "implicitDeny"
+            if policy == "one-region" or (policy, action) == ("no-linked-roles", "iam:CreateServiceLinkedRole") else "allowed",
+            "MissingContextValues": [],
+            "OrganizationsDecisionDetail": {"AllowedByOrganizations": False} if policy == "one-region" else None,
+        }
+        for action in response._get_param("ActionNames")
+    ]})
+
+
+def check_linked_role() -> None:
+    if setting("policy") == "no-linked-roles":
+        raise Refusal("User is not authorized to perform: iam:CreateServiceLinkedRole")
+
+
+def check_balancer() -> None:
+    check_linked_role()
+    if setting("balancers") == "refused":
+        raise Refusal("This AWS account currently does not support creating load balancers. Please contact AWS Support.")
+
+
+def check_group(region: str, group: dict[str, Any], launch: dict[str, Any]) -> None:
+    """Takes the properties of an Auto Scaling group, and the data of its launch template."""
+    check_linked_role()
+    overrides = group.get("MixedInstancesPolicy", {}).get("LaunchTemplate", {}).get("Overrides", [])
+    types = [entry["InstanceType"] for entry in overrides or [launch] if entry]
+    offered = {offer["InstanceType"] for offer in INSTANCE_TYPE_OFFERINGS["availability-zone"][region]}
+    image = image_processors[launch["ImageId"]]
+    for name in types:
+        if name not in offered or types.count(name) > 1:
+            raise Refusal(f"The specified instance type {name} is not valid")
+        if setting("plan") == "FREE" and not INSTANCE_TYPES[name]["FreeTierEligible"]:
+            raise Refusal("The specified instance type is not eligible for Free Tier.")
+        if image not in INSTANCE_TYPES[name]["ProcessorInfo"]["SupportedArchitectures"]:
+            raise Refusal(f"The architecture of {name} does not match the architecture '{image}' of the specified AMI.")
+    if not overrides and int(group["DesiredCapacity"]) * INSTANCE_TYPES[types[0]]["VCpuInfo"]["DefaultVCpus"] > get_quota():
+        raise Refusal("You have requested more vCPU capacity than your current vCPU limit allows")
+    if get_package_processor(launch) != image:
+        raise Refusal("Group did not stabilize: /usr/bin/jobnode: Exec format error")
+
+
+def get_package_processor(launch: dict[str, Any]) -> str:
+    bucket, key = re.findall(r"PACKAGE_URL=s3://([^/]+)/(\S+)", base64.b64decode(launch["UserData"]).decode())[0]
+    with tarfile.open(fileobj=io.BytesIO(s3_backends[ID]["aws"].get_object(bucket, key).value)) as package:
+        program = package.extractfile("usr/bin/jobnode")
+        assert program
+        return ELF_MACHINES[program.read(19)[18]]
+
+
+def install(folder: str) -> None:
+    global settings
+    settings = pathlib.Path(folder)
+    get_parameter = SimpleSystemManagerBackend.get_parameter
+
+    def get_latest_parameter(backend: SimpleSystemManagerBackend, name: str) -> Any:
+        parameter = get_parameter(backend, name)
+        if parameter and name.startswith(IMAGES):
+            processor = name.removeprefix(IMAGES)
+            if setting("image") == "newer":
+                parameter.value = f"ami-{processor.encode().hex():0>17}"
+            image_processors[parameter.value] = processor
+        return parameter
+
+    SimpleSystemManagerBackend.get_parameter = get_latest_parameter
+    ServiceQuotasBackend.get_service_quota = lambda *_, **__: {"Value": get_quota()}
+    IamResponse.simulate_principal_policy = simulate_policy

@@ -1,0 +1,123 @@
+"""Makes moto's CloudFormation behave like the real one.
+
+It updates only resources whose resolved properties have changed, resolves SSM parameters anew in every update, and rolls back a
+stack that account.py refuses.
+"""
+
+import copy
+import time
+from typing import Any
+
+import account
+from moto.cloudformation import parsing
+from moto.cloudformation.models import ChangeSet, CloudFormationBackend, Stack
+from moto.cloudformation.responses import CloudFormationResponse
+from moto.core.responses import ActionResult
+from moto.ec2.models.security_groups import SecurityGroup
+from moto.logs.models import logs_backends
+
+# The resolved properties of each stack's resources.
+applied: dict[str, dict[str, Any]] = {}
+
+
+def apply_change_set(changes: ChangeSet) -> None:
+    stack, template = changes.stack, changes.template_dict
+    resources, before = stack.resource_map, applied.setdefault(stack.stack_id, {})
+    # moto would resolve the default of an SSM parameter, but forget its name.
+    defaults = {name: str(slot["Default"]) for name, slot in template["Parameters"].items() if "Default" in slot}
+    resources.input_parameters = defaults | changes.parameters
+    resources._template, resources._resource_json_map = template, template["Resources"]
+    resources.load_parameters()
+    resources.load_conditions()
+    if not before and f"/jobnode/{stack.name}" in get_logs(stack).groups:
+        raise account.Refusal("The log group already exists.")
+    for name, resource in template["Resources"].items():
+        if "Condition" in resource and not resources.lazy_condition_map[resource["Condition"]]:
+            continue
+        # The launch template refers to the load balancer, which would be created unchecked.
+        if name == "NodeTemplate" and "Balancer" not in before and resources.lazy_condition_map.get("HasBalancer", True):
+            account.check_balancer()
+        properties = parsing.clean_json(resource["Properties"], resources)
+        if properties != before.get(name):
+            apply_resource(stack, name, resource, properties)
+            before[name] = copy.deepcopy(properties)
+    stack.template_dict = template
+    stack.output_map = stack._create_output_map()
+
+
+def apply_resource(stack: Stack, name: str, resource: dict[str, Any], properties: dict[str, Any]) -> None:
+    resources, before = stack.resource_map, applied[stack.stack_id]
+    if resource["Type"].endswith("::AutoScalingGroup"):
+        account.check_group(stack.region_name, properties, before["NodeTemplate"]["LaunchTemplateData"])
+        if reason := account.setting("boot"):
+            logs, group = get_logs(stack), f"/jobnode/{stack.name}"
+            logs.create_log_stream(group, "boot")
+            logs.put_log_events(group, "boot", [{"timestamp": int(time.time() * 1000), "message": reason}])
+            raise account.Refusal("Group did not stabilize.")
+    if name not in before:
+        resources[name]
+    elif resource["Type"].endswith("::AutoScalingGroup"):
+        # AWS would replace the instances one at a time; here, the rehearsal script does.
+        resources[name].launch_template_version = "$Latest"
+    elif resource["Type"].endswith(("::LaunchTemplate", "::SecurityGroup")):
+        resources._parsed_resources[name] = parsing.parse_and_update_resource(
+            name, resource, resources, stack.account_id, stack.region_name)
+        if name == "NodeTemplate":
+            print("replacing the nodes", flush=True)
+
+
+def get_logs(stack: Stack) -> Any:
+    return logs_backends[stack.account_id][stack.region_name]
+
+
+def install() -> None:
+    execute = CloudFormationBackend.execute_change_set
+    replace_security_group = SecurityGroup.update_from_cloudformation_json
+    describe = CloudFormationResponse.describe_stacks
+
+    def execute_or_roll_back(backend: CloudFormationBackend, change_set_name: str, stack_name: str | None = None) -> None:
+        changes = backend.describe_change_set(change_set_name)
+        try:
+            execute(backend, change_set_name, stack_name)
+        except account.Refusal as reason:
+            stack = changes.stack
+            stack._add_stack_event(f"{changes.change_set_type}_FAILED", resource_status_reason=str(reason))
+            if changes.change_set_type == "CREATE":
+                stack.resource_map.delete()
+                stack.resource_map._resource_json_map = {}
+            stack.status = "ROLLBACK_COMPLETE" if changes.change_set_type == "CREATE" else "UPDATE_ROLLBACK_COMPLETE"
+
+    def update_security_group(_: type, original_resource: SecurityGroup, **more: Any) -> SecurityGroup:
+        """Updates the rules but keeps the group ID."""
+        updated = replace_security_group(original_resource=original_resource, **more)
+        groups = updated.ec2_backend.groups[updated.vpc_id]
+        groups[original_resource.id] = groups.pop(updated.id)
+        updated.id = original_resource.id
+        return updated
+
+    def describe_stacks(response: CloudFormationResponse) -> ActionResult:
+        """Reports each parameter as it was given, and the value of an SSM parameter beside it."""
+        return ActionResult({"Stacks": [
+            {
+                "StackId": stack.stack_id, "StackName": stack.name, "StackStatus": stack.status, "Outputs": stack.outputs,
+                "Tags": {},
+                "Parameters": [
+                    {
+                        "ParameterKey": name, "ParameterValue": value,
+                        "ResolvedValue": stack.resource_map.resolved_parameters.get(name) if name == "ImageId" else None,
+                    }
+                    for name, value in stack.stack_parameters.items()
+                ],
+            }
+            for stack in describe(response).result["Stacks"]
+        ]})
+
+    ChangeSet.apply = apply_change_set
+    CloudFormationBackend.execute_change_set = execute_or_roll_back
+    CloudFormationResponse.describe_stacks = describe_stacks
+    # CreateChangeSet does not fail on an empty change set.
+    CloudFormationResponse._validate_different_update = lambda *_: None
+    SecurityGroup.update_from_cloudformation_json = classmethod(update_security_group)
+    # UsePreviousValue keeps the input, not what it resolved to.
+    Stack.stack_parameters = property(lambda stack: stack.resource_map.input_parameters)
+    Stack.has_parameters = lambda *_: False
