@@ -11,6 +11,7 @@ PATH=$PATH:$tools/bin
 
 fail() {
     echo "kubernetes: $*" >&2
+    [ ! -e "$work/failures" ] || cat "$work/failures" >&2
     exit 1
 }
 
@@ -29,6 +30,8 @@ install_tools() {
 }
 
 if [ "${1:-}" != inside ]; then
+    rm -rf "$work"
+    mkdir -p "$work"
     [[ $(id -u) = 0 && $(uname -m) = x86_64 ]] || fail "this test requires root on x86-64."
     install_tools
     bash scripts/image.sh amd64
@@ -93,7 +96,7 @@ loaded_step() {
     measured_until=$now
     step "$1; longest gap in enqueues: $gap s"
     awk -v gap="$gap" 'BEGIN { exit gap > 2 }' || paused+=" ($1)"
-    [ ! -e "$work/failures" ] || fail "$(cat "$work/failures")"
+    [ ! -e "$work/failures" ] || fail "a process failed:"
 }
 
 # Clients outside the pods find the Service in /etc/hosts.
@@ -219,8 +222,6 @@ test_reinstall() {
     step "an uninstall and a new install kept the jobs and the Secret"
 }
 
-rm -rf "$work"
-mkdir -p "$work"
 quietly helm lint --strict $chart
 start_cluster
 step "$(kube-apiserver --version) with kube-proxy and CoreDNS; Helm $(helm version --template '{{.Version}}')"
@@ -242,6 +243,6 @@ wait $load || fail "$(tail "$work/load.log")"
 step "$(tail -n 1 "$work/load.log")"
 test_monitoring
 test_reinstall
-[ ! -e "$work/failures" ] || fail "$(cat "$work/failures")"
+[ ! -e "$work/failures" ] || fail "a process failed:"
 [ -z "${paused:-}" ] || fail "enqueues paused for more than 2 s:$paused. The load average is $(cut -d' ' -f1-3 /proc/loadavg)."
 echo "kubernetes: passed"

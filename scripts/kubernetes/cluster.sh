@@ -6,7 +6,7 @@ export KUBECONFIG=$work/kubeconfig KUBECACHEDIR=$work/cache
 export HELM_CACHE_HOME=$work/helm HELM_CONFIG_HOME=$work/helm HELM_DATA_HOME=$work/helm
 export no_proxy='*' NO_PROXY='*' PYTHONDONTWRITEBYTECODE=1
 
-daemon() { "$@" >"$work/system/$1.log" 2>&1 & }
+daemon() { { "$@" >"$work/system/$1.log" 2>&1 || echo "$1 failed: see $work/system/$1.log" >>"$work/failures"; } & }
 
 start_cluster() {
     mkdir -p "$work/system"

@@ -8,7 +8,6 @@ Usage: kubelet.py API_URL IMAGE FOLDER
 
 import base64
 import http.client
-import itertools
 import json
 import os
 import re
@@ -19,6 +18,7 @@ import time
 import traceback
 import urllib.error
 import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -188,18 +188,27 @@ class Pod(threading.Thread):
             print(f"{self._metadata['name']}: {reason}", file=failures)
 
 
+def watch_pods() -> Iterator[Json]:
+    """Yields the events of scheduled pods. The API server may end a watch at any time; the next one lists all pods again."""
+    while True:
+        with urllib.request.urlopen(f"{API}/api/v1/pods?watch=true&resourceVersion=0&fieldSelector=spec.nodeName!=") as lines:
+            for event in map(json.loads, lines):
+                if event["type"] == "ERROR":
+                    print(now(), event["object"]["message"], flush=True)
+                else:
+                    yield event
+        time.sleep(0.1)
+
+
 def main() -> None:
     pods: dict[str, Pod] = {}
-    numbers = itertools.count(1)
-    with urllib.request.urlopen(f"{API}/api/v1/pods?watch=true&timeoutSeconds=86400&fieldSelector=spec.nodeName!=") as events:
-        for line in events:
-            event = json.loads(line)
-            metadata = event["object"]["metadata"]
-            if metadata["uid"] not in pods:
-                pods[metadata["uid"]] = Pod(event["object"], next(numbers))
-                pods[metadata["uid"]].start()
-            if event["type"] == "DELETED" or "deletionTimestamp" in metadata:
-                pods[metadata["uid"]].deleted.set()
+    for event in watch_pods():
+        metadata = event["object"]["metadata"]
+        if metadata["uid"] not in pods:
+            pods[metadata["uid"]] = Pod(event["object"], len(pods) + 1)
+            pods[metadata["uid"]].start()
+        if event["type"] == "DELETED" or "deletionTimestamp" in metadata:
+            pods[metadata["uid"]].deleted.set()
 
 
 if __name__ == "__main__":
