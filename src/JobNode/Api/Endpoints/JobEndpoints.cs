@@ -274,7 +274,7 @@ internal static class JobEndpoints
     }
 
     private static string FormatProof(HashFunction function, List<ProofPoint> points) =>
-        $"jobnode-proof 1 {function.Name}\n"
+        $"{ChainProof.HeaderOf(function)}\n"
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
