@@ -27,8 +27,10 @@ public sealed unsafe class EmulatedAvx512Tests
             public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (8 * sizeof(ulong) - bits));
             public static V LoadAlignedVector512(ulong* at) => (nuint)at % 64 == 0 ? Vector512.Load(at) : default;
             public static void StoreAligned(ulong* at, V x) => ((nuint)at % 64 == 0 ? x : default).Store(at);
-            public static V UnpackLow(V x, V y) => Vector512.Create<ulong>(new[] { x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6] });
-            public static V UnpackHigh(V x, V y) => Vector512.Create<ulong>(new[] { x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7] });
+            public static V UnpackLow(V x, V y) =>
+                Vector512.Create<ulong>(new[] { x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6] });
+            public static V UnpackHigh(V x, V y) =>
+                Vector512.Create<ulong>(new[] { x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7] });
 
             public static V TernaryLogic(V x, V y, V z, int table)
             {
