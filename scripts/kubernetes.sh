@@ -76,6 +76,7 @@ evict() {
     echo "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$1\"}}" |
         kubectl create --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" -f -
 }
+has_no_pods() { [ -z "$(kubectl get pods -o name)" ]; }
 leader() { api status | jq -er '.nodes[] | select(.role == "leader") | .address | split(".")[0]'; }
 
 # has_nodes VOTERS WORKERS: whether jobnode and Kubernetes agree on that, with no dead voter and no pod that is not ready.
@@ -213,7 +214,8 @@ test_reinstall() {
     local secret_before pulled
     secret_before=$(secret_version)
     pulled=$(api status | jq -e .queue.pulled)
-    quietly helm uninstall queue --wait --cascade foreground
+    quietly helm uninstall queue
+    until_true has_no_pods
     quietly helm install queue $chart --wait --set voters.replicas=5
     resolve_service
     until_true has_nodes 5 1
