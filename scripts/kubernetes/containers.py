@@ -55,7 +55,7 @@ class Sandbox:
 
 
 class Container:
-    """A command that runs as PID 1, without capabilities, on a read-only root file system."""
+    """A command that runs as PID 1 in its own session, without capabilities, on a read-only root file system."""
 
     # Arguments: the image, the mount point of the root, the host name, then SOURCE TARGET MODE for each mount.
     SETUP = """
@@ -90,7 +90,7 @@ class Container:
                  *(f"{name}={value}" for name, value in environment.items()),
                  "/usr/bin/unshare", "--pid", "--fork", "--mount-proc", f"--root={folder}/merged",
                  f"--setuid={user}", f"--setgid={group}", *command],
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+                stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
 
     @property
     def exit_code(self) -> int | None:
