@@ -31,7 +31,7 @@ prepare_secrets() {
         echo "$(openssl rand -hex 32) admin deploy" >"$work/api-tokens"
         is_public "$(parameter AllowedCidr)" || echo "* enqueue,pull" >>"$work/api-tokens"
         write_secret api-tokens
-    elif is_public "$(parameter AllowedCidr)" && ! is_public "$(deployed AllowedCidr)"; then
+    elif is_public "$(parameter AllowedCidr)" && { [ -z "$(deployed SsmPath)" ] || ! is_public "$(deployed AllowedCidr)"; }; then
         require_tokens
     fi
 }

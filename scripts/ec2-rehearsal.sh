@@ -26,6 +26,8 @@ fi
 shift
 work=$PWD/artifacts/ec2/${1/--/sandbox}
 
+readonly ON_A_NODE="echo jobnode status | sudo -i"
+
 begin=$SECONDS
 step() { printf '%3d s  %s\n' $((SECONDS - begin)) "$*"; }
 
@@ -79,7 +81,7 @@ has_created_stack() {
 # Every command that deploy.sh printed must work verbatim. The argument is the number of addresses.
 run_printed_lines() {
     sed -n 's/^    //p' "$work/deploy.log" >"$work/lines"
-    (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
+    (cd "$work" && bash -eux lines <<<"$ON_A_NODE" >lines.log 2>&1) || fail "a line that deploy.sh printed fails"
     [ "$(grep -c '^\[{"id"' "$work/lines.log")" = "$1" ] || fail "not every address returned a result"
 }
 
@@ -93,7 +95,7 @@ play_newcomer() {
 
     document Managing | sed "s/i-0123456789abcdef0/$(aws ec2 describe-instances --output text \
         --query 'Reservations[0].Instances[0].InstanceId')/" >"$work/lines"
-    (cd "$work" && bash -eux lines <<<"sudo -i; jobnode status" >managing.log 2>&1) || fail "a command in docs/ec2.md fails"
+    (cd "$work" && bash -eux lines <<<"$ON_A_NODE" >managing.log 2>&1) || fail "a command in docs/ec2.md fails"
     [[ -s $work/jobs.backup && -s $work/curl.backup ]] || fail "there is no backup"
     # shellcheck source=/dev/null
     . "$HOME/.aws/jobnode-eu-central-1/env"
