@@ -164,7 +164,8 @@ terminate_last() {
         --query 'Reservations[-1].Instances[-1].InstanceId')
     aws autoscaling terminate-instance-in-auto-scaling-group --no-should-decrement-desired-capacity --instance-id "$last" \
         >/dev/null
-    inside "$last" systemctl poweroff
+    # The host may be gone before it replies.
+    inside "$last" systemctl poweroff || true
     until_true voters_are 2
 }
 
