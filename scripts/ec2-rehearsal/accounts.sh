@@ -24,18 +24,18 @@ play_student() {
     step "every command that it printed works, with the token and over TLS, and anonymous calls are refused"
 
     id=$(aws ec2 describe-instances --output text --query 'Reservations[0].Instances[0].InstanceId')
+    ! inside "$id" bash -c 'sed s,SSM_PATH=,SSM_PATH=/lost, /root/user-data | bash >>/var/log/cloud-init-output.log 2>&1' ||
+        fail "a node was set up without its secrets"
+    aws logs filter-log-events --log-group-name /jobnode/jobnode --output text >"$work/deploy.log"
+    says ParameterNotFound
+    step "a boot that fails sends its reason to CloudWatch"
+
     cp "$work"/old/{ca,node,node-key}.pem "$work/hosts/$id/tree/root/"
     ! inside "$id" timeout 60 jobnode serve --data-dir /root/data --listen 127.0.0.1:6000 --cluster-listen 127.0.0.1:6001 \
         --cluster-ca /root/ca.pem --cluster-cert /root/node.pem --cluster-key /root/node-key.pem \
         --join-token-file /etc/jobnode/join-token >"$work/deploy.log" 2>&1 || fail "a node started with explicit curves"
     says "has explicit curve parameters"
     step "a node that is given those keys says what is wrong with them"
-
-    ! inside "$id" bash -c 'sed s,SSM_PATH=,SSM_PATH=/lost, /root/user-data | bash >>/var/log/cloud-init-output.log 2>&1' ||
-        fail "a node was set up without its secrets"
-    aws logs filter-log-events --log-group-name /jobnode/jobnode --output text >"$work/deploy.log"
-    says ParameterNotFound
-    step "a boot that fails sends its reason to CloudWatch"
 }
 
 # What earlier versions of deploy.sh left behind on a Mac.
