@@ -18,6 +18,17 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
         Assert.Equal(count, await node.CountAsync(batch, "cancelled"));
     }
 
+    [Theory]
+    [InlineData("thiers", "did you mean \"theirs\"")]
+    [InlineData("theirs", "add --all-clients")]
+    public async Task Cancelling_a_batch_fails_if_it_does_not_exist_or_belongs_to_others(string batch, string advice)
+    {
+        await node.EnqueueAsync("bob", "theirs", 1);
+        CliRun run = await node.RunAsync("ana", $"cancel --batch {batch}");
+        Assert.Equal((1, 0), (run.Code, await node.CountAsync("theirs", "cancelled")));
+        Assert.Contains(advice, run.Errors, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_job_that_arrives_during_the_question_is_not_cancelled()
     {

@@ -102,7 +102,7 @@ public sealed class ClientVerbTests
 
     [Theory]
     [InlineData("pause --batch b")]
-    [InlineData("cancel --batch b")]
+    [InlineData("cancel --search b")]
     public async Task A_change_whose_response_is_lost_is_retried_with_the_same_key(string line)
     {
         int calls = 0;

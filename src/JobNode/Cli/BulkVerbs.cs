@@ -78,6 +78,11 @@ internal static class BulkVerbs
                 ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
         }
 
+        if (verb == "cancel" && selection is { Batch: not null, Client: null, Search: null, State: null })
+        {
+            await RequireBatchAsync(selection, client, cancellation);
+        }
+
         string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
         TextReader? answers = parsed.GetValue<bool>("--yes") ? null : parsed.Answers;
         if (answers is not null)
@@ -99,6 +104,18 @@ internal static class BulkVerbs
         }
 
         return 0;
+    }
+
+    /// <summary>Fails if a batch does not exist, or if none of it would be selected because it belongs to others.</summary>
+    private static async Task RequireBatchAsync(JobSelection selection, ApiClient client, CancellationToken cancellation)
+    {
+        if (await Batches.ReadAsync(client, selection, cancellation) is { Owners: { } owners } batch
+            && selection.PrefersOwnJobs
+            && await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation) is { MayChangeOthers: false } caller
+            && !owners.Contains(caller.Name))
+        {
+            throw new CliException($"the batch {batch.Name} has only jobs of other clients. To cancel those, add --all-clients.");
+        }
     }
 
     /// <summary>Shows a dry run, asks for confirmation, and changes only the jobs that the dry run counted.</summary>
