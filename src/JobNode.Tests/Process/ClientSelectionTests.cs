@@ -121,7 +121,8 @@ public sealed class ClientSelectionTests
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"1\"}");
         string output = await RunAsync(
             JavaScript, node.Address, """for (const x of "xy") await cluster.enqueue(x, 1, { prof: 1 });""");
-        Assert.Equal("jobnode: enqueue has no option \"prof\". Its options are: name, batch, priority, key, proof.\n", output);
+        Assert.Equal(
+            "jobnode: enqueue has no option \"prof\". Its options are: name, batch, priority, key, proof, hash.\n", output);
         Assert.Equal(2, node.Calls.Count);
     }
 

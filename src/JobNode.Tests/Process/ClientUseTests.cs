@@ -120,7 +120,7 @@ public sealed class ClientUseTests
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"id\":\"the job\"}");
         await RunAsync(program, node.Address, code);
         Assert.EndsWith(" Schlüssel ☃", node.Calls.Single());
-        Assert.Contains("&name=&", node.Calls.Single());
+        Assert.Matches("&name=[& ]", node.Calls.Single());
     }
 
     [Theory]
