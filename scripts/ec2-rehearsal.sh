@@ -136,7 +136,7 @@ play_growth() {
     size=$(jobnode status --json | sed 's/.*\],"iterationsPerSecond":\([0-9]*\).*/\1/')
     size=$((size * 80 / 200))
     iterations=$(count_iterations)
-    document Watching | sed "s/{1..500}/{1..200}/; s/1e9/$size/; s/--watch//" >"$work/lines"
+    document Watching | sed "s/seq 500/seq 200/; s/1e9/$size/; s/--watch//" >"$work/lines"
     (cd "$work" && bash -eux lines >growth.log 2>&1) || fail "a command in docs/ec2.md fails"
     let_a_minute_pass
     launch_new
