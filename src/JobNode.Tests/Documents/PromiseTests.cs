@@ -41,9 +41,13 @@ public sealed partial class PromiseTests
     public async Task Nothing_that_was_offered_is_gone()
     {
         bool adds = Environment.GetEnvironmentVariable("PROMISE") == "add";
-        await using var cluster = new ClusterUnderTest(1);
+        await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
+        await cluster.UntilHealthyAsync();
         await cluster.EnqueueAsync(0);
+
+        // Some of raft's metrics appear only with followers, or once a leader has stepped down.
+        (await cluster.Http.PostAsync(cluster.Api(0, "/transfer"), null)).EnsureSuccessStatusCode().Dispose();
         string[] offered = [.. OfCommand(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())
             .Concat(typeof(ExitCode).GetFields().Select(code => $"exit code {code.GetRawConstantValue()}"))
             .Concat(ProblemTypes().Matches(System.IO.File.ReadAllText(Repository.PathOf("docs/http.md")))
@@ -59,8 +63,12 @@ public sealed partial class PromiseTests
             // Some metrics appear only after a rejected request or a garbage collection.
             using HttpResponseMessage rejected = await cluster.Http.GetAsync(cluster.Api(0, "/jobs/none"));
             GC.Collect();
-            metrics.UnionWith(Metrics().Matches(await cluster.Http.GetStringAsync(cluster.Api(0, "/metrics")))
-                .Select(metric => $"metric {metric.Groups["name"].Value}"));
+            foreach (int node in cluster.Running)
+            {
+                metrics.UnionWith(Metrics().Matches(await cluster.Http.GetStringAsync(cluster.Api(node, "/metrics")))
+                    .Select(metric => $"metric {metric.Groups["name"].Value}"));
+            }
+
             missing = [.. Promised.Except(offered).Except(metrics)];
             await Task.Delay(adds || missing.Length > 0 ? 250 : 0);
         }
