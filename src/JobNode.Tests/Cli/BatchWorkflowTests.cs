@@ -20,6 +20,18 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
     }
 
     [Fact]
+    public async Task Files_with_identical_content_keep_their_own_jobs_when_a_run_is_continued()
+    {
+        string[] files = [.. Directory.GetFiles(node.MakeFiles(24)).Order(StringComparer.Ordinal)];
+        Array.ForEach(files, file => File.WriteAllBytes(file, new byte[100_000]));
+        string[] begun = LinesOf(await node.RunAsync("ana", $"enqueue {string.Join(' ', files[..12])} -i 1 -b copies"));
+        string[] all = LinesOf(await node.RunAsync("ana", $"enqueue {string.Join(' ', files)} -i 1 -b copies"));
+        Assert.Equal(begun, all[..12]);
+        string[] sums = LinesOf(await node.RunAsync("ana", "pull -b copies --all"));
+        Assert.Equal(files, sums.Select(line => line.Split("  ")[1]).Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
     public async Task The_same_file_is_another_job_for_another_client_or_batch()
     {
         string line = $"enqueue {node.MakeFiles(1)} -i 9";

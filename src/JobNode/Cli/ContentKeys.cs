@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Api.Parsing;
@@ -27,7 +26,7 @@ internal sealed class ContentKeys
     private readonly bool _isDefaultFunction;
 
     /// <summary>The number of files seen so far per content digest.</summary>
-    private readonly ConcurrentDictionary<Digest512, int> _copies = new();
+    private readonly Dictionary<Digest512, int> _copies = [];
 
     private volatile bool _hasAdopted;
 
@@ -53,11 +52,11 @@ internal sealed class ContentKeys
         }
     }
 
-    /// <summary>Returns a file's key, and its unscoped key if that is worth a lookup. Call it once per file.</summary>
+    /// <summary>Returns a file's key, and its unscoped key if that is worth a lookup.</summary>
+    /// <remarks>Call it once per file, in order, so that files with identical content get the same keys in every run.</remarks>
     public (string Key, string? UnscopedKey) Next(Digest512 digest, int index)
     {
-        // Files with identical content still become separate jobs.
-        int copy = _copies.AddOrUpdate(digest, 1, (_, count) => count + 1);
+        int copy = _copies[digest] = _copies.GetValueOrDefault(digest) + 1;
         string content = copy == 1 ? $"{digest}" : $"{digest}-{copy}";
         bool mayBeUnscoped = _isDefaultFunction && (index < UnscopedProbes || _hasAdopted);
         return ($"{_prefix}-{_scope}-{content}", mayBeUnscoped ? $"{_prefix}-{content}" : null);

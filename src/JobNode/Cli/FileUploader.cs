@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.CommandLine;
 using System.IO.Pipelines;
+using System.Runtime.CompilerServices;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
@@ -74,18 +75,16 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
         }
 
         return Parallel.ForEachAsync(
-            files.Index(),
+            AdmitAsync(lengths, CancellationToken.None),
             new ParallelOptions { MaxDegreeOfParallelism = UploadWindow.MaxUploads, CancellationToken = cancellation },
-            async (file, token) =>
+            async (upload, token) =>
             {
+                using UploadWindow.Slot slot = upload.Slot;
                 try
                 {
-                    bool isStream = InputFiles.IsStream(file.Item);
-                    using UploadWindow.Slot slot = await _window.AcquireAsync(
-                        file.Index, isStream ? ReadAheadBytes : lengths[file.Index], token);
-                    sent[file.Index] = isStream
-                        ? await SendStreamAsync(file.Item, slot, token)
-                        : await SendFileAsync(file.Item, file.Index, slot, progress, token);
+                    sent[upload.Index] = upload.IsStream
+                        ? await SendStreamAsync(upload.File, slot, token)
+                        : await SendFileAsync(upload, progress, token);
                 }
                 catch (Exception error) when (error is IOException or UnauthorizedAccessException)
                 {
@@ -94,9 +93,27 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
                 catch (CliException rejection) when (rejection.Code == ExitCode.Failed && files.Count > 1
                     && Interlocked.Increment(ref _rejections) < MaxRejections)
                 {
-                    AddError($"{file.Item}: {rejection.Message}");
+                    AddError($"{upload.File}: {rejection.Message}");
+                }
+                finally
+                {
+                    upload.Keyed.TrySetResult();
                 }
             });
+    }
+
+    /// <summary>Admits the files to the window in order, so a file waits only for others that are already being hashed.</summary>
+    private async IAsyncEnumerable<Upload> AdmitAsync(long[] lengths, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        Task earlierKeyed = Task.CompletedTask;
+        foreach ((int index, string file) in inputs.Files.Index())
+        {
+            bool isStream = InputFiles.IsStream(file);
+            UploadWindow.Slot slot = await _window.AcquireAsync(index, isStream ? ReadAheadBytes : lengths[index], cancellation);
+            var upload = new Upload(index, file, isStream, slot, earlierKeyed);
+            earlierKeyed = keys is null || isStream ? earlierKeyed : Task.WhenAll(earlierKeyed, upload.Keyed.Task);
+            yield return upload;
+        }
     }
 
     private void AddError(string problem)
@@ -107,9 +124,9 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
         }
     }
 
-    private async Task<SentFile> SendFileAsync(
-        string file, int index, UploadWindow.Slot slot, ProgressTask progress, CancellationToken cancellation)
+    private async Task<SentFile> SendFileAsync(Upload upload, ProgressTask progress, CancellationToken cancellation)
     {
+        string file = upload.File;
         var info = new FileInfo(file);
         DateTime modifiedAt = info.LastWriteTimeUtc;
 
@@ -120,7 +137,9 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
             : new FilePrefixStream(file, maxLength, progress);
 
         (Digest512 digest, long length) = await HashAsync(Open(long.MaxValue), cancellation);
-        (string key, string? unscopedKey) = keys?.Next(digest, index) ?? (_key ?? ApiClient.NewKey(), null);
+        await upload.EarlierKeyed.WaitAsync(cancellation);
+        (string key, string? unscopedKey) = keys?.Next(digest, upload.Index) ?? (_key ?? ApiClient.NewKey(), null);
+        upload.Keyed.SetResult();
         if (unscopedKey is not null && await FindUnscopedAsync(unscopedKey, cancellation) is { } earlier)
         {
             progress.Increment(small is not null ? 2 * length : length);
@@ -135,7 +154,7 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
             return Open(length);
         }
 
-        SentFile sent = await UploadAsync(file, key, OpenBody, lookUp, MaxAttempts, slot, cancellation);
+        SentFile sent = await UploadAsync(file, key, OpenBody, lookUp, MaxAttempts, upload.Slot, cancellation);
         _lookupMisses = sent.Sent ? _lookupMisses + 1 : 0;
         progress.Increment(small is not null ? 2 * length : isOpened ? 0 : length);
         return !isOpened || File.GetLastWriteTimeUtc(file) == modifiedAt
@@ -294,6 +313,13 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, InputFi
             : Query.SanitizeFileName(Encoding.UTF8.GetByteCount(file) <= Limits.MaxNameBytes ? file : Path.GetFileName(file));
         return $"iterations={_iterations}&priority={_priority}&name={Uri.EscapeDataString(name)}"
             + $"&batch={Uri.EscapeDataString(_batch ?? "")}{(_hasProof ? "&proof=true" : "")}{_hashParameter}";
+    }
+
+    /// <summary>A file in the window. Files are hashed concurrently, but take their keys in order.</summary>
+    private sealed record Upload(int Index, string File, bool IsStream, UploadWindow.Slot Slot, Task EarlierKeyed)
+    {
+        /// <summary>Completes once the file has its key, or has failed.</summary>
+        public TaskCompletionSource Keyed { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 
     /// <summary>
