@@ -303,7 +303,7 @@ internal sealed class ApiClient : IDisposable
 
         if (ownJobs)
         {
-            request.Headers.Add("Prefer", "own-jobs");
+            request.Headers.Add(Ownership.PreferHeader, Ownership.OwnJobs);
         }
 
         try

@@ -107,6 +107,7 @@ internal static class BulkVerbs
     }
 
     /// <summary>Fails if a batch does not exist, or if none of it would be selected because it belongs to others.</summary>
+    /// <remarks>Scripts rely on this exit code of <c>cancel --batch</c>, as they do on the 200 of the route behind it.</remarks>
     private static async Task RequireBatchAsync(JobSelection selection, ApiClient client, CancellationToken cancellation)
     {
         if (await Batches.ReadAsync(client, selection, cancellation) is { Owners: { } owners } batch

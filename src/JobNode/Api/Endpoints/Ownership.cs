@@ -9,8 +9,7 @@ internal static class Ownership
     /// <summary>A preference as in RFC 7240. Older nodes ignore it, whereas they would reject a new parameter.</summary>
     public const string PreferHeader = "Prefer";
     public const string AppliedHeader = "Preference-Applied";
-
-    private const string OwnJobs = "own-jobs";
+    public const string OwnJobs = "own-jobs";
 
     /// <summary>Returns the client that a request asks for or is confined to, or null for all clients.</summary>
     /// <param name="http">The request.</param>
