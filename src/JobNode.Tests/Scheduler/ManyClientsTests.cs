@@ -1,3 +1,5 @@
+using JobNode.Scheduler.Eta;
+
 namespace JobNode.Tests.Scheduler;
 
 public sealed class ManyClientsTests
@@ -25,6 +27,29 @@ public sealed class ManyClientsTests
         Assert.InRange(started.Min(), 2, 9);
         Assert.InRange(started.Max() - started.Min(), 0, 1);
         Assert.InRange(cluster.Dispatcher.Jobs.All.Count(), 0, 5 * Clients);
+    }
+
+    /// <summary>With equal shares, a client is done once every other one has had as much work, or all of its own.</summary>
+    [Theory]
+    [InlineData(50_000)]
+    [InlineData(5_000_000)]
+    public void Thousands_of_clients_that_finish_one_by_one_each_get_their_own_ETA(double iterations)
+    {
+        const double Rate = 2e8;
+        var cluster = new SimulatedCluster();
+        cluster.Join(threads: 8, lanes: 64, chainRate: 5e6, fullRate: Rate);
+        double[] work = [.. Enumerable.Range(0, 2_000).Select(client => iterations * (1 + (client / 200.0)))];
+        foreach ((int client, double each) in work.Index())
+        {
+            cluster.Enqueue(client, each);
+        }
+
+        cluster.Run(0);
+        EtaSnapshot snapshot = cluster.ComputeEtas();
+        Assert.All(Enumerable.Range(0, work.Length), client => Assert.InRange(
+            snapshot.OfClient(cluster.NumberOf(client), default).End * Rate / work.Sum(each => Math.Min(each, work[client])),
+            0.95,
+            1.05));
     }
 
     [Fact]

@@ -50,6 +50,8 @@ internal sealed class ClientShare
     /// <summary>Iterations per second of each of its running long jobs.</summary>
     public double LongRate { get; set; }
 
+    public bool IsServed => Lanes > LanesTolerance || ShortInFlight >= 1;
+
     public double SecondsToNext => Math.Min(
         _short.Count > 0 ? _shortLeft / ShortRate : double.PositiveInfinity,
         _running.TryPeek(out _, out double end) ? Math.Max(0, end - _clock) / LongRate : double.PositiveInfinity);
@@ -91,6 +93,7 @@ internal sealed class ClientShare
             needsLess |= LongCount < Lanes;
         }
 
+        (Lanes, ShortInFlight) = (Math.Min(Lanes, LongCount), _short.Count == 0 ? 0 : ShortInFlight);
         return needsLess;
     }
 

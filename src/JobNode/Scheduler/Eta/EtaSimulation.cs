@@ -12,6 +12,12 @@ internal sealed class EtaSimulation(ClusterThroughput throughput, double overhea
     /// <summary>The shares of short and long jobs depend on each other, so they are found by fixed-point iteration.</summary>
     private const int SharingRounds = 3;
 
+    /// <summary>
+    /// An allocation visits every client 240 times, so it waits until one in this many of those being served has changed. Less
+    /// than that fraction of the capacity is idle meanwhile.
+    /// </summary>
+    private const int ServedPerChange = 64;
+
     private readonly double _slice = SchedulingPolicy.SliceOf(throughput.Function);
     private ClientShare[] _shares = [];
 
@@ -32,13 +38,19 @@ internal sealed class EtaSimulation(ClusterThroughput throughput, double overhea
                 .OrderByDescending(group => group.Key.Rank)
                 .Select(group => new ClientShare(group.Key.Rank, group)),
         ];
-        bool hasChanged = true;
+        (int served, int changed) = (0, 1);
         double now = 0;
         for (int left = 2 * groups.Count; left > 0; left--)
         {
-            for (int i = 0; hasChanged && i < SharingRounds; i++)
+            if (changed * ServedPerChange > served)
             {
-                AllocateShares();
+                _shares = Array.FindAll(_shares, share => share.ShortLength + share.LongCount > 0);
+                for (int i = 0; i < SharingRounds; i++)
+                {
+                    AllocateShares();
+                }
+
+                (served, changed) = (_shares.Count(share => share.IsServed), 0);
             }
 
             SetRates(now);
@@ -54,10 +66,9 @@ internal sealed class EtaSimulation(ClusterThroughput throughput, double overhea
             }
 
             now += step;
-            hasChanged = false;
             foreach (ClientShare share in _shares)
             {
-                hasChanged |= share.Advance(step, now);
+                changed += share.Advance(step, now) ? 1 : 0;
             }
         }
     }
