@@ -87,19 +87,26 @@ internal sealed class JobTables
     /// </summary>
     public UInt128 Digest =>
         Jobs.Digest + Keys.Digest + Pulls.Records.Digest + Labels.Digest + Leases.Records.Digest + Proofs.Points.Digest
-        + Clients.Digest + HashScalars();
+        + Clients.Digest + HashScalars() + Pending.UpdateDigest() + HashQueues(UsedSharedQueues);
 
     public UInt128 RecomputeDigest() =>
         Jobs.RecomputeDigest() + Keys.RecomputeDigest() + Pulls.Records.RecomputeDigest() + Labels.RecomputeDigest()
-        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + Clients.Digest + HashScalars();
+        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + Clients.Digest + HashScalars()
+        + HashQueues(UsedQueues);
 
     /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
     public long FreeBytes => Jobs.FreeBytes + Keys.FreeBytes + Pulls.Records.FreeBytes + Labels.FreeBytes
         + Leases.Records.FreeBytes + Proofs.Points.FreeBytes;
 
     /// <summary>The indexes of all queues that are part of the state.</summary>
-    public IEnumerable<int> UsedQueues => Pending.Used.Concat(
-        Enumerable.Range(PendingQueue.QueueCount, SharedQueueCount).Where(index => QueueAt(index)!.Next > 0));
+    public IEnumerable<int> UsedQueues => Pending.Used.Concat(UsedSharedQueues);
+
+    private IEnumerable<int> UsedSharedQueues =>
+        Enumerable.Range(PendingQueue.QueueCount, SharedQueueCount).Where(index => QueueAt(index)!.Next > 0);
+
+    /// <summary>A queue's contribution to <see cref="Digest"/>.</summary>
+    public static UInt128 HashQueue(int index, SequenceQueue queue) =>
+        new StateHash(StateHash.ItemKind.Queue).Add((ulong)NumberOfQueue(index)).Add(queue.Next).Finish();
 
     /// <summary>Converts a queue's index to the number that is stored.</summary>
     public static int NumberOfQueue(int index) => index < FirstSharedNumber ? index
@@ -434,12 +441,9 @@ internal sealed class JobTables
         }
 
         hash = Clients.AreNamed ? hash.Add(Pending.FirstSequence) : hash;
-        UInt128 sum = Pauses.AddToHash(hash).Finish();
-        foreach (int index in UsedQueues)
-        {
-            sum += new StateHash(StateHash.ItemKind.Queue).Add((ulong)NumberOfQueue(index)).Add(QueueAt(index)!.Next).Finish();
-        }
-
-        return sum;
+        return Pauses.AddToHash(hash).Finish();
     }
+
+    private UInt128 HashQueues(IEnumerable<int> indexes) =>
+        indexes.Aggregate(UInt128.Zero, (sum, index) => sum + HashQueue(index, QueueAt(index)!));
 }

@@ -18,6 +18,9 @@ internal sealed class PendingQueue
     /// <summary>Ordered by <see cref="Entry.Version"/>, so that a reader finds new jobs without visiting every queue.</summary>
     private readonly LinkedList<Entry> _byVersion = [];
 
+    /// <summary>The sum of <see cref="Entry.Hash"/>, and the <see cref="Version"/> up to which those are current.</summary>
+    private (UInt128 Sum, long Version) _digest;
+
     public int Count { get; private set; }
 
     /// <summary>The number of paused jobs. They stay in their queues, tagged as hidden.</summary>
@@ -59,6 +62,20 @@ internal sealed class PendingQueue
         }
     }
 
+    /// <summary>Returns the sum of the queues' hashes. Hashes only the queues that have changed since the last call.</summary>
+    public UInt128 UpdateDigest()
+    {
+        foreach (int queue in ChangedSince(_digest.Version))
+        {
+            ref Entry entry = ref _byIndex[queue]!.ValueRef;
+            UInt128 hash = JobTables.HashQueue(queue, entry.Jobs);
+            (_digest.Sum, entry.Hash) = (_digest.Sum + hash - entry.Hash, hash);
+        }
+
+        _digest.Version = Version;
+        return _digest.Sum;
+    }
+
     public SequenceQueue GetOrCreate(int queue)
     {
         while (_byIndex.Count <= queue)
@@ -94,6 +111,7 @@ internal sealed class PendingQueue
             if (this[queue] is { } jobs)
             {
                 FirstSequence = Math.Max(FirstSequence, jobs.Next);
+                _digest.Sum -= _byIndex[queue]!.Value.Hash;
                 _byVersion.Remove(_byIndex[queue]!);
                 _byIndex[queue] = null;
             }
@@ -110,5 +128,5 @@ internal sealed class PendingQueue
         Invariant.That(Count > 0 || IterationsLeft == 0, "without jobs, there is no work left");
     }
 
-    private record struct Entry(int Index, SequenceQueue Jobs, long Version);
+    private record struct Entry(int Index, SequenceQueue Jobs, long Version, UInt128 Hash = default);
 }
