@@ -40,6 +40,31 @@ public sealed class TableTests
     }
 
     [Fact]
+    public void A_write_copies_a_chunk_only_while_a_frozen_view_may_read_it()
+    {
+        var table = new Table<KeyRecord>();
+        int slot = table.Add(new KeyRecord { Key = 1 });
+        bool Copies(UInt128 job)
+        {
+            ref readonly KeyRecord before = ref table[slot];
+            table.Replace(slot, before with { Job = job });
+            return !Unsafe.AreSame(in before, in table[slot]);
+        }
+
+        using FrozenChunks<KeyRecord> backup = table.Freeze();
+        FrozenChunks<KeyRecord> snapshot = table.Freeze();
+        snapshot.Dispose();
+        snapshot.Dispose();
+        Assert.True(Copies(job: 7));
+        Assert.Equal(UInt128.Zero, backup[slot].Job);
+        Assert.Throws<ObjectDisposedException>(() => snapshot[slot].Job);
+
+        table.Freeze().Dispose();
+        backup.Dispose();
+        Assert.False(Copies(job: 8));
+    }
+
+    [Fact]
     public void It_releases_the_memory_of_removed_items()
     {
         const int Items = 200_000;

@@ -7,10 +7,12 @@ namespace JobNode.Jobs;
 
 /// <summary>
 /// A point-in-time view of the state, and its serialization. Taking a snapshot copies only counters and chunk lists, not jobs. It
-/// can then be written in the background while the state machine keeps applying entries.
+/// can then be written in the background while the state machine keeps applying entries. Until it is disposed, the tables
+/// copy every chunk that they change.
 /// </summary>
-internal sealed class JobSnapshot
+internal sealed class JobSnapshot : IDisposable
 {
+    private readonly List<IDisposable> _views = [];
     private readonly SnapshotHeader _header;
 
     /// <summary>The messages that follow the header, generated lazily during the write.</summary>
@@ -50,13 +52,13 @@ internal sealed class JobSnapshot
         int maxConsumers = tables.Clients.AreNamed ? Limits.MaxClients : ClientBuckets.Count;
         _header.Consumers.Add(tables.Pulls.Consumers.All.Where(consumer => consumer.Client < maxConsumers));
 
-        FrozenChunks<KeyRecord> keys = tables.Keys.Freeze();
-        FrozenChunks<LongName> longNames = tables.Labels.LongNames.Freeze();
+        FrozenChunks<KeyRecord> keys = Freeze(tables.Keys);
+        FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
         Dictionary<UInt128, (ulong First, EvictedJobs[] Evicted)> batches = tables.Labels.BatchesByKey.ToDictionary(
             batch => batch.Key, batch => (batch.Value.Jobs.First, batch.Value.CopyEvicted()));
         _sections =
         [
-            ToMessages(tables.Jobs.Freeze(), record =>
+            ToMessages(Freeze(tables.Jobs), record =>
             {
                 Job job = record.ToJob();
                 job.Sequence = record.Sequence;
@@ -69,7 +71,7 @@ internal sealed class JobSnapshot
 
                 return job;
             }),
-            ToMessages(tables.Pulls.Records.Freeze(), pull => new SnapshotPull
+            ToMessages(Freeze(tables.Pulls.Records), pull => new SnapshotPull
             {
                 Key = pull.Key.ToBytes(),
                 TimeMs = pull.TimeMs,
@@ -79,7 +81,7 @@ internal sealed class JobSnapshot
                 Kind = pull.Kind,
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
-            ToMessages(tables.Labels.Batches.Freeze(), batch => new SnapshotBatch
+            ToMessages(Freeze(tables.Labels.Batches), batch => new SnapshotBatch
             {
                 Key = batch.Key.ToBytes(),
                 Name = batch.Name.ToString(batch.NameOverflow),
@@ -87,20 +89,20 @@ internal sealed class JobSnapshot
                 Next = batch.NextSequence,
                 Evicted = { batches[batch.Key].Evicted },
             }),
-            ToMessages(tables.Labels.Records.Freeze(), label => new SnapshotLabel
+            ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
                 Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Overflow),
                 BatchKey = label.Batch.ToBytes(),
                 Sequence = label.Sequence,
             }),
-            ToMessages(tables.Leases.Records.Freeze(), lease => new SnapshotLease
+            ToMessages(Freeze(tables.Leases.Records), lease => new SnapshotLease
             {
                 Job = lease.Job.ToBytes(),
                 Held = lease.Sequence,
                 Deliveries = lease.Deliveries,
             }),
-            ToMessages(tables.Proofs.Points.Freeze(), point => new SnapshotProofPoint
+            ToMessages(Freeze(tables.Proofs.Points), point => new SnapshotProofPoint
             {
                 Job = point.Job.ToBytes(),
                 Position = point.Position,
@@ -123,6 +125,8 @@ internal sealed class JobSnapshot
         }
     }
 
+    public void Dispose() => _views.ForEach(view => view.Dispose());
+
     /// <summary>Deserializes and validates a snapshot.</summary>
     /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
     public static JobTables Read(Stream source)
@@ -135,6 +139,14 @@ internal sealed class JobSnapshot
         {
             throw new InvalidDataException($"this is not a snapshot, or it is corrupt: {error.Message}", error);
         }
+    }
+
+    private FrozenChunks<T> Freeze<T>(Table<T> table)
+        where T : struct, ITableItem
+    {
+        FrozenChunks<T> view = table.Freeze();
+        _views.Add(view);
+        return view;
     }
 
     private static IEnumerable<IMessage> ToMessages<T>(FrozenChunks<T> items, Func<T, IMessage> toMessage)

@@ -91,7 +91,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         }
     }
 
-    /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock.</summary>
+    /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock, and disposes.</summary>
     public (JobSnapshot State, long Index) Freeze()
     {
         lock (_lock)
@@ -170,6 +170,10 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
             catch (Exception error)
             {
                 onSnapshotFailed(error);
+            }
+            finally
+            {
+                state.Dispose();
             }
         }
     }

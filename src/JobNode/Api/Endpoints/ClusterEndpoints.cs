@@ -185,6 +185,7 @@ internal static class ClusterEndpoints
     {
         log.Add(http, "started a backup");
         (JobSnapshot state, long index) = jobs.Freeze();
+        http.Response.RegisterForDispose(state);
         (int count, UInt128 digest) = state.Summary;
         http.Response.Headers[IndexHeader] = $"{index}";
         http.Response.Headers[DigestHeader] = $"{digest:x32}";

@@ -14,8 +14,8 @@ internal interface ITableItem
 
 /// <summary>
 /// A copy-on-write table of structs, addressable by slot and by key, that maintains the sum of its items' hashes. Items are
-/// stored inline in fixed-size chunks, and empty chunks take no memory. Freezing copies only the chunk list; a frozen chunk is
-/// cloned on its next write.
+/// stored inline in fixed-size chunks, and empty chunks take no memory. Freezing copies only the chunk list; until the view is
+/// disposed, a frozen chunk is cloned on its next write.
 /// </summary>
 /// <remarks>
 /// Freed slots are zeroed so that readers of a frozen view can skip them. Chunks are sized for the large object heap: the GC
@@ -40,6 +40,9 @@ internal sealed class Table<T>
     private ulong[] _chunkGenerations = [];
     private int[] _chunkCounts = [];
     private ulong _generation = 1;
+
+    /// <summary>The number of frozen views that have not been disposed. Their threads decrement it.</summary>
+    private int _views;
 
     /// <summary>Bitmap of occupied slots.</summary>
     private ulong[] _usedBits = [];
@@ -148,7 +151,8 @@ internal sealed class Table<T>
     {
         int used = (SlotCount + ChunkSlots - 1) >> _shift;
         _generation++;
-        return new FrozenChunks<T>(_chunks[..used], SlotCount);
+        Interlocked.Increment(ref _views);
+        return new FrozenChunks<T>(_chunks[..used], SlotCount, onDisposed: () => Interlocked.Decrement(ref _views));
     }
 
     public UInt128 RecomputeDigest()
@@ -171,13 +175,8 @@ internal sealed class Table<T>
         int chunk = slot >> _shift;
         if (_chunkGenerations[chunk] != _generation)
         {
-            T[] copy = new T[ChunkSlots];
-            if (_chunks[chunk] != _empty)
-            {
-                _chunks[chunk].CopyTo(copy, 0);
-            }
-
-            _chunks[chunk] = copy;
+            T[] items = _chunks[chunk];
+            _chunks[chunk] = items == _empty ? new T[ChunkSlots] : Volatile.Read(ref _views) > 0 ? [.. items] : items;
             _chunkGenerations[chunk] = _generation;
         }
 
@@ -202,12 +201,23 @@ internal sealed class Table<T>
     }
 }
 
-/// <summary>An immutable view created by <see cref="Table{T}.Freeze"/>. Safe to read from any thread.</summary>
-internal readonly struct FrozenChunks<T>(T[][] chunks, int slotCount)
+/// <summary>An immutable view created by <see cref="Table{T}.Freeze"/>. Any one thread may read and dispose it.</summary>
+internal sealed class FrozenChunks<T>(T[][] chunks, int slotCount, Action onDisposed) : IDisposable
     where T : struct, ITableItem
 {
+    private T[][]? _chunks = chunks;
+
     /// <summary>The number of slots, including free ones, which hold the default value.</summary>
     public int SlotCount => slotCount;
 
-    public ref readonly T this[int slot] => ref Table<T>.At(chunks, slot);
+    public ref readonly T this[int slot] =>
+        ref Table<T>.At(_chunks ?? throw new ObjectDisposedException(nameof(FrozenChunks<>)), slot);
+
+    public void Dispose()
+    {
+        if (Interlocked.Exchange(ref _chunks, null) is not null)
+        {
+            onDisposed();
+        }
+    }
 }
