@@ -19,6 +19,10 @@ as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 apt=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -y -o DPkg::Lock::Timeout=120)
 
+# .ci/run calls this script from two jobs at once, and 'apt-get update' does not wait for its own lock.
+exec 9<"$0"
+flock 9
+
 # Prevent the packages from starting their services.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e "$policy" ]; then
