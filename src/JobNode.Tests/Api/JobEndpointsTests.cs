@@ -344,6 +344,8 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [InlineData("PUT", "/enqueue?iterations=1&iterations=2", 400, "parameter-invalid", "send it once")]
     [InlineData("POST", "/pullCompleted?top=1&bacth=x", 400, "parameter-invalid", "did you mean \"batch\"")]
     [InlineData("POST", "/pullCompleted?top=1&batch=%20", 400, "name-invalid", "omit it")]
+    [InlineData("POST", "/jobs/pause?bacth=x", 400, "parameter-invalid", "did you mean \"batch\"")]
+    [InlineData("POST", "/jobs/cancel?dry-run=1", 400, "parameter-invalid", "did you mean \"dryRun\"")]
     [InlineData("GET", "/jobs?stat_e=pending", 400, "parameter-invalid", "did you mean \"state\"")]
     [InlineData("GET", "/status?colour=red", 400, "parameter-invalid", "omit it")]
     [InlineData("POST", "/drain?leave=perhaps", 400, "leave-invalid", "true or false")]

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http.Metadata;
@@ -57,7 +58,7 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
                 .Where(parameter => parameter.ParameterInfo.ParameterType == typeof(string)
                     && path?.GetParameter(parameter.Name) is null
                     && !parameter.ParameterInfo.IsDefined(typeof(FromHeaderAttribute), inherit: false))
-                .Select(parameter => parameter.Name)]));
+                .Select(parameter => JsonNamingPolicy.CamelCase.ConvertName(parameter.Name))]));
         }
     }
 
