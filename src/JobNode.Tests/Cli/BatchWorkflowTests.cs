@@ -131,4 +131,13 @@ public sealed class BatchWorkflowTests(SharedNode node) : IClassFixture<SharedNo
         Assert.Contains("of-bob", (await node.RunAsync("ana", "batches --all-clients")).Output, StringComparison.Ordinal);
         Assert.Contains(id, (await node.RunAsync("ana", "jobs --all")).Output, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public async Task Batches_suggests_all_clients_only_if_that_would_show_more()
+    {
+        await node.EnqueueAsync("ana", "of-both", 1);
+        await node.EnqueueAsync("bob", "of-both", 1);
+        Assert.Contains("--all-clients", (await node.RunAsync("ana", "batches")).Errors, StringComparison.Ordinal);
+        Assert.Empty((await node.RunAsync("op", "batches")).Errors);
+    }
 }

@@ -54,10 +54,17 @@ internal static class BatchesVerb
         List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
         Terminal.Open(parsed.Out).Write(BuildTable(batches));
         if (selection.PrefersOwnJobs
-            && (batches.Exists(batch => batch.Owners?.Count > 1)
-                || (await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation)).Count > batches.Count))
+            && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
         {
             parsed.Remark("other clients have jobs in batches too; --all-clients counts everybody's.");
         }
+    }
+
+    /// <summary>Compares the totals of shared batches only, because the caller's own may grow between the two requests.</summary>
+    private static bool HasMore(List<BatchView> all, List<BatchView> shown)
+    {
+        return all.Count > shown.Count || SharedJobs(all) > SharedJobs(shown);
+
+        static long SharedJobs(List<BatchView> batches) => batches.Sum(batch => batch.Owners?.Count > 1 ? batch.Total : 0L);
     }
 }

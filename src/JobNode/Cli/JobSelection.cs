@@ -61,7 +61,7 @@ internal sealed record JobSelection
 
     public static Option<string?> SearchFlag(string description) => FilterFlag("--search", "TEXT", description);
 
-    public static Option<bool> AllClientsFlag(string description = "By default, only your own count, if you have any.") =>
+    public static Option<bool> AllClientsFlag(string description = "The default is your own jobs, if you have any.") =>
         Flags.Switch(AllClientsName, $"Include the jobs of all clients. {description}");
 
     /// <summary>Reads whichever of the selection's flags the command has. Arguments override environment variables.</summary>
