@@ -36,6 +36,37 @@ public sealed class LeadershipTests : IDisposable
     }
 
     [Fact]
+    public async Task A_node_that_resigns_when_it_no_longer_leads_leaves_the_leader_in_office()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int leader = await cluster.WaitForLeaderAsync();
+        await cluster.AssertConvergedAsync();
+        CancellationToken leading = await cluster.Get<RaftNode>(leader).WaitForLeadershipAsync(default);
+
+        await cluster.Get<RaftNode>((leader + 1) % 3).ResignAsync(default);
+
+        Assert.False(leading.IsCancellationRequested);
+    }
+
+    [Fact]
+    public async Task A_node_that_resigns_when_it_no_longer_leads_does_not_fail_if_the_leader_is_unavailable()
+    {
+        await using var cluster = new ClusterUnderTest(3);
+        await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
+        int leader = await cluster.WaitForLeaderAsync();
+        await cluster.AssertConvergedAsync();
+        RaftNode follower = cluster.Get<RaftNode>((leader + 1) % 3);
+
+        // The leader answers 503 until its watchdog's next tick.
+        cluster.Get<StallTracker>(leader).DiskStall = TimeSpan.FromMinutes(1);
+
+        Assert.Null(await Record.ExceptionAsync(() => follower.ResignAsync(default)));
+    }
+
+    [Fact]
     public async Task A_node_that_missed_two_elections_leads_if_only_it_has_the_newest_entry()
     {
         await using var cluster = new ClusterUnderTest(3);

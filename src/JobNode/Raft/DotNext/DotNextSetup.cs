@@ -58,8 +58,14 @@ internal static class DotNextSetup
                 // Heartbeats would flood the traces.
                 Activity.Current?.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
 
-                // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
+                // Nodes up to 0.13 forward a resignation that was meant for themselves, and stop if the reply is an error.
                 IHeaderDictionary headers = http.Request.Headers;
+                if (headers[RaftHttpTransport.TypeHeader] == RaftHttpTransport.Resign)
+                {
+                    return http.Response.WriteAsync(bool.FalseString, http.RequestAborted);
+                }
+
+                // While the disk hangs, DotNext never replies, and every election and heartbeat would wait for its timeout.
                 if (stalls.IsDiskHung
                     || !follower.Accepts(headers[ClusterHeaders.To].ToString(), headers[ClusterHeaders.ClusterId].ToString()))
                 {

@@ -9,13 +9,16 @@ namespace JobNode.Raft.DotNext;
 /// <remarks>
 /// Works around: DotNext identifies a voter by a fixed URI, and does not check for a quorum while it sends a snapshot. It also
 /// has one timeout for all messages, although a snapshot may take hours and an election waits for every voter, even the dead
-/// leader.
+/// leader. And a node that is told to resign just after it has lost leadership forwards that request to the next leader.
 /// </remarks>
 internal sealed class RaftHttpTransport(
     ClusterNetwork network, VoterSet voters, TransferWatcher watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
     : IHttpMessageHandlerFactory
 {
     public const string TypeHeader = "X-Raft-Message-Type";
+
+    /// <summary>The type of message that asks the leader to resign.</summary>
+    public const string Resign = "Resign";
 
     /// <summary>A reply counts as recent for this many election timeouts. A heartbeat may take up to two.</summary>
     private const int QuorumTimeoutElections = 4;
@@ -64,9 +67,14 @@ internal sealed class RaftHttpTransport(
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
+            string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
+            if (type == Resign)
+            {
+                return new HttpResponseMessage { Content = new StringContent(bool.FalseString) };
+            }
+
             string voter = request.RequestUri!.Authority;
             network.AddressToVoter(request, voter, request.RequestUri.PathAndQuery);
-            string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
             long bytes = request.Content?.Headers.ContentLength ?? 0;
             HttpResponseMessage response;
             if (type == "InstallSnapshot" || bytes > TransferProgress.SmallMessageBytes)

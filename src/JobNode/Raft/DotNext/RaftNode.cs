@@ -160,6 +160,7 @@ internal sealed class RaftNode
             ? _cluster.RemoveMemberAsync(uri, token)
             : Task.CompletedTask;
 
+    /// <summary>Does nothing unless this node leads: <see cref="RaftHttpTransport"/> does not forward the request.</summary>
     public async Task ResignAsync(CancellationToken token) => await _cluster.ResignAsync(token);
 
     /// <summary>A node on standby follows and votes, but does not stand for election.</summary>
