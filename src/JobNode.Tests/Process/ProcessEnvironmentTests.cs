@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using JobNode.Hashing;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
@@ -25,6 +26,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
     [InlineData("cd / && umask 0 && exec env HOME=/none TMPDIR=/none LANG=none TZ=none NODE >LOG")]
     [InlineData("ulimit -n 256 && exec NODE >LOG")]
     [InlineData("ulimit -c 0 && ulimit -f 1000 && exec NODE >LOG")]
+    [InlineData($"ulimit -c 0 && ulimit -f 1000 && exec env {Avx512Library.TestVariable}=1 NODE >LOG")]
     public async Task A_node_accepts_jobs_and_stops_gracefully(string command)
     {
         using Process node = Start(command);

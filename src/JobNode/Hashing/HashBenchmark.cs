@@ -46,7 +46,7 @@ internal static unsafe class HashBenchmark
             kernel, function, candidates => Measure(
                 candidates, perRow / Rounds, threads, round => progress?.Invoke($"{function.Title}: {round}")));
         return new HashBenchmarkReport(
-            Avx512Library.ReadCpuInfo("model name"),
+            ReadCpuName(),
             threads,
             [
                 .. RowsOf(HashFunction.Sha512),
@@ -141,6 +141,10 @@ internal static unsafe class HashBenchmark
 
         hasher.Finish();
     }
+
+    /// <summary>Returns an empty string on Arm, which reports no name.</summary>
+    private static string ReadCpuName() => File.ReadLines("/proc/cpuinfo")
+        .FirstOrDefault(line => line.StartsWith("model name", StringComparison.Ordinal))?.Split(':', 2)[^1].Trim() ?? "";
 
     private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
     {

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
 using System.Runtime.Intrinsics.X86;
 
@@ -55,16 +54,20 @@ internal static unsafe class Sha256Paths
                 Roofline = new LaneKernel(16, 16, &Avx512Sha256Kernels.Limit),
             });
         }
-        else if (Avx512Library.TryLoad(warnings) is { } library)
+        else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
         {
-            LaneKernel Load(string name, int lanes, int vectorLanes) =>
-                new(HashFunction.Sha256, lanes, vectorLanes, NativeLibrary.GetExport(library, $"sha256_{name}"));
-            paths.Add(new("avx512", Load("advance8", 8, 8), Load("advance16", 16, 16), Load("advance32", 32, 16))
-            {
-                Roofline = Load("limit", 16, 16),
-            });
+            paths.Add(path);
         }
 
         return s_dedicated is null ? paths : [.. paths, s_dedicated];
+    }
+
+    private static KernelPath BindAvx512(Func<string, nint> export)
+    {
+        LaneKernel Advance(int lanes) => new(HashFunction.Sha256, lanes, Math.Min(lanes, 16), export($"sha256_advance{lanes}"));
+        return new("avx512", Advance(8), Advance(16), Advance(32))
+        {
+            Roofline = new(HashFunction.Sha256, 16, 16, export("sha256_limit")),
+        };
     }
 }

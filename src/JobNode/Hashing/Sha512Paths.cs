@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.Arm;
 using System.Runtime.Intrinsics.X86;
 
@@ -26,7 +25,7 @@ internal static unsafe class Sha512Paths
                 {
                     MessageKernels = [new(2, 2, &ArmMessageKernels.Absorb2), new(4, 2, &ArmMessageKernels.Absorb4)],
                 },
-                .. ArmSha512.FindPath() is { } path ? [path] : Array.Empty<KernelPath>(),
+                .. ArmSha512.FindPath() is { } dedicated ? [dedicated] : Array.Empty<KernelPath>(),
             ];
         }
 
@@ -61,20 +60,22 @@ internal static unsafe class Sha512Paths
                 Roofline = new LaneKernel(8, 8, &Avx512Kernels.Limit),
             });
         }
-        else if (Avx512Library.TryLoad(warnings) is { } library)
+        else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
         {
-            LaneKernel Load(string name, int lanes, int vectorLanes) =>
-                new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
-            MessageKernel LoadAbsorb(string name, int lanes, int vectorLanes) =>
-                new(HashFunction.Sha512, lanes, vectorLanes, NativeLibrary.GetExport(library, name));
-            paths.Add(new KernelPath(
-                "avx512", Load("advance4", 4, 4), Load("advance8", 8, 8), Load("advance16", 16, 8), Load("advance17", 17, 8))
-            {
-                MessageKernels = [LoadAbsorb("absorb4", 4, 4), LoadAbsorb("absorb8", 8, 8), LoadAbsorb("absorb16", 16, 8)],
-                Roofline = Load("limit", 8, 8),
-            });
+            paths.Add(path);
         }
 
         return paths;
+    }
+
+    private static KernelPath BindAvx512(Func<string, nint> export)
+    {
+        LaneKernel Advance(int lanes) => new(HashFunction.Sha512, lanes, Math.Min(lanes, 8), export($"advance{lanes}"));
+        MessageKernel Absorb(int lanes) => new(HashFunction.Sha512, lanes, Math.Min(lanes, 8), export($"absorb{lanes}"));
+        return new("avx512", Advance(4), Advance(8), Advance(16), Advance(17))
+        {
+            MessageKernels = [Absorb(4), Absorb(8), Absorb(16)],
+            Roofline = new(HashFunction.Sha512, 8, 8, export("limit")),
+        };
     }
 }
