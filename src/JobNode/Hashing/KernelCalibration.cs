@@ -23,10 +23,10 @@ internal static class KernelCalibration
     private const double OutlierFactor = 2;
 
     /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
-    public static void Measure(IReadOnlyList<Kernel> kernels)
+    public static void Measure(IReadOnlyList<Kernel> kernels, int warmUpRounds = WarmUpRounds, int rounds = Rounds)
     {
-        double[][] samples = [.. kernels.Select(_ => new double[WarmUpRounds + Rounds])];
-        for (int round = 0; round < WarmUpRounds + Rounds; round++)
+        double[][] samples = [.. kernels.Select(_ => new double[warmUpRounds + rounds])];
+        for (int round = 0; round < warmUpRounds + rounds; round++)
         {
             for (int i = 0; i < kernels.Count; i++)
             {
@@ -37,8 +37,21 @@ internal static class KernelCalibration
 
         for (int i = 0; i < kernels.Count; i++)
         {
-            kernels[i].SecondsPerStep = Estimate(samples[i][WarmUpRounds..]);
+            kernels[i].SecondsPerStep = Estimate(samples[i][warmUpRounds..]);
         }
+    }
+
+    /// <summary>Self-tests and briefly calibrates only one function's message kernels, for a short-lived command.</summary>
+    public static LanePlan<MessageKernel> PlanMessages(HashFunction function)
+    {
+        MessageKernel[] kernels =
+        [
+            .. function.FindPaths([]).SelectMany(path => path.MessageKernels)
+                .Where(kernel => kernel.Lanes > 1 && kernel.SelfTest() is null),
+            function.Stream,
+        ];
+        Measure(kernels, warmUpRounds: 2, rounds: 7);
+        return new(SelectFastest(kernels));
     }
 
     /// <summary>Returns the mean of the samples, excluding outliers.</summary>
