@@ -155,10 +155,21 @@ internal sealed class RaftNode
     public Task<bool> AddVoterAsync(Uri name, CancellationToken token) => _cluster.AddMemberAsync(name, token);
 
     /// <summary>Does nothing if there is no such voter.</summary>
-    public Task RemoveVoterAsync(string name, CancellationToken token) =>
-        _voters.Uris.FirstOrDefault(voter => voter.Authority == name) is { } uri
-            ? _cluster.RemoveMemberAsync(uri, token)
-            : Task.CompletedTask;
+    /// <exception cref="LeaderLostException">The removal must be retried on the next leader.</exception>
+    public async Task RemoveVoterAsync(string name, CancellationToken token)
+    {
+        try
+        {
+            if (_voters.Uris.FirstOrDefault(voter => voter.Authority == name) is { } uri)
+            {
+                await _cluster.RemoveMemberAsync(uri, token);
+            }
+        }
+        catch (NotLeaderException error)
+        {
+            throw new LeaderLostException(mayBeLogged: true, error);
+        }
+    }
 
     /// <summary>Does nothing unless this node leads: <see cref="RaftHttpTransport"/> does not forward the request.</summary>
     public async Task ResignAsync(CancellationToken token) => await _cluster.ResignAsync(token);
