@@ -68,7 +68,7 @@ internal static class MultiBuffer
                 """);
         return experiment.ToMarkdown() + $"""
 
-            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy. SHA-256 uploads have one lane.
+            - {JobNode}: the fastest rows of `jobnode bench hash`, with all lanes busy.
             - {OpenSsl}: from the same command, one message at a time. Its multi-buffer code is not public API.
             - {libraryNote}
             """;

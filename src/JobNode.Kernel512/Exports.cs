@@ -50,6 +50,18 @@ internal static unsafe class Exports
     public static void Sha256Advance32(uint* state, uint* scratch, uint* constants, ulong steps) =>
         Avx512Sha256Kernels.Advance32(state, scratch, constants, steps);
 
+    [UnmanagedCallersOnly(EntryPoint = "sha256_absorb8")]
+    public static void Sha256Absorb8(uint* state, uint* scratch, uint* constants, uint** blocks, ulong steps) =>
+        Avx512Sha256MessageKernels.Absorb8(state, scratch, constants, blocks, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_absorb16")]
+    public static void Sha256Absorb16(uint* state, uint* scratch, uint* constants, uint** blocks, ulong steps) =>
+        Avx512Sha256MessageKernels.Absorb16(state, scratch, constants, blocks, steps);
+
+    [UnmanagedCallersOnly(EntryPoint = "sha256_absorb32")]
+    public static void Sha256Absorb32(uint* state, uint* scratch, uint* constants, uint** blocks, ulong steps) =>
+        Avx512Sha256MessageKernels.Absorb32(state, scratch, constants, blocks, steps);
+
     [UnmanagedCallersOnly(EntryPoint = "sha256_limit")]
     public static void Sha256Limit(uint* state, uint* scratch, uint* constants, ulong steps) =>
         Avx512Sha256Kernels.Limit(state, scratch, constants, steps);

@@ -80,11 +80,11 @@ internal sealed class LaneSet(
     public List<string> BeginBlock()
     {
         List<string> statements = [];
-        for (int word = 0; word < 16; word += 2)
+        for (int word = 0; word < 16; word += backend.TransposedWords)
         {
-            string[] pairs = [.. Enumerable.Range(firstLane, backend.Lanes).Select(lane => $"blocks[{lane}] + offset + {word}")];
-            (string[] loads, string first, string second) = backend.Transpose(pairs, $"x{index}", $"y{index}");
-            statements.AddRange([.. loads, $"{Store(word, first)};", $"{Store(word + 1, second)};"]);
+            (string[] loads, string[] words) = backend.Transpose(
+                [.. Enumerable.Range(firstLane, backend.Lanes).Select(lane => $"blocks[{lane}] + offset + {word}")], index);
+            statements.AddRange([.. loads, .. words.Select((value, i) => $"{Store(word + i, value)};")]);
         }
 
         statements.Add($"{UseLocal($"k{index}")} = {backend.Value(RoundInput(0))};");

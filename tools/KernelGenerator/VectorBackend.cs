@@ -71,22 +71,36 @@ internal abstract class VectorBackend(Sha2Spec spec)
 
     public abstract string Store(string pointer, int vectorIndex, string value);
 
+    /// <summary>How many consecutive words of each message <see cref="Transpose"/> loads.</summary>
+    public virtual int TransposedWords => 128 / spec.WordBits;
+
     /// <summary>
-    /// Transposes two big-endian words of each lane's message into two registers. One register is loaded with the pairs of the
-    /// even lanes and one with those of the odd lanes, so that interleaving them puts the lanes in order. Vectors support
-    /// this for 64-bit words only.
+    /// Transposes 128 bits of each lane's message into one register per big-endian word. With n words in 128 bits, register i
+    /// is loaded from lanes i, i + n, i + 2n and so on. Then only unpacking within 128 bits remains, which is cheap.
     /// </summary>
-    /// <param name="pairs">For each lane, a <c>ulong*</c> to its two words.</param>
-    /// <param name="even">A scratch local for the even lanes.</param>
-    /// <param name="odd">A scratch local for the odd lanes.</param>
-    /// <returns>The statements that set the locals, and the expressions for both words.</returns>
-    public virtual (string[] Loads, string First, string Second) Transpose(string[] pairs, string even, string odd) => (
+    /// <param name="sources">For each lane, a pointer to its words.</param>
+    /// <param name="set">The suffix of the scratch locals, which the rounds declare.</param>
+    /// <returns>The statements that set the locals, and the expression for each word.</returns>
+    public virtual (string[] Loads, string[] Words) Transpose(string[] sources, int set)
+    {
+        (string x, string y) = ($"x{set}", $"y{set}");
+        string Row(int row) => SwapBytes(Concatenate([.. sources.Where((_, lane) => lane % TransposedWords == row)]));
+        if (spec.WordBits == 64)
+        {
+            return ([$"{x} = {Row(0)};", $"{y} = {Row(1)};"], [Interleave("Low", x, y), Interleave("High", x, y)]);
+        }
+
+        string[] LoadTwo(int row, string low, string high) =>
         [
-            $"{even} = {SwapBytes(Concatenate([.. pairs.Where((_, lane) => lane % 2 == 0)]))};",
-            $"{odd} = {SwapBytes(Concatenate([.. pairs.Where((_, lane) => lane % 2 == 1)]))};",
-        ],
-        Interleave("Low", even, odd),
-        Interleave("High", even, odd));
+            $"{x} = {Row(row)};", $"{y} = {Row(row + 1)};",
+            $"{low}{set} = {Interleave("Low", x, y)};", $"{high}{set} = {Interleave("High", x, y)};",
+        ];
+        string Word(string half, string first, string second) =>
+            $"{Interleave(half, $"{first}{set}.AsUInt64()", $"{second}{set}.AsUInt64()")}.AsUInt32()";
+        return (
+            [.. LoadTwo(0, "s", "t"), .. LoadTwo(2, "u", "m")],
+            [Word("Low", "s", "u"), Word("High", "s", "u"), Word("Low", "t", "m"), Word("High", "t", "m")]);
+    }
 
     /// <summary>Writes an operand as a vector.</summary>
     public string Value(Operand operand) => operand.Text ?? Constant(operand.Constant);
@@ -137,10 +151,10 @@ internal abstract class VectorBackend(Sha2Spec spec)
     /// <summary>In every 128 bits, the "Low" or "High" word of both operands.</summary>
     protected virtual string Interleave(string half, string x, string y) => throw new NotSupportedException("requires vectors");
 
-    private static string Concatenate(string[] pairs) => pairs.Length == 1
-        ? $"Vector128.Load({pairs[0]})"
-        : $"Vector{128 * pairs.Length}.Create("
-            + $"{Concatenate(pairs[..(pairs.Length / 2)])}, {Concatenate(pairs[(pairs.Length / 2)..])})";
+    private static string Concatenate(string[] sources) => sources.Length == 1
+        ? $"Vector128.Load({sources[0]})"
+        : $"Vector{128 * sources.Length}.Create("
+            + $"{Concatenate(sources[..(sources.Length / 2)])}, {Concatenate(sources[(sources.Length / 2)..])})";
 }
 
 /// <summary>AVX-512F on 512-bit registers, or its 256-bit forms (VL). Both have rotations and ternary logic.</summary>
@@ -173,7 +187,7 @@ internal sealed class Avx512Backend(Sha2Spec spec, int lanes) : VectorBackend(sp
         $"{(Bits == 512 ? "Avx512F" : "Avx")}.StoreAligned({pointer} + {vectorIndex * lanes}, {value})";
 
     protected override string SwapBytes(string x) =>
-        $"{(Bits == 512 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt64()";
+        $"{(Bits == 512 ? "Avx512BW" : "Avx2")}.Shuffle({x}.AsByte(), {ByteSwapMask}.AsByte()).AsUInt{Spec.WordBits}()";
 
     protected override string Interleave(string half, string x, string y) => $"{_baseIsa}.Unpack{half}({x}, {y})";
 }
@@ -309,8 +323,10 @@ internal sealed class ScalarBackend(Sha2Spec spec) : VectorBackend(spec)
 
     public override string Store(string pointer, int vectorIndex, string value) => $"{pointer}[{vectorIndex}] = {value}";
 
-    public override (string[] Loads, string First, string Second) Transpose(string[] pairs, string even, string odd) =>
-        ([], SwapBytes($"({pairs[0]})[0]"), SwapBytes($"({pairs[0]})[1]"));
+    public override int TransposedWords => 2;
+
+    public override (string[] Loads, string[] Words) Transpose(string[] sources, int set) =>
+        ([], [SwapBytes($"({sources[0]})[0]"), SwapBytes($"({sources[0]})[1]")]);
 
     protected override string SwapBytes(string x) => $"BinaryPrimitives.ReverseEndianness({x})";
 }

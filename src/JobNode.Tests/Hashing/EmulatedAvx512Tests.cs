@@ -7,7 +7,7 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace JobNode.Tests.Hashing;
 
-/// <summary>Tests AVX-512 kernels on CPUs without AVX-512, by emulating the intrinsics in C#.</summary>
+/// <summary>Tests AVX-512 and NEON kernels on CPUs that lack them, by emulating the intrinsics in C#.</summary>
 public sealed unsafe class EmulatedAvx512Tests
 {
     /// <summary>These classes are in the kernels' own namespace, so they shadow the real intrinsics.</summary>
@@ -27,10 +27,16 @@ public sealed unsafe class EmulatedAvx512Tests
             public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (8 * sizeof(ulong) - bits));
             public static V LoadAlignedVector512(ulong* at) => (nuint)at % 64 == 0 ? Vector512.Load(at) : default;
             public static void StoreAligned(ulong* at, V x) => ((nuint)at % 64 == 0 ? x : default).Store(at);
-            public static V UnpackLow(V x, V y) =>
-                Vector512.Create<ulong>(new[] { x[0], y[0], x[2], y[2], x[4], y[4], x[6], y[6] });
-            public static V UnpackHigh(V x, V y) =>
-                Vector512.Create<ulong>(new[] { x[1], y[1], x[3], y[3], x[5], y[5], x[7], y[7] });
+            public static Vector512<T> UnpackLow<T>(Vector512<T> x, Vector512<T> y) => Unpack(x, y, 0);
+            public static Vector512<T> UnpackHigh<T>(Vector512<T> x, Vector512<T> y) => Unpack(x, y, 1);
+
+            static Vector512<T> Unpack<T>(Vector512<T> x, Vector512<T> y, int half)
+            {
+                Vector512<T> result = default;
+                for (int i = 0, n = Vector128<T>.Count; i < 4 * n; i++)
+                    result = result.WithElement(i, (i % 2 == 0 ? x : y)[i / n * n + half * n / 2 + i % n / 2]);
+                return result;
+            }
 
             public static V TernaryLogic(V x, V y, V z, int table)
             {
@@ -54,6 +60,37 @@ public sealed unsafe class EmulatedAvx512Tests
             public static Vector512<byte> Shuffle(Vector512<byte> x, Vector512<byte> control) => Vector512.Create(
                 System.Runtime.Intrinsics.X86.Avx2.Shuffle(x.GetLower(), control.GetLower()),
                 System.Runtime.Intrinsics.X86.Avx2.Shuffle(x.GetUpper(), control.GetUpper()));
+        }
+        """;
+
+    private const string NeonInstructions = """
+        using System.Runtime.Intrinsics;
+        using System.Runtime.Intrinsics.X86;
+        using V = System.Runtime.Intrinsics.Vector128<uint>;
+        using W = System.Runtime.Intrinsics.Vector128<ulong>;
+
+        namespace JobNode.Hashing;
+
+        static unsafe class AdvSimd
+        {
+            public static V Add(V x, V y) => x + y;
+            public static V Xor(V x, V y) => x ^ y;
+            public static V BitwiseSelect(V mask, V x, V y) => (mask & x) | (~mask & y);
+            public static V ShiftLeftLogical(V x, int bits) => x << bits;
+            public static V ShiftRightLogical(V x, int bits) => x >>> bits;
+            public static V ShiftRightAndInsert(V into, V x, int bits) => (into & (V.AllBitsSet << (32 - bits))) | (x >>> bits);
+            public static V LoadVector128(uint* at) => Vector128.Load(at);
+            public static void Store(uint* at, V x) => x.Store(at);
+            public static V ReverseElement8(V x) =>
+                Ssse3.Shuffle(x.AsByte(), Vector128.Create(0x0405060700010203UL, 0x0c0d0e0f08090a0bUL).AsByte()).AsUInt32();
+
+            public static class Arm64
+            {
+                public static V ZipLow(V x, V y) => Sse2.UnpackLow(x, y);
+                public static V ZipHigh(V x, V y) => Sse2.UnpackHigh(x, y);
+                public static W ZipLow(W x, W y) => Sse2.UnpackLow(x, y);
+                public static W ZipHigh(W x, W y) => Sse2.UnpackHigh(x, y);
+            }
         }
         """;
 
@@ -81,6 +118,22 @@ public sealed unsafe class EmulatedAvx512Tests
             t_code = kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
             delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Absorb;
             Assert.Null(new MessageKernel(HashFunction.Sha512, lanes, Math.Min(lanes, 8), (nint)entry).SelfTest());
+        }
+    }
+
+    [Avx2Theory]
+    [InlineData("Avx512Sha256MessageKernels", 8, 16, 32)]
+    [InlineData("NeonSha256MessageKernels", 4)]
+    public void The_SHA256_kernels_for_messages_pass_their_self_test(string type, params int[] widths)
+    {
+        Type kernels = Compile(type, type.StartsWith("Neon", StringComparison.Ordinal)
+            ? NeonInstructions
+            : Instructions.Replace("ulong", "uint", StringComparison.Ordinal));
+        foreach (int lanes in widths)
+        {
+            t_code = kernels.GetMethod($"Absorb{lanes}")!.MethodHandle.GetFunctionPointer();
+            delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> entry = &Absorb;
+            Assert.Null(new MessageKernel(HashFunction.Sha256, lanes, Math.Min(lanes, 16), (nint)entry).SelfTest());
         }
     }
 

@@ -19,14 +19,11 @@ public sealed unsafe class MessageLanesTests
     public void Uploads_of_any_length_and_chunking_have_the_right_digest_while_others_are_aborted(int seed)
     {
         var random = new Random(seed);
-        MessageKernel[] kernels =
-        [
-            .. ChainKernel.Create(null).Paths
-                .SelectMany(path => path.MessageKernels).Where(kernel => kernel.Function == HashFunction.Sha512),
-        ];
+        MessageKernel[] KernelsOf(HashFunction function) => [.. function.FindPaths([]).SelectMany(path => path.MessageKernels)];
         var pool = new ManualQueue(threads: random.Next(1, 4));
-        var lanes = new MessageLanes(new([kernels[seed % kernels.Length]]), pool);
-        List<Upload> uploads = [.. Enumerable.Range(0, 40).Select(_ => new Upload(random))];
+        var lanes = MessageLanes.Create(function => new([KernelsOf(function)[seed % KernelsOf(function).Length]]), pool);
+        HashFunction function = HashFunction.All[seed / 6 % 2];
+        List<Upload> uploads = [.. Enumerable.Range(0, 40).Select(_ => new Upload(random, function))];
         int finished = 0;
         while (uploads.Count > 0)
         {
@@ -38,7 +35,8 @@ public sealed unsafe class MessageLanesTests
             }
             else if (upload.Sent == upload.Bytes.Length)
             {
-                Assert.Equal(SHA512.HashData(upload.Bytes), upload.Finish());
+                byte[] expected = function == HashFunction.Sha512 ? SHA512.HashData(upload.Bytes) : SHA256.HashData(upload.Bytes);
+                Assert.Equal(expected, upload.Finish()[..function.DigestBytes]);
                 uploads.Remove(upload);
                 finished++;
             }
@@ -67,6 +65,24 @@ public sealed unsafe class MessageLanesTests
 
         // This class is unsafe code, which cannot await.
         static BodyHasher Wait(Task<BodyHasher> task) => task.Result;
+    }
+
+    [Avx2Fact]
+    public void Concurrent_SHA256_uploads_share_their_own_lanes()
+    {
+        delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &CountSha256;
+        MessageKernel eight = new(HashFunction.Sha256, 8, 8, (nint)counting);
+        var pool = new ManualQueue(threads: 1);
+        var lanes = MessageLanes.Create(function => new([function == eight.Function ? eight : function.Stream]), pool);
+        byte[] bytes = new byte[64_000];
+        Task<BodyHasher>[] messages =
+            [.. Enumerable.Range(0, 8).Select(_ => lanes.AppendAsync(new(eight.Function), new(bytes), false).AsTask())];
+        t_blocksInLanes = 0;
+
+        Assert.True(pool.RunNext());
+
+        Assert.Equal(8 * 1000, t_blocksInLanes);
+        Assert.All(messages, message => Assert.Equal(SHA256.HashData(bytes), message.Result.Finish().Bytes[..32].ToArray()));
     }
 
     [Fact]
@@ -140,19 +156,27 @@ public sealed unsafe class MessageLanesTests
         t_blocksInLanes += 4 * (long)steps;
     }
 
+    [UnmanagedCallersOnly]
+    private static void CountSha256(ulong* state, ulong* scratch, ulong* constants, ulong** blocks, ulong steps)
+    {
+        Avx2Sha256MessageKernels.Absorb8((uint*)state, (uint*)scratch, (uint*)constants, (uint**)blocks, steps);
+        t_blocksInLanes += 8 * (long)steps;
+    }
+
     private sealed class Upload
     {
-        public Upload(Random random)
+        public Upload(Random random, HashFunction function)
         {
             Bytes = new byte[random.Next(4) == 0 ? random.Next(400) : random.Next(300_000)];
             random.NextBytes(Bytes);
+            Message = Task.FromResult(new BodyHasher(function));
         }
 
         public byte[] Bytes { get; }
 
         public int Sent { get; private set; }
 
-        public Task<BodyHasher> Message { get; private set; } = Task.FromResult(new BodyHasher());
+        public Task<BodyHasher> Message { get; private set; }
 
         public byte[] Finish() => Message.Result.Finish().Bytes.ToArray();
 

@@ -35,7 +35,8 @@ internal static class ApiServices
                 () => provider.GetRequiredService<ClusterMonitor>().Nodes,
                 provider.GetRequiredService<TimeProvider>(),
                 provider.GetRequiredService<ILogger<ApiTokens>>()))
-            .AddSingleton(provider => new MessageLanes(provider.GetRequiredService<ChainKernel>().MessagePlan, new WorkQueue()))
+            .AddSingleton(provider =>
+                MessageLanes.Create(provider.GetRequiredService<ChainKernel>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<Enqueuer>()

@@ -8,7 +8,7 @@ using System.Runtime.Intrinsics.X86;
 
 namespace JobNode.Hashing;
 
-/// <summary>Chains, or one message; needs Arm's SHA-256 instructions.</summary>
+/// <summary>Chains or messages; needs Arm's SHA-256 instructions.</summary>
 internal static unsafe class ArmSha256Kernels
 {
     /// <summary>1 chains: 1 x 1.</summary>
@@ -401,5 +401,197 @@ internal static unsafe class ArmSha256Kernels
 
         abcd0.Store(state + 0);
         efgh0.Store(state + 4);
+    }
+
+    /// <summary>2 messages: 2 x 1.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public static void Absorb2(uint* state, uint* scratch, uint* constants, uint** blocks, ulong steps)
+    {
+        if (steps == 0)
+        {
+            return;
+        }
+
+        Vector128<uint> abcd0 = Vector128.Load(state + 0), efgh0 = Vector128.Load(state + 4);
+        uint* block0 = blocks[0];
+        Vector128<uint> abcd1 = Vector128.Load(state + 8), efgh1 = Vector128.Load(state + 12);
+        uint* block1 = blocks[1];
+        do
+        {
+            Vector128<uint> first0 = abcd0, second0 = efgh0, sum0, old0;
+            Vector128<uint> w00 = AdvSimd.ReverseElement8(Vector128.Load(block0 + 0));
+            Vector128<uint> w01 = AdvSimd.ReverseElement8(Vector128.Load(block0 + 4));
+            Vector128<uint> w02 = AdvSimd.ReverseElement8(Vector128.Load(block0 + 8));
+            Vector128<uint> w03 = AdvSimd.ReverseElement8(Vector128.Load(block0 + 12));
+            Vector128<uint> first1 = abcd1, second1 = efgh1, sum1, old1;
+            Vector128<uint> w10 = AdvSimd.ReverseElement8(Vector128.Load(block1 + 0));
+            Vector128<uint> w11 = AdvSimd.ReverseElement8(Vector128.Load(block1 + 4));
+            Vector128<uint> w12 = AdvSimd.ReverseElement8(Vector128.Load(block1 + 8));
+            Vector128<uint> w13 = AdvSimd.ReverseElement8(Vector128.Load(block1 + 12));
+            sum0 = w00 + Vector128.Load(constants + 0);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w00 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w00, w01), w02, w03);
+            sum1 = w10 + Vector128.Load(constants + 0);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w10 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w10, w11), w12, w13);
+            sum0 = w01 + Vector128.Load(constants + 4);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w01 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w01, w02), w03, w00);
+            sum1 = w11 + Vector128.Load(constants + 4);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w11 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w11, w12), w13, w10);
+            sum0 = w02 + Vector128.Load(constants + 8);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w02 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w02, w03), w00, w01);
+            sum1 = w12 + Vector128.Load(constants + 8);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w12 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w12, w13), w10, w11);
+            sum0 = w03 + Vector128.Load(constants + 12);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w03 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w03, w00), w01, w02);
+            sum1 = w13 + Vector128.Load(constants + 12);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w13 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w13, w10), w11, w12);
+            sum0 = w00 + Vector128.Load(constants + 16);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w00 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w00, w01), w02, w03);
+            sum1 = w10 + Vector128.Load(constants + 16);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w10 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w10, w11), w12, w13);
+            sum0 = w01 + Vector128.Load(constants + 20);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w01 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w01, w02), w03, w00);
+            sum1 = w11 + Vector128.Load(constants + 20);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w11 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w11, w12), w13, w10);
+            sum0 = w02 + Vector128.Load(constants + 24);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w02 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w02, w03), w00, w01);
+            sum1 = w12 + Vector128.Load(constants + 24);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w12 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w12, w13), w10, w11);
+            sum0 = w03 + Vector128.Load(constants + 28);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w03 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w03, w00), w01, w02);
+            sum1 = w13 + Vector128.Load(constants + 28);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w13 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w13, w10), w11, w12);
+            sum0 = w00 + Vector128.Load(constants + 32);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w00 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w00, w01), w02, w03);
+            sum1 = w10 + Vector128.Load(constants + 32);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w10 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w10, w11), w12, w13);
+            sum0 = w01 + Vector128.Load(constants + 36);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w01 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w01, w02), w03, w00);
+            sum1 = w11 + Vector128.Load(constants + 36);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w11 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w11, w12), w13, w10);
+            sum0 = w02 + Vector128.Load(constants + 40);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w02 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w02, w03), w00, w01);
+            sum1 = w12 + Vector128.Load(constants + 40);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w12 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w12, w13), w10, w11);
+            sum0 = w03 + Vector128.Load(constants + 44);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            w03 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w03, w00), w01, w02);
+            sum1 = w13 + Vector128.Load(constants + 44);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            w13 = System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate1(System.Runtime.Intrinsics.Arm.Sha256.ScheduleUpdate0(w13, w10), w11, w12);
+            sum0 = w00 + Vector128.Load(constants + 48);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            sum1 = w10 + Vector128.Load(constants + 48);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            sum0 = w01 + Vector128.Load(constants + 52);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            sum1 = w11 + Vector128.Load(constants + 52);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            sum0 = w02 + Vector128.Load(constants + 56);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            sum1 = w12 + Vector128.Load(constants + 56);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            sum0 = w03 + Vector128.Load(constants + 60);
+            old0 = abcd0;
+            abcd0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd0, efgh0, sum0);
+            efgh0 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh0, old0, sum0);
+            sum1 = w13 + Vector128.Load(constants + 60);
+            old1 = abcd1;
+            abcd1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate1(abcd1, efgh1, sum1);
+            efgh1 = System.Runtime.Intrinsics.Arm.Sha256.HashUpdate2(efgh1, old1, sum1);
+            abcd0 += first0;
+            efgh0 += second0;
+            block0 += 16;
+            abcd1 += first1;
+            efgh1 += second1;
+            block1 += 16;
+        }
+        while (--steps != 0);
+
+        abcd0.Store(state + 0);
+        efgh0.Store(state + 4);
+        abcd1.Store(state + 8);
+        efgh1.Store(state + 12);
     }
 }

@@ -9,10 +9,10 @@ namespace JobNode.Hashing;
 /// Batching arises because hashing runs as a thread pool work item (a "turn"): requests queued ahead of it add their bytes first.
 /// Lane occupancy therefore rises with load. An idle node hashes a single upload on the caller's thread.
 /// </remarks>
-/// <param name="plan">The kernels to use for each number of messages. Other functions' messages are hashed one per
-/// thread.</param>
+/// <param name="plan">The kernels to use for each number of messages.</param>
 /// <param name="pool">The thread pool that runs the turns.</param>
-internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool) : IThreadPoolWorkItem
+/// <param name="other">The lanes for the other function, since a kernel computes only one.</param>
+internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool, MessageLanes? other = null) : IThreadPoolWorkItem
 {
     /// <summary>Smaller inputs are hashed inline, which is cheaper than a handoff to another thread.</summary>
     public const int MinBytes = 8 << 10;
@@ -26,8 +26,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     /// <summary>Backpressure: beyond this backlog, callers hash inline instead of freeing their thread to receive more.</summary>
     private const int MaxWaitingPerLane = 3;
 
-    private static readonly Lazy<MessageLanes>[] _scalar =
-        [.. All.Select(function => new Lazy<MessageLanes>(() => new(new([function.Stream]), new WorkQueue())))];
+    private static readonly Lazy<MessageLanes> _scalar = new(() => Create(function => new([function.Stream]), new WorkQueue()));
 
     /// <summary>Guards _waiting and _turns. Hashing and thread pool scheduling happen outside the lock.</summary>
     private readonly Lock _lock = new();
@@ -40,9 +39,14 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
     private int _turns;
 
     /// <summary>An instance that hashes one message per thread and therefore needs no kernel calibration.</summary>
-    public static MessageLanes Scalar => _scalar[HashFunction.Sha512.Index].Value;
+    public static MessageLanes Scalar => _scalar.Value;
 
+    /// <summary>The default function's lanes.</summary>
     public int Lanes => plan.Lanes;
+
+    /// <summary>Creates lanes for both functions.</summary>
+    public static MessageLanes Create(Func<HashFunction, LanePlan<MessageKernel>> planOf, WorkQueue pool) =>
+        new(planOf(HashFunction.Sha512), pool, new(planOf(HashFunction.Sha256), pool));
 
     /// <summary>Appends bytes to a message. The caller must not modify or release them until the task completes.</summary>
     /// <param name="message">The current hash state.</param>
@@ -63,7 +67,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool)
 
         if (message.Function != plan.Function)
         {
-            return _scalar[message.Function.Index].Value.AppendAsync(message, bytes, mayBlock);
+            return (other ?? Scalar).AppendAsync(message, bytes, mayBlock);
         }
 
         var chunk = new Chunk(message, bytes);

@@ -27,12 +27,15 @@ internal static partial class X86Sha256
             kernels[lanes - 1] = new(HashFunction.Sha256, lanes, 1, FindAdvance(lanes));
         }
 
-        return new KernelPath("shani", kernels) { MessageKernels = [new(HashFunction.Sha256, 1, 1, FindAbsorb())] };
+        return new KernelPath("shani", kernels)
+        {
+            MessageKernels = [new(HashFunction.Sha256, 1, 1, FindAbsorb(1)), new(HashFunction.Sha256, 2, 1, FindAbsorb(2))],
+        };
     }
 
     [LibraryImport(Library, EntryPoint = "jobnode_x86_advance")]
     private static partial nint FindAdvance(int lanes);
 
     [LibraryImport(Library, EntryPoint = "jobnode_x86_absorb")]
-    private static partial nint FindAbsorb();
+    private static partial nint FindAbsorb(int lanes);
 }

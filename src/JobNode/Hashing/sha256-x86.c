@@ -5,7 +5,7 @@
 
 #define INLINE static inline __attribute__((always_inline))
 #define ROUNDS 64
-#define MAX_CHAINS 4
+#define MAX_LANES 4
 
 typedef __m128i quad; // four words
 
@@ -59,12 +59,12 @@ INLINE void advance(uint32_t *digests, const uint32_t *constants, uint64_t steps
 {
     // The SHA instructions have no VEX encoding, so dirty upper halves of the registers would slow them down.
     _mm256_zeroupper();
-    quad words[MAX_CHAINS][4];
+    quad words[MAX_LANES][4];
     for (int chain = 0; chain < chains; chain++)
         for (int i = 0; i < 2; i++)
             words[chain][i] = load(digests + 8 * chain + 4 * i);
     for (; steps > 0; steps--) {
-        struct state state[MAX_CHAINS];
+        struct state state[MAX_LANES];
         for (int chain = 0; chain < chains; chain++) {
             state[chain] = load_state(initial);
             // Padding for a 32-byte message: a one bit, zeros and the length (FIPS 180-4, section 5.1.1).
@@ -100,29 +100,51 @@ DEFINE_ADVANCE(2)
 DEFINE_ADVANCE(3)
 DEFINE_ADVANCE(4)
 
-// Absorbs consecutive blocks of one message.
-static void absorb(uint32_t *value, uint32_t *scratch, const uint32_t *constants, const uint8_t *const *blocks, uint64_t count)
+// Absorbs consecutive blocks of each message. The messages are interleaved, like chains.
+INLINE void absorb(uint32_t *values, const uint32_t *constants, const uint8_t *const *blocks, uint64_t count, int lanes)
 {
-    (void)scratch;
     _mm256_zeroupper();
     const quad swap_bytes = _mm_setr_epi8(3, 2, 1, 0, 7, 6, 5, 4, 11, 10, 9, 8, 15, 14, 13, 12);
-    struct state state = load_state(value);
-    for (const uint8_t *block = blocks[0]; count > 0; count--, block += 64) {
-        struct state before = state;
-        quad words[4];
-        for (int i = 0; i < 4; i++)
-            words[i] = _mm_shuffle_epi8(load(block + 16 * i), swap_bytes);
-#pragma GCC unroll 16
-        for (int turn = 0; turn < ROUNDS / 4; turn++) {
-            four_rounds(&state, _mm_add_epi32(words[turn & 3], load(constants + 4 * turn)));
-            if (turn < (ROUNDS - 16) / 4)
-                extend(words, turn, 0);
+    struct state state[MAX_LANES];
+    for (int lane = 0; lane < lanes; lane++)
+        state[lane] = load_state(values + 8 * lane);
+    for (uint64_t offset = 0; offset < 64 * count; offset += 64) {
+        struct state before[MAX_LANES];
+        quad words[MAX_LANES][4];
+#pragma GCC unroll 4
+        for (int lane = 0; lane < lanes; lane++) {
+            before[lane] = state[lane];
+            for (int i = 0; i < 4; i++)
+                words[lane][i] = _mm_shuffle_epi8(load(blocks[lane] + offset + 16 * i), swap_bytes);
         }
-        state = (struct state){_mm_add_epi32(state.abef, before.abef), _mm_add_epi32(state.cdgh, before.cdgh)};
+#pragma GCC unroll 16
+        for (int turn = 0; turn < ROUNDS / 4; turn++)
+#pragma GCC unroll 4
+            for (int lane = 0; lane < lanes; lane++) {
+                four_rounds(&state[lane], _mm_add_epi32(words[lane][turn & 3], load(constants + 4 * turn)));
+                if (turn < (ROUNDS - 16) / 4)
+                    extend(words[lane], turn, 0);
+            }
+        for (int lane = 0; lane < lanes; lane++) {
+            state[lane].abef = _mm_add_epi32(state[lane].abef, before[lane].abef);
+            state[lane].cdgh = _mm_add_epi32(state[lane].cdgh, before[lane].cdgh);
+        }
     }
-    for (int i = 0; i < 2; i++)
-        _mm_storeu_si128((quad *)(value + 4 * i), half_of(state, i));
+    for (int lane = 0; lane < lanes; lane++)
+        for (int i = 0; i < 2; i++)
+            _mm_storeu_si128((quad *)(values + 8 * lane + 4 * i), half_of(state[lane], i));
 }
+
+#define DEFINE_ABSORB(lanes) \
+    static void absorb_##lanes( \
+        uint32_t *values, uint32_t *scratch, const uint32_t *constants, const uint8_t *const *blocks, uint64_t count) \
+    { \
+        (void)scratch; \
+        absorb(values, constants, blocks, count, lanes); \
+    }
+
+DEFINE_ABSORB(1)
+DEFINE_ABSORB(2)
 
 // Returns the chain kernel for one to four lanes.
 void *jobnode_x86_advance(int lanes)
@@ -130,8 +152,8 @@ void *jobnode_x86_advance(int lanes)
     return lanes == 1 ? advance_1 : lanes == 2 ? advance_2 : lanes == 3 ? advance_3 : advance_4;
 }
 
-// Returns the kernel for one message.
-void *jobnode_x86_absorb(void)
+// Returns the message kernel for one or two lanes. More would spill registers, and are slower on Zen 3.
+void *jobnode_x86_absorb(int lanes)
 {
-    return absorb;
+    return lanes == 1 ? absorb_1 : absorb_2;
 }
