@@ -114,13 +114,14 @@ internal sealed class FileHasher(
 
     private void Stop(Exception? error)
     {
+        // This comes first, because the workers that see the flag report a cancellation.
+        _results.Writer.TryComplete(error);
         lock (_lock)
         {
             _isStopped = true;
             Monitor.PulseAll(_lock);
         }
 
-        _results.Writer.TryComplete(error);
         _registration.Unregister();
     }
 
