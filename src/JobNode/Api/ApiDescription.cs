@@ -25,6 +25,9 @@ internal static class ApiDescription
         ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher runs first."),
         ["name"] = (JsonSchemaType.String, "A name to find the job by."),
         ["batch"] = (JsonSchemaType.String, "The name of a batch."),
+        ["source"] = (JsonSchemaType.String, "What is being sent, such as a folder. Its files can safely be sent again."),
+        ["path"] = (JsonSchemaType.String, "With a source: identifies the file, together with its content."),
+        ["files"] = (JsonSchemaType.Integer, "How many jobs the sender has for the batch."),
         ["top"] = (JsonSchemaType.Integer, "! Maximum number of results, from 1 to 4096."),
         ["order"] = (JsonSchemaType.String, "oldest (the default) or newest. Job lists also accept last-sent and first-sent."),
         ["state"] = (JsonSchemaType.String, "pending, running, paused, completed, pulled or cancelled; all by default."),
@@ -34,10 +37,10 @@ internal static class ApiDescription
         ["allClients"] = (JsonSchemaType.Boolean, "Include the jobs of other clients."),
         ["id"] = (JsonSchemaType.String, "Up to 100 job IDs, separated by commas."),
         ["search"] = (JsonSchemaType.String, "A substring of the job's name."),
-        ["limit"] = (JsonSchemaType.Integer, "Page size, from 1 to 1000; 100 by default."),
+        ["limit"] = (JsonSchemaType.Integer, "Page size: for jobs up to 1000 (default 100), for results 4096 (default 1000)."),
         ["cursor"] = (JsonSchemaType.String, "The nextCursor of the previous page."),
         ["wait"] = (JsonSchemaType.String, "How long to wait for a result (long polling), such as 30s; up to five minutes."),
-        ["lease"] = (JsonSchemaType.String, "How long before unacknowledged results are redelivered, from 1s to 12h."),
+        ["lease"] = (JsonSchemaType.String, "How long before results are redelivered, or a sender counts as stopped: 1s to 12h."),
         ["proof"] = (JsonSchemaType.Boolean, "Keep checkpoints, so that anyone can verify the result."),
         ["leave"] = (JsonSchemaType.Boolean, "Also remove the node from the voters."),
         ["to"] = (JsonSchemaType.String, "ID or address of the new leader."),
@@ -95,7 +98,7 @@ internal static class ApiDescription
         {
             // NSwag clients generated from older versions take the data as their last argument, so newer parameters must follow
             // it.
-            foreach ((int index, string name) in ((string[])["proof", "hash"]).Index())
+            foreach ((int index, string name) in ((string[])["proof", "hash", "source", "path"]).Index())
             {
                 var position = new JsonNodeExtension(PositionAfterData + index);
                 ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == name)).Extensions =

@@ -5,6 +5,7 @@ using JobNode.Api.Status;
 using JobNode.Hashing;
 using JobNode.Membership;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
 using Microsoft.Net.Http.Headers;
@@ -44,6 +45,7 @@ internal static class ApiServices
             .AddSingleton<DryRuns>()
             .AddSingleton<BulkChanges>()
             .AddSingleton<BatchViews>()
+            .AddLeaderService<SenderLeases>()
             .AddSingleton<JobWaiters>()
             .AddSingleton<ResultWaiters>()
             .AddSingleton<LeaderProxy>()
@@ -77,7 +79,9 @@ internal static class ApiServices
         api.MapJobs();
         api.MapBulkChanges();
         api.MapResults();
+        api.MapBatchResults();
         api.MapBatch();
+        api.MapSenders();
         api.MapCluster();
         api.MapEvents();
         app.Services.GetRequiredService<ApiTokens>().MapCaller(api);

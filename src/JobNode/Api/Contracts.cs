@@ -5,7 +5,10 @@ using JobNode.Api.Status;
 namespace JobNode.Api;
 
 /// <summary>The response to an enqueue, and to each line of <c>POST /jobs</c>.</summary>
-internal sealed record EnqueuedJob(string Id);
+/// <param name="Id">The job's UUID.</param>
+/// <param name="Replayed">Present, in a line for a request with a source, if the cluster already had the job.</param>
+internal sealed record EnqueuedJob(
+    string Id, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Replayed = false);
 
 /// <summary>One result of a pull.</summary>
 /// <param name="Id">The job's UUID.</param>
@@ -30,14 +33,16 @@ internal sealed record PulledJob(
 /// <param name="Completed">Jobs whose results can be pulled.</param>
 /// <param name="Pulled">Jobs whose results were pulled, including those that are no longer retained.</param>
 /// <param name="Cancelled">Cancelled jobs, including those that are no longer retained.</param>
-/// <param name="Progress">Fraction of the batch's iterations completed, from 0 to 1.</param>
+/// <param name="Progress">From 0 to 1, by iterations. Jobs that were cancelled or are yet to be sent count as not done.</param>
 /// <param name="Paused">How many of the pending jobs are paused.</param>
 /// <param name="Client">Token name or address of the client that enqueued the last job; null if unknown.</param>
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
-/// <param name="State">running, paused (all unfinished jobs are), done, or cancelled (the last job to end was).</param>
+/// <param name="State">incomplete (a sender has stopped), running, paused (all unfinished jobs are), sending (none is
+/// unfinished, but more are coming), done, or cancelled (the last job to end was).</param>
 /// <param name="Owners">The clients that have enqueued jobs into it, sorted.</param>
 /// <param name="Expired">Results that expired without being pulled.</param>
 /// <param name="EnqueuedAt">When its latest job was enqueued: ISO 8601, UTC, milliseconds.</param>
+/// <param name="Senders">Those that have more jobs for it.</param>
 internal sealed record BatchView(
     string Name,
     int Pending,
@@ -51,11 +56,40 @@ internal sealed record BatchView(
     string? State = null,
     IReadOnlyList<string>? Owners = null,
     long Expired = 0,
-    string? EnqueuedAt = null)
+    string? EnqueuedAt = null,
+    IReadOnlyList<SenderView>? Senders = null)
 {
     /// <summary>All jobs that were ever enqueued into the batch.</summary>
     public long Total => Pending + Completed + Pulled + Cancelled + Expired;
 }
+
+/// <summary>A client that has begun to send jobs to a batch, and has not finished.</summary>
+/// <param name="Client">Its token name or address.</param>
+/// <param name="Source">What it sends, such as a folder.</param>
+/// <param name="Files">How many jobs it announced; 0 if it did not say.</param>
+/// <param name="Stopped">Whether it has given up, or its lease has run out.</param>
+internal sealed record SenderView(string Client, string Source, long Files, bool Stopped);
+
+/// <summary>
+/// A page of <c>GET /results</c>. The list is complete if every job has a result, and the last page has neither expired jobs nor
+/// senders.
+/// </summary>
+/// <param name="Jobs">The batch's jobs, in the order sent.</param>
+/// <param name="NextCursor">Pass as <c>cursor</c> to get the next page; null on the last page.</param>
+/// <param name="Expired">How many jobs are no longer retained, and so cannot be listed.</param>
+/// <param name="Senders">Those that have more jobs for the batch.</param>
+internal sealed record ResultPage(
+    IReadOnlyList<ListedResult> Jobs, string? NextCursor, long Expired = 0, IReadOnlyList<SenderView>? Senders = null);
+
+/// <summary>A job in <c>GET /results</c>.</summary>
+/// <param name="Id">The job's UUID.</param>
+/// <param name="Name">The job's name, or null.</param>
+/// <param name="State">pending, completed, pulled or cancelled.</param>
+/// <param name="Result">Lowercase hex once completed, else null.</param>
+/// <param name="Iterations">How many times to apply the function.</param>
+/// <param name="Hash">The function: sha512 or sha256.</param>
+internal sealed record ListedResult(
+    string Id, string? Name, string State, string? Result, ulong Iterations, string Hash = "sha512");
 
 /// <summary>A client with unfinished jobs or unpulled results.</summary>
 /// <param name="Name">Its token name or address; null if unknown.</param>
@@ -275,7 +309,7 @@ internal sealed record ChangedJobs(
 /// <param name="Detail">Human-readable summary.</param>
 internal sealed record CancelledJob(string Id, string State, string Detail);
 
-/// <summary>A line of <c>POST /jobs</c>. It has either <see cref="Data"/> or <see cref="Text"/>.</summary>
+/// <summary>A line of <c>POST /jobs</c>. It has one of <see cref="Data"/>, <see cref="Text"/> and <see cref="Digest"/>.</summary>
 internal sealed record BatchLine
 {
     /// <summary>The body as base64.</summary>
@@ -304,6 +338,12 @@ internal sealed record BatchLine
 
     /// <summary>The function: sha512 (the default) or sha256.</summary>
     public string? Hash { get; set; }
+
+    /// <summary>The hash of the body, in hex, which is the job's first iteration.</summary>
+    public string? Digest { get; set; }
+
+    /// <summary>With the parameter "source": identifies the file together with its content. The default is its name.</summary>
+    public string? Path { get; set; }
 }
 
 /// <summary>An error (RFC 9457).</summary>
@@ -323,6 +363,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(List<ClientView>))]
 [JsonSerializable(typeof(JobView))]
 [JsonSerializable(typeof(JobPage))]
+[JsonSerializable(typeof(ResultPage))]
 [JsonSerializable(typeof(List<PastStep>))]
 [JsonSerializable(typeof(ClusterStatus))]
 [JsonSerializable(typeof(PastDay))]

@@ -105,6 +105,8 @@ internal static class Problems
 
     public static Problem LeaveInvalid(string detail) => new("leave-invalid", 400, "Leave invalid", detail);
 
+    public static Problem DigestInvalid(string detail) => new("digest-invalid", 400, "Digest invalid", detail);
+
     public static Problem LineInvalid(string detail) => new("line-invalid", 400, "Line invalid", detail);
 
     public static Problem IdempotencyKeyInvalid(string detail) =>
@@ -168,6 +170,11 @@ internal static class Problems
             ? $"You have {maxJobs} unfinished or unpulled jobs, the limit per client (--max-jobs-per-client)"
             : $"The cluster has {maxJobs} unfinished or unpulled jobs, this node's limit (--max-jobs)")
         + ": pull results, then send the job again.",
+        30);
+
+    public static Problem TooManySenders() => new("too-many-senders", 429, "Too many senders",
+        $"Too many batches are still being sent or are incomplete: the limit is {Limits.MaxSendersPerClient} per client, and "
+        + $"{Limits.MaxSenders} in all. Finish some, or accept them as they are with 'jobnode batches --close NAME'.",
         30);
 
     public static Problem TooManyConnections() => new("too-many-connections", 503, "Too many connections",

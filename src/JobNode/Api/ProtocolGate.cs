@@ -1,3 +1,4 @@
+using JobNode.Api.Endpoints;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -11,6 +12,14 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
     private static readonly TimeSpan NegotiationTimeout = TimeSpan.FromSeconds(3);
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>An endpoint filter. It must precede the <see cref="LeaderProxy"/>, since old leaders lack the route.</summary>
+    public Func<EndpointFilterInvocationContext, EndpointFilterDelegate, ValueTask<object?>> Require(uint feature) =>
+        async (context, next) =>
+        {
+            await RequireAsync(feature, context.HttpContext.RequestAborted);
+            return await next(context);
+        };
 
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
     public async Task RequireAsync(uint feature, CancellationToken token)

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Api;
-using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Runtime;
@@ -38,7 +37,7 @@ internal sealed class ClusterHasher
         (_parsed, _client, _parts, _function) = (parsed, client, parts, HashFunction.Of(parts[0].Hash));
         _retries = new WaitRetries(parsed, client.Time, timeout: null);
         string pieces = string.Join(' ', parts.Select(part => $"{_function.Format(part.Digest)} {part.Iterations - part.Done}"));
-        _batch = $"verify-{(ulong)Query.Hash($"{caller}\0{pieces}"):x16}";
+        _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{pieces}"):x16}";
     }
 
     /// <summary>Computes the final digest of each part, in order, and stops after the first that is not as expected.</summary>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Api;
-using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
 
@@ -34,7 +33,7 @@ internal sealed class ContentKeys
     {
         _caller = caller;
         _batch = Batches.Normalize(parsed.GetValue<string>("--batch") ?? "");
-        _scope = $"{(ulong)Query.Hash($"{caller}\0{_batch}"):x16}";
+        _scope = $"{(ulong)TextKey.Of($"{caller}\0{_batch}"):x16}";
         _isDefaultFunction = parsed.Function == HashFunction.Sha512;
         _prefix = $"cli-{parsed.GetValue<ulong?>("--iterations")}-{parsed.GetValue<int?>("--priority") ?? 0}"
             + (parsed.GetValue<bool>("--proof") ? "-proof" : "") + (_isDefaultFunction ? "" : $"-{parsed.Function.Name}");

@@ -40,10 +40,15 @@ internal sealed class CommandRouter : IDisposable
 
     /// <exception cref="NoQuorumException">The command was not committed in time.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token)
+    public async ValueTask<Outcome> SendAsync(Command command, CancellationToken token) => (await SendAsync([command], token))[0];
+
+    /// <summary>Sends commands that enter the log in this order. A pull must be sent by itself.</summary>
+    /// <exception cref="NoQuorumException">They were not all committed in time.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<IReadOnlyList<Outcome>> SendAsync(Command[] commands, CancellationToken token)
     {
         CancellationToken deadline = _timeout.TokenAt(_time.GetTimestamp());
-        bool isPull = (command.Pull ?? command.Lease?.Pull) is not null;
+        bool isPull = (commands[0].Pull ?? commands[0].Lease?.Pull) is not null;
 
         // A pull must be canceled with its client, or it could take results that nobody receives. Other commands complete soon
         // if there is a leader, so they save the linked source.
@@ -55,9 +60,9 @@ internal sealed class CommandRouter : IDisposable
         _stalls.BeginCommand();
         try
         {
-            Outcome outcome = await _leader.CallAsync(AttemptAsync, linked?.Token ?? deadline);
+            IReadOnlyList<Outcome> outcomes = await _leader.CallAsync(AttemptAsync, linked?.Token ?? deadline);
             _stalls.OnReply();
-            return outcome;
+            return outcomes;
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
@@ -69,16 +74,14 @@ internal sealed class CommandRouter : IDisposable
         }
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        async ValueTask<Outcome> AttemptAsync(Leader leader, CancellationToken abort)
+        async ValueTask<IReadOnlyList<Outcome>> AttemptAsync(Leader leader, CancellationToken abort)
         {
             token.ThrowIfCancellationRequested();
-            Command sent = isPull ? CopyPull(command, isRetry: attempts > 0) : command;
+            Command[] sent = isPull ? [CopyPull(commands[0], isRetry: attempts > 0)] : commands;
             attempts++;
             try
             {
-                return leader.IsSelf
-                    ? (await _proposer.ProposeAsync([sent], abort))[0]
-                    : await StreamTo(leader).SendAsync(sent, abort);
+                return await (leader.IsSelf ? _proposer.ProposeAsync(sent, abort) : StreamTo(leader).SendAsync(sent, abort));
             }
             catch (LeaderLostException lost) when (!lost.MayBeLogged)
             {

@@ -24,18 +24,18 @@ internal sealed class CommandStreamClient : IDisposable
 
     public bool IsClosed => _closed.IsCancellationRequested;
 
-    /// <summary>Canceling the token abandons the wait, but does not withdraw the command.</summary>
-    /// <exception cref="LeaderLostException">The stream closed before the outcome arrived.</exception>
-    public Task<Outcome> SendAsync(Command command, CancellationToken token)
+    /// <summary>Canceling the token abandons the wait, but does not withdraw the commands.</summary>
+    /// <exception cref="LeaderLostException">The stream closed before the outcomes arrived.</exception>
+    public Task<IReadOnlyList<Outcome>> SendAsync(Command[] commands, CancellationToken token)
     {
-        var waiter = new Waiter(command);
+        var waiter = new Waiter(commands);
         return _queued.Writer.TryWrite(waiter) ? waiter.Task.WaitAsync(token) : SendWhenQueueHasRoomAsync(waiter, token);
     }
 
     /// <summary>Cancels the call asynchronously, because a leader change calls this under DotNext's lock.</summary>
     public void Dispose() => _ = _closed.CancelAsync();
 
-    private async Task<Outcome> SendWhenQueueHasRoomAsync(Waiter waiter, CancellationToken token)
+    private async Task<IReadOnlyList<Outcome>> SendWhenQueueHasRoomAsync(Waiter waiter, CancellationToken token)
     {
         try
         {
@@ -87,7 +87,7 @@ internal sealed class CommandStreamClient : IDisposable
             var message = new Proposals();
             while (message.Commands.Count < MaxCommandsPerMessage && _queued.Reader.TryRead(out Waiter? waiter))
             {
-                message.Commands.Add(waiter.Command);
+                message.Commands.AddRange(waiter.Commands);
                 _inFlight.Writer.TryWrite(waiter);
             }
 
@@ -101,9 +101,14 @@ internal sealed class CommandStreamClient : IDisposable
         await foreach (Outcomes message in stream.ReadAllAsync(CancellationToken.None))
         {
             _established.TrySetResult();
-            foreach (Outcome outcome in message.Outcomes_)
+
+            // A reply answers exactly one message, so it holds all the outcomes of each of its waiters.
+            Outcome[] outcomes = [.. message.Outcomes_];
+            for (int next = 0; next < outcomes.Length;)
             {
-                (await _inFlight.Reader.ReadAsync(_closed.Token)).TrySetResult(outcome);
+                Waiter waiter = await _inFlight.Reader.ReadAsync(_closed.Token);
+                waiter.TrySetResult(new ArraySegment<Outcome>(outcomes, next, waiter.Commands.Length));
+                next += waiter.Commands.Length;
             }
         }
     }
@@ -116,9 +121,9 @@ internal sealed class CommandStreamClient : IDisposable
         }
     }
 
-    private sealed class Waiter(Command command)
-        : TaskCompletionSource<Outcome>(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Waiter(Command[] commands)
+        : TaskCompletionSource<IReadOnlyList<Outcome>>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
-        public Command Command => command;
+        public Command[] Commands => commands;
     }
 }

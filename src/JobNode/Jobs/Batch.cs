@@ -81,28 +81,71 @@ internal sealed class Batch
         PartOf(job.Client).UpdateCounts(job, delta);
     }
 
-    /// <summary>Removes a job that has been subtracted from the counts, and keeps it in the totals.</summary>
-    public void Evict(in JobRecord job, ulong sequence, int slot)
+    /// <summary>Records the source of a job that is about to be added; zero if it has none.</summary>
+    public void AddSource(int client, ulong source)
+    {
+        BatchTotals part = PartOf(client);
+        part.Source = part.Retained == 0 || part.Source == source ? source : 0;
+    }
+
+    /// <summary>
+    /// A source that is sent again replaces its expired jobs, so they are no longer missing. Expired jobs are only counted, so
+    /// this is known only if the client has sent nothing else.
+    /// </summary>
+    public void Resend(int client, ulong source)
+    {
+        if (Parts.GetValueOrDefault(client) is { Evicted: { } evicted } part && part.Source == source)
+        {
+            Totals.RemoveEvicted(evicted);
+            part.Evicted = null;
+        }
+    }
+
+    /// <summary>Removes a job that has been subtracted from the counts. The totals keep it, unless another replaces it.</summary>
+    public void Evict(in JobRecord job, ulong sequence, int slot, bool isReplaced)
     {
         Jobs.Remove(sequence, slot);
-        Totals.AddEvicted(job);
-        Parts[job.Client].AddEvicted(job);
+        if (!isReplaced)
+        {
+            Totals.AddEvicted(job);
+            Parts[job.Client].AddEvicted(job);
+        }
+
         if (Parts[job.Client].Retained == 0)
         {
             Parts.Remove(job.Client);
         }
     }
 
-    /// <summary>Copies the totals of the evicted jobs, for a snapshot.</summary>
-    public EvictedJobs[] CopyEvicted() => Totals.Evicted is null ? [] :
-    [
-        new(Totals.Evicted),
-        .. Parts.Where(part => part.Value.Evicted is not null)
-            .Select(part => new EvictedJobs(part.Value.Evicted) { Client = (uint)part.Key }),
-    ];
+    /// <summary>Copies what a snapshot cannot rebuild from the jobs.</summary>
+    public SnapshotBatch ToSnapshot()
+    {
+        var snapshot = new SnapshotBatch { First = Jobs.First };
+        snapshot.Evicted.Add(Totals.Evicted is null ? [] : [new EvictedJobs(Totals.Evicted)]);
+        foreach ((int client, BatchTotals part) in Parts)
+        {
+            snapshot.Evicted.Add(part.Evicted is null ? [] : [new EvictedJobs(part.Evicted) { Client = (uint)client }]);
+            if (part.Source != 0)
+            {
+                snapshot.Sources[(uint)client] = part.Source;
+            }
+        }
 
-    public void RestoreEvicted(EvictedJobs evicted) =>
-        (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+        return snapshot;
+    }
+
+    public void Restore(SnapshotBatch snapshot)
+    {
+        foreach (EvictedJobs evicted in snapshot.Evicted)
+        {
+            (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+        }
+
+        foreach ((uint client, ulong source) in snapshot.Sources)
+        {
+            PartOf((int)client).Source = source;
+        }
+    }
 
     private BatchTotals PartOf(int client) => CollectionsMarshal.GetValueRefOrAddDefault(Parts, client, out _) ??= new();
 }

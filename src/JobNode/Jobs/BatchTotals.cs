@@ -21,6 +21,11 @@ internal sealed class BatchTotals
     /// <summary>Null until a job is evicted. A snapshot must copy it.</summary>
     public EvictedJobs? Evicted { get; set; }
 
+    public long EvictedCount => Evicted is null ? 0 : Evicted.Pulled + Evicted.Unpulled + Evicted.Cancelled;
+
+    /// <summary>Of a client's part: the source key that all its jobs were sent with, or zero if there is no such key.</summary>
+    public ulong Source { get; set; }
+
     /// <summary>Total iterations, excluding cancelled jobs.</summary>
     public double Iterations => (double)_iterations + (Evicted?.Iterations ?? 0);
 
@@ -64,6 +69,15 @@ internal sealed class BatchTotals
         Evicted.Cancelled += job.State == JobState.Cancelled ? 1 : 0;
         Evicted.Iterations += job.State == JobState.Cancelled ? 0 : job.Iterations;
     }
+
+    /// <summary>Stops counting some of the evicted jobs.</summary>
+    public void RemoveEvicted(EvictedJobs jobs) => Evicted = new EvictedJobs
+    {
+        Unpulled = Evicted!.Unpulled - jobs.Unpulled,
+        Pulled = Evicted.Pulled - jobs.Pulled,
+        Cancelled = Evicted.Cancelled - jobs.Cancelled,
+        Iterations = Evicted.Iterations - jobs.Iterations,
+    };
 
     public void RewindClock(long timeMs) => (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) =
         (Math.Min(LastEnqueuedMs, timeMs), Math.Min(LastCompletedMs, timeMs), Math.Min(LastCancelledMs, timeMs));

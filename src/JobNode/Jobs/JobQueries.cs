@@ -40,6 +40,12 @@ internal static class JobQueries
         return false;
     }
 
+    /// <summary>Returns the totals of a batch, or of a client's part if one is named. Empty if it has no such jobs.</summary>
+    public static IEnumerable<BatchTotals> TotalsOf(this JobTables tables, UInt128 key, string? client) =>
+        tables.Labels.FindBatch(key) is not { } batch ? []
+        : client is null ? [batch.Totals]
+        : tables.Clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>();
+
     public static string BatchNameOf(this JobTables tables, UInt128 key) =>
         tables.Labels.Batches.Find(key) is >= 0 and int slot
             ? tables.Labels.Batches[slot].Name.ToString(tables.Labels.Batches[slot].NameOverflow)

@@ -44,6 +44,7 @@ internal sealed class JobSnapshot : IDisposable
             Next = tables.QueueAt(index)!.Next,
         }));
         _header.Pauses.Add(tables.Pauses.All);
+        _header.Senders.Add(tables.Senders.All);
         _header.Clients.Add(tables.Clients.Buckets?.All
             ?? tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
         _header.Cancellations.Add(tables.Cancellations.All);
@@ -54,8 +55,8 @@ internal sealed class JobSnapshot : IDisposable
 
         FrozenChunks<KeyRecord> keys = Freeze(tables.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
-        Dictionary<UInt128, (ulong First, EvictedJobs[] Evicted)> batches = tables.Labels.BatchesByKey.ToDictionary(
-            batch => batch.Key, batch => (batch.Value.Jobs.First, batch.Value.CopyEvicted()));
+        Dictionary<UInt128, SnapshotBatch> batches =
+            tables.Labels.BatchesByKey.ToDictionary(batch => batch.Key, batch => batch.Value.ToSnapshot());
         _sections =
         [
             ToMessages(Freeze(tables.Jobs), record =>
@@ -81,13 +82,11 @@ internal sealed class JobSnapshot : IDisposable
                 Kind = pull.Kind,
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
-            ToMessages(Freeze(tables.Labels.Batches), batch => new SnapshotBatch
+            ToMessages(Freeze(tables.Labels.Batches), batch => new SnapshotBatch(batches[batch.Key])
             {
                 Key = batch.Key.ToBytes(),
                 Name = batch.Name.ToString(batch.NameOverflow),
-                First = batches[batch.Key].First,
                 Next = batch.NextSequence,
-                Evicted = { batches[batch.Key].Evicted },
             }),
             ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
@@ -175,6 +174,11 @@ internal sealed class JobSnapshot : IDisposable
             Require(tables.Pauses.Add(pause) == Code.Ok, "the pauses are invalid");
         }
 
+        foreach (Sender sender in header.Senders)
+        {
+            Require(tables.Senders.Add(sender) == Code.Ok, "the senders are invalid");
+        }
+
         RestoreClients(tables, header);
         foreach (QueueRange range in header.Queues)
         {
@@ -211,11 +215,7 @@ internal sealed class JobSnapshot : IDisposable
         for (uint remaining = header.Batches; remaining > 0; remaining--)
         {
             SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
-            Batch restored = tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next);
-            foreach (EvictedJobs evicted in batch.Evicted)
-            {
-                restored.RestoreEvicted(evicted);
-            }
+            tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next).Restore(batch);
         }
 
         int jobSlot = -1;

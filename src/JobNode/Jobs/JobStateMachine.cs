@@ -39,6 +39,10 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
             Command.KindOneofCase.EnqueueWithHash =>
                 Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
+            Command.KindOneofCase.EnqueueFile => Enqueue(
+                command.EnqueueFile, command.EnqueueFile.HasProof, command.EnqueueFile.Hash, command.EnqueueFile.SourceKey),
+            Command.KindOneofCase.AddSender => Result(AddSender(command.AddSender)),
+            Command.KindOneofCase.RemoveSender => Result(Tables.Senders.Remove(command.RemoveSender)),
             Command.KindOneofCase.Complete => Result(Complete(command.Complete)),
             Command.KindOneofCase.Checkpoint => Result(SetProgress(command.Checkpoint, isRecall: false)),
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
@@ -66,9 +70,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>
     /// Adds a job. A known ID or idempotency key yields Duplicate with the original job's ID, or KeyReused if the key matches but
     /// the body, iterations, priority, proof or function do not. A single-iteration job completes immediately, since its body has
-    /// already been hashed.
+    /// already been hashed. A job with a source is a file, and replaces its earlier job if that was cancelled.
     /// </summary>
-    private Outcome Enqueue(Job command, bool hasProof, HashKind function = HashKind.Sha512)
+    private Outcome Enqueue(Job command, bool hasProof, HashKind function = HashKind.Sha512, ulong source = 0)
     {
         Invariant.That(Enum.IsDefined(function), "the function is known");
         Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
@@ -98,12 +102,20 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
 
         UInt128 key = command.Key.ToUInt128();
         int keySlot = key == UInt128.Zero ? -1 : Tables.Keys.Find(key);
+        int replaced = -1;
         if (keySlot >= 0)
         {
             KeyRecord original = Tables.Keys[keySlot];
-            return original.Fingerprint == KeyRecord.FingerprintOf(job)
-                ? new Outcome { Code = Code.Duplicate, Id = original.Job.ToBytes() }
-                : Result(Code.KeyReused);
+            if (original.Fingerprint != KeyRecord.FingerprintOf(job))
+            {
+                return Result(Code.KeyReused);
+            }
+
+            replaced = source == 0 ? -1 : Tables.Jobs.Find(original.Job);
+            if (replaced < 0 || Tables.Jobs[replaced].State != JobState.Cancelled)
+            {
+                return new Outcome { Code = Code.Duplicate, Id = original.Job.ToBytes() };
+            }
         }
 
         Client? client = Tables.Clients.Find(command);
@@ -122,6 +134,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return Result(Code.TooManyBatches);
         }
 
+        if (replaced >= 0)
+        {
+            Tables.Evict(replaced, isReplaced: true);
+        }
+
         while (Tables.Weight + job.Weight > maxJobs)
         {
             if (!Tables.TryEvictEarly())
@@ -131,9 +148,21 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         }
 
         // Only now, because an eviction may have removed the client.
-        Tables.Add(job with { Client = (ushort)Tables.Clients.Register(command) }, key, command.Name, command.Batch, batch);
+        job = job with { Client = (ushort)Tables.Clients.Register(command) };
+        Tables.Add(job, key, command.Name, command.Batch, batch, source);
         Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();
+    }
+
+    private Code AddSender(Sender sender)
+    {
+        Code code = Tables.Senders.Add(sender);
+        if (code == Code.Ok && Tables.Clients.Find(sender.Client) is { } client)
+        {
+            Tables.Labels.FindBatch(sender.BatchKey.ToUInt128())?.Resend(client.Number, sender.SourceKey);
+        }
+
+        return code;
     }
 
     /// <summary>

@@ -43,6 +43,8 @@ internal sealed class JobTables
 
     public Clients Clients { get; } = new();
 
+    public Senders Senders { get; } = new();
+
     public Cancellations Cancellations { get; } = new();
 
     public PendingQueue Pending { get; } = new();
@@ -87,12 +89,12 @@ internal sealed class JobTables
     /// </summary>
     public UInt128 Digest =>
         Jobs.Digest + Keys.Digest + Pulls.Records.Digest + Labels.Digest + Leases.Records.Digest + Proofs.Points.Digest
-        + Clients.Digest + HashScalars() + Pending.UpdateDigest() + HashQueues(UsedSharedQueues);
+        + Clients.Digest + Senders.Digest + HashScalars() + Pending.UpdateDigest() + HashQueues(UsedSharedQueues);
 
     public UInt128 RecomputeDigest() =>
         Jobs.RecomputeDigest() + Keys.RecomputeDigest() + Pulls.Records.RecomputeDigest() + Labels.RecomputeDigest()
-        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + Clients.Digest + HashScalars()
-        + HashQueues(UsedQueues);
+        + Leases.Records.RecomputeDigest() + Proofs.Points.RecomputeDigest() + Clients.Digest + Senders.Digest
+        + HashScalars() + HashQueues(UsedQueues);
 
     /// <summary>Memory freed by evicted jobs, which is reused before the tables allocate.</summary>
     public long FreeBytes => Jobs.FreeBytes + Keys.FreeBytes + Pulls.Records.FreeBytes + Labels.FreeBytes
@@ -131,7 +133,7 @@ internal sealed class JobTables
     };
 
     /// <summary>Adds a new job, which is pending or already completed.</summary>
-    public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default)
+    public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default, ulong source = 0)
     {
         if (key != UInt128.Zero)
         {
@@ -148,7 +150,7 @@ internal sealed class JobTables
             Proofs.Add(job, previous: 0);
         }
 
-        Labels.Add(slot, job.Id, name, batchKey, batch);
+        Labels.Add(slot, job, name, batchKey, batch, source);
         AddToQueue(slot, job);
     }
 
@@ -260,7 +262,7 @@ internal sealed class JobTables
     }
 
     /// <summary>Removes a finished job with its idempotency key, label and proof, and a client with its last job.</summary>
-    public void Evict(int slot)
+    public void Evict(int slot, bool isReplaced = false)
     {
         JobRecord job = Jobs[slot];
         Invariant.That(job.State != JobState.Pending, "a pending job is never evicted");
@@ -276,7 +278,7 @@ internal sealed class JobTables
             Keys.Remove(job.KeySlot - 1);
         }
 
-        Labels.Remove(slot, job);
+        Labels.Remove(slot, job, isReplaced);
         ByEnqueueTime.Remove(slot);
         Jobs.Remove(slot);
         if (--Clients[job.Client].Jobs == 0 && Clients.AreNamed)

@@ -48,7 +48,7 @@ internal sealed class Labels
     }
 
     /// <summary>Labels a new job and appends it to its batch. Does nothing if the job has neither a name nor a batch.</summary>
-    public void Add(int jobSlot, UInt128 job, string name, UInt128 batchKey, string batch)
+    public void Add(int jobSlot, in JobRecord job, string name, UInt128 batchKey, string batch, ulong source)
     {
         if (name.Length == 0 && batchKey == UInt128.Zero)
         {
@@ -56,19 +56,21 @@ internal sealed class Labels
         }
 
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
+        Batch? members = batchKey == UInt128.Zero ? null : ReserveInBatch(batchKey, batch);
+        members?.AddSource(job.Client, source);
         Records.Add(new Label
         {
-            Job = job,
+            Job = job.Id,
             Name = ShortText.From(utf8),
             Batch = batchKey,
-            Sequence = batchKey == UInt128.Zero ? 0 : ReserveInBatch(batchKey, batch).Jobs.Append(jobSlot),
+            Sequence = members?.Jobs.Append(jobSlot) ?? 0,
             LongNameSlot = utf8.Length <= ShortText.InlineBytes ? 0
-                : LongNames.Add(new LongName { Job = job, Overflow = TextOverflow.From(utf8) }) + 1,
+                : LongNames.Add(new LongName { Job = job.Id, Overflow = TextOverflow.From(utf8) }) + 1,
         });
     }
 
     /// <summary>Removes a job's label, and its batch if this was the last job in it.</summary>
-    public void Remove(int jobSlot, in JobRecord job)
+    public void Remove(int jobSlot, in JobRecord job, bool isReplaced)
     {
         int slot = Records.Find(job.Id);
         if (slot < 0)
@@ -85,7 +87,7 @@ internal sealed class Labels
 
         if (FindBatch(key) is { } batch)
         {
-            batch.Evict(job, sequence, jobSlot);
+            batch.Evict(job, sequence, jobSlot, isReplaced);
             if (batch.Jobs.Count == 0)
             {
                 _batches.Remove(key);

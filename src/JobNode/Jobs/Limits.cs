@@ -25,6 +25,11 @@ internal static class Limits
 
     public const int MaxBatches = 10_000;
 
+    /// <summary>The number of unfinished <see cref="Senders"/>, alive or not.</summary>
+    public const int MaxSenders = 20_000;
+
+    public const int MaxSendersPerClient = 1_000;
+
     /// <summary>The maximum length of a job or batch name in UTF-8 bytes, chosen to fit any file name.</summary>
     public const int MaxNameBytes = ShortText.MaxBytes;
 

@@ -46,6 +46,7 @@ internal readonly struct StateHash
         Lease = 10,
         ProofPoint = 11,
         Client = 12,
+        Sender = 13,
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -35,8 +35,11 @@ internal static class LogProtocol
     /// <summary>Command.enqueue_with_hash.</summary>
     public const uint HashFunctions = 7;
 
+    /// <summary>Command.enqueue_file, add_sender and remove_sender.</summary>
+    public const uint Files = 8;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
-    public const uint Current = 7;
+    public const uint Current = 8;
 
     /// <summary>Sets the protocol in the leader's report to max(required, the lowest protocol of the voters and the
     /// learner).</summary>
@@ -52,7 +55,8 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint RequiredBy(JobTables tables) => tables.UsesOtherFunctions ? HashFunctions
+    public static uint RequiredBy(JobTables tables) => tables.Senders.Count > 0 ? Files
+        : tables.UsesOtherFunctions ? HashFunctions
         : tables.Clients.AreNamed ? NamedClients
         : tables.UsesPauses ? BulkChanges
         : tables.UsesLeases ? LeasesAndProofs

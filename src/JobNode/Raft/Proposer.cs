@@ -4,6 +4,7 @@ using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Legacy;
 using JobNode.Storage;
 
 namespace JobNode.Raft;
@@ -242,6 +243,7 @@ internal sealed class Proposer(
             {
                 entry.Commands.Add(proposal.Commands[i]);
                 LegacyKeys.Resolve(tables, proposal.Commands[i]);
+                ContentKeys.Resolve(tables, proposal.Commands[i]);
             }
         }
 

@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.Security.Cryptography;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
@@ -168,7 +169,7 @@ public sealed class FormatTests : IDisposable
         await OfflineData.RestoreAsync(Sample("0.1.backup"), DataPath);
         JobTables tables = ReadState();
         Assert.True(tables.HasLegacyKeys);
-        string known = new JobId(tables.Keys[tables.Keys.Find(Query.Hash("enqueue:put-0"))].Job).ToString();
+        string known = new JobId(tables.Keys[tables.Keys.Find(TextKey.Of("enqueue:put-0"))].Job).ToString();
         Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
 
         var repeated = new Command
@@ -176,7 +177,7 @@ public sealed class FormatTests : IDisposable
             Enqueue = new Job { Key = Key(1), OldKeys = { LegacySpellings.KeyVariants("put-0", "enqueue") } },
         };
         LegacyKeys.ResolveKey(tables, repeated);
-        Assert.Equal(Query.Hash("enqueue:put-0").ToBytes(), repeated.Enqueue.Key);
+        Assert.Equal(TextKey.Of("enqueue:put-0").ToBytes(), repeated.Enqueue.Key);
 
         var other = new Command
         {

@@ -53,6 +53,7 @@ internal static class BatchEndpoint
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         string? proof,
         string? hash,
+        string? source,
         Enqueuer enqueuer,
         Backpressure backpressure,
         MessageLanes lanes,
@@ -60,6 +61,7 @@ internal static class BatchEndpoint
         TimeProvider time)
     {
         backpressure.Check();
+        ulong sourceKey = await enqueuer.ParseSourceAsync(source, http);
         PipeReader rawBody = http.Request.BodyReader;
         http.Request.Decompress();
 
@@ -75,6 +77,7 @@ internal static class BatchEndpoint
             Key = key,
             Proof = proof,
             Hash = hash,
+            Source = source,
         };
         int jobCount = 0;
         var output = new Pipe(new PipeOptions(
@@ -200,6 +203,12 @@ internal static class BatchEndpoint
 
             await EnqueueAsync();
 
+            async Task<Job> RequireSupportAsync(Job job)
+            {
+                await enqueuer.RequireSupportAsync(job, http);
+                return job;
+            }
+
             async Task EnqueueAsync()
             {
                 foreach ((Task<UploadDigest> Digest, string Name)[] chunk in files.Chunk(MaxChunkJobs))
@@ -212,12 +221,7 @@ internal static class BatchEndpoint
                         job.Name = fields.Name is null ? file.Name : job.Name;
                         return job;
                     })];
-                    foreach ((string line, _) in await Task.WhenAll(chunkJobs.Select(job => SendAsync(Task.FromResult(job)))))
-                    {
-                        Write(line);
-                    }
-
-                    await FlushAsync();
+                    await SendAsync([.. chunkJobs.Select(RequireSupportAsync)]);
                 }
 
                 files.Clear();
@@ -230,23 +234,18 @@ internal static class BatchEndpoint
             var parser = new JsonJobParser();
             int invalidLines = 0;
             bool isRejected = false;
-            var inFlight = new List<Task<(string Line, int Status)>>();
-            while (!isRejected && await StartChunkAsync())
+            while (!isRejected && await ReadChunkAsync() is { Length: > 0 } chunk)
             {
                 long startedAt = time.GetTimestamp();
-                foreach (Task<(string Line, int Status)> response in inFlight)
+                foreach (Problem problem in await SendAsync(chunk))
                 {
-                    (string line, int status) = await response;
-                    Write(line);
-                    invalidLines += status == StatusCodes.Status400BadRequest ? 1 : 0;
+                    invalidLines += problem.Status == StatusCodes.Status400BadRequest ? 1 : 0;
 
                     // The cluster is rejecting jobs, so stop reading.
-                    isRejected |= status is StatusCodes.Status429TooManyRequests
+                    isRejected |= problem.Status is StatusCodes.Status429TooManyRequests
                         or >= StatusCodes.Status500InternalServerError;
                 }
 
-                inFlight.Clear();
-                await FlushAsync();
                 if (invalidLines >= MaxInvalidLines)
                 {
                     throw new ProblemException(Problems.LineInvalid(
@@ -264,8 +263,8 @@ internal static class BatchEndpoint
                 }
             }
 
-            // Waits for at least one complete job, then submits all that have arrived. Returns false at the end of the body.
-            async Task<bool> StartChunkAsync()
+            // Waits for at least one complete job, then hashes all that have arrived. Returns none at the end of the body.
+            async Task<Task<Job>[]> ReadChunkAsync()
             {
                 var lines = new List<(byte[] Text, int Number)>();
                 long firstAt = 0;
@@ -295,11 +294,8 @@ internal static class BatchEndpoint
                 }
 
                 Task<Job>[] hashed = [.. lines.Select(line => HashAsync(line.Text, line.Number, ++jobCount))];
-
-                // Lanes finish in any order, but jobs must enter the log in line order.
                 await Task.WhenAll((IEnumerable<Task>)hashed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                inFlight.AddRange(hashed.Select(SendAsync));
-                return inFlight.Count > 0;
+                return hashed;
             }
 
             // A single read rarely yields enough long lines to fill the lanes. Reading ahead is safe if the client sent
@@ -314,11 +310,13 @@ internal static class BatchEndpoint
             async Task<Job> HashAsync(byte[] text, int line, int part)
             {
                 (Job job, ReadOnlyMemory<byte> data) = JsonJobParser.Parse(text, line, fields, part, options.MaxIterations);
-
-                // Wait here rather than in the enqueue, where later lines would overtake this one.
                 await enqueuer.RequireSupportAsync(job, http);
-                var hasher = new BodyHasher(HashFunction.Of(job.Hash));
-                job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
+                if (job.Digest.IsEmpty)
+                {
+                    var hasher = new BodyHasher(HashFunction.Of(job.Hash));
+                    job.Digest = (await lanes.AppendAsync(hasher, new(data), mayBlock: false)).Finish().ToBytes();
+                }
+
                 return job;
             }
         }
@@ -330,19 +328,42 @@ internal static class BatchEndpoint
             hasOutput = true;
         }
 
-        async Task FlushAsync() => await output.Writer.FlushAsync(http.RequestAborted).WithIdleTimeout(http, options.IdleTimeout);
-
-        async Task<(string Line, int Status)> SendAsync(Task<Job> job)
+        // Enqueues the jobs that are valid, responds with a line for each task, and returns the problems among those lines.
+        async Task<List<Problem>> SendAsync(Task<Job>[] chunk)
         {
-            try
+            await Task.WhenAll((IEnumerable<Task>)chunk).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Job[] valid = await Task.WhenAll(chunk.Where(job => job.IsCompletedSuccessfully));
+            Task<(EnqueuedJob? Job, Problem? Problem)[]> results = enqueuer.EnqueueAsync(valid, sourceKey, http);
+            var problems = new List<Problem>();
+            int next = 0;
+            foreach (Task<Job> job in chunk)
             {
-                (string id, _) = await enqueuer.EnqueueAsync(await job, http);
-                return (JsonSerializer.Serialize(new EnqueuedJob(id), ApiJson.Default.EnqueuedJob), StatusCodes.Status200OK);
+                (EnqueuedJob? Job, Problem? Problem) result;
+                try
+                {
+                    await job;
+                    result = (await results)[next++];
+                }
+                catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
+                {
+                    result = (null, problem);
+                }
+
+                if (result.Job is { } enqueued)
+                {
+                    // Without a source, the response to a retry is the same as the first.
+                    enqueued = sourceKey == 0 && enqueued.Replayed ? new EnqueuedJob(enqueued.Id) : enqueued;
+                    Write(JsonSerializer.Serialize(enqueued, ApiJson.Default.EnqueuedJob));
+                }
+                else
+                {
+                    Write(result.Problem!.ToJson(http.Response));
+                    problems.Add(result.Problem);
+                }
             }
-            catch (Exception error) when (ProblemException.ToProblem(error, http) is { } problem)
-            {
-                return (problem.ToJson(http.Response), problem.Status);
-            }
+
+            await output.Writer.FlushAsync(http.RequestAborted).WithIdleTimeout(http, options.IdleTimeout);
+            return problems;
         }
     }
 

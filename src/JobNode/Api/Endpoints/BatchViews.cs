@@ -10,10 +10,13 @@ using JobNode.Settings;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>Reads batches and clients, either whole or restricted to one client (<see cref="Ownership"/>).</summary>
-internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta)
+internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta, SenderLeases leases)
 {
     /// <summary>About a millisecond of work under the state lock.</summary>
     public const int BatchesPerRead = 1_000;
+
+    /// <summary>Keeps the progress below 100% while a sender may add jobs.</summary>
+    private const double MaxProgressWhileSending = 0.99;
 
     /// <summary>Says that a batch does not exist, and suggests the nearest one, among a client's if that is given.</summary>
     public static string DescribeUnknown(JobTables tables, string name, string? client)
@@ -28,7 +31,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     public async Task<IResult> ListAsync(HttpContext http, string? client)
     {
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
-        UInt128[] keys = jobs.Read(tables => tables.Labels.BatchesByKey.Keys.ToArray());
+        UInt128[] keys = jobs.Read(tables => tables.Labels.BatchesByKey.Keys.Union(tables.Senders.Batches).ToArray());
         return new JsonResponse(await ReadAsync(http, keys, owner));
     }
 
@@ -60,7 +63,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     {
         (int pending, int paused) = (parts.Sum(part => part.View.Pending), parts.Sum(part => part.View.Paused));
         long lastCancelledMs = parts.Max(part => part.LastCancelledMs);
-        return new BatchView(
+        SenderView[] senders = [.. parts.SelectMany(part => part.View.Senders ?? [])];
+        var batch = new BatchView(
             name,
             pending,
             parts.Sum(part => part.View.Completed),
@@ -68,15 +72,21 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             parts.Sum(part => part.View.Cancelled),
             pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations),
             paused,
-            parts[^1].View.Client,
+            parts.Select(part => part.View.Client).LastOrDefault(client => client is not null),
             parts.Max(part => part.View.EtaSeconds),
-            pending > paused ? "running"
+            Array.Exists(senders, sender => sender.Stopped) ? "incomplete"
+                : pending > paused ? "running"
                 : pending > 0 ? "paused"
+                : senders.Length > 0 ? "sending"
                 : lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs) ? "cancelled"
                 : "done",
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
-            parts.Select(part => part.View.EnqueuedAt).Max(StringComparer.Ordinal));
+            parts.Select(part => part.View.EnqueuedAt).Max(StringComparer.Ordinal),
+            senders);
+        long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
+        double progress = batch.Progress * (batch.Total - batch.Cancelled) / expected;
+        return batch with { Progress = senders.Length > 0 ? Math.Min(progress, MaxProgressWhileSending) : progress };
     }
 
     private async Task<List<BatchView>> ReadAsync(HttpContext http, UInt128[] keys, string? owner)
@@ -93,6 +103,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             {
                 int?[] clients = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
                 return chunk.SelectMany(key => clients.Select(client => ReadPart(tables, key, client, unsaved[key], isConfined)))
+                    .Concat(chunk.Select(key => ReadSenders(tables, key, owner)))
                     .OfType<Part>()
                     .ToList();
             }));
@@ -104,6 +115,18 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
                 .Select(batch => Merge(batch.Key, [.. batch]))
                 .OrderBy(batch => batch.Name, StringComparer.Ordinal),
         ];
+    }
+
+    /// <summary>A batch's senders form a part without jobs, since they may not have sent any yet.</summary>
+    private Part? ReadSenders(JobTables tables, UInt128 key, string? owner)
+    {
+        if (tables.Senders.Of(key, owner).ToArray() is not [var first, ..] senders)
+        {
+            return null;
+        }
+
+        string[] owners = Array.ConvertAll(senders, sender => sender.Client);
+        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners, Senders: leases.ToViews(senders)), 0, 0, 0, 0);
     }
 
     /// <returns>Null if the batch does not exist, or has no jobs of this client.</returns>

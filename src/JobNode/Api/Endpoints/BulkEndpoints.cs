@@ -13,12 +13,7 @@ internal static class BulkEndpoints
         LeaderProxy proxy = routes.ServiceProvider.GetRequiredService<LeaderProxy>();
         ProtocolGate gate = routes.ServiceProvider.GetRequiredService<ProtocolGate>();
         RouteGroupBuilder group = routes.MapGroup("/jobs").RequireScope("enqueue", needsToken: true)
-            .AddEndpointFilter(async (context, next) =>
-            {
-                // Check before forwarding, because an older leader lacks these routes.
-                await gate.RequireAsync(LogProtocol.BulkChanges, context.HttpContext.RequestAborted);
-                return await next(context);
-            })
+            .AddEndpointFilter(gate.Require(LogProtocol.BulkChanges))
             .AddEndpointFilter(proxy.RunOnLeaderAsync);
         group.MapPost("/cancel", ([AsParameters] Selection selection, [AsParameters] BulkOptions options, HttpContext http) =>
                 RunAsync(http, selection, options, new Change { Kind = ChangeKind.Cancel }))

@@ -87,6 +87,8 @@ internal static class JobEndpoints
         [FromHeader(Name = KeyHeader)] string? key,
         string? proof,
         string? hash,
+        string? source,
+        string? path,
         [FromServices] Enqueuer enqueuer,
         [FromServices] Backpressure backpressure,
         [FromServices] MessageLanes lanes,
@@ -101,7 +103,10 @@ internal static class JobEndpoints
             Key = key,
             Proof = proof,
             Hash = hash,
+            Source = source,
+            Path = path,
         };
+        ulong sourceKey = await enqueuer.ParseSourceAsync(source, http);
         bool mayHaveFields = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
         Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
         backpressure.CheckSingleJob();
@@ -110,7 +115,7 @@ internal static class JobEndpoints
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
         job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
         job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
-        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, http);
+        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, sourceKey, http);
         if (isDuplicate)
         {
             http.Response.Headers[ReplayedHeader] = "true";
@@ -197,18 +202,12 @@ internal static class JobEndpoints
     {
         const int MaxScanned = 1_000_000;
         int count = Query.ParseLimit(limit);
-        var from = default(PageCursor);
-        if (cursor is not null && !PageCursor.TryParse(cursor, out from))
-        {
-            throw new ProblemException(Problems.PageInvalid(
-                "\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
-        }
-
+        PageCursor? from = Query.ParseCursor(cursor);
         Selection selection = new Selection { State = state, Batch = batch, Search = search, Client = client, Id = id }
             .WithOwner(http, jobs);
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order, http.RequestAborted);
         var found = new List<LabeledJob>();
-        PageCursor? next = cursor is null ? reader.Start : from;
+        PageCursor? next = from ?? reader.Start;
         for (int scanned = 0; next is not null && found.Count < count && scanned < MaxScanned; scanned += JobPages.MaxScanned)
         {
             await http.YieldLockAsync(isFirst: scanned == 0);

@@ -45,7 +45,7 @@ internal static class Ownership
             return owner?.Name;
         }
 
-        if (!(batches ?? [0]).Any(batch => tables.HasJobsOf(owner.Name, batch)))
+        if (!(batches ?? [0]).Any(batch => tables.HasJobsOf(owner.Name, batch) || tables.Senders.Has(owner.Name, batch)))
         {
             return null;
         }

@@ -1,6 +1,7 @@
 // Needed for jobs and pulls stored by versions 0.1 to 0.5.
 using Google.Protobuf;
 using JobNode.Api.Parsing;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -28,7 +29,7 @@ internal static class LegacySpellings
         UInt128[] keys = [Query.HashKey(text!, scope, part), Query.HashKey(other, scope, part)];
 
         // Version 0.1 used a colon as the separator.
-        UInt128[] oldest = part > 0 ? [] : [Query.Hash($"{scope}:{other}"), Query.Hash($"{scope}:{text}")];
+        UInt128[] oldest = part > 0 ? [] : [TextKey.Of($"{scope}:{other}"), TextKey.Of($"{scope}:{text}")];
         return [.. keys.Concat(oldest).Select(key => key.ToBytes())];
     }
 

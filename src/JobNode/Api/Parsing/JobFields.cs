@@ -7,12 +7,15 @@ namespace JobNode.Api.Parsing;
 /// <summary>A job's unparsed settings, collected from the query, form fields or a JSON line.</summary>
 internal sealed class JobFields
 {
+    /// <summary>Linux's PATH_MAX, with every byte escaped.</summary>
+    private const int MaxPathLength = 3 * 4096;
+
     private static readonly string[] _settingNames =
         ["iterations", "priority", "name", "batch", "idempotencyKey", "proof", "hash"];
 
     public static FieldNames FormFields { get; } = new(["data", "file", "text", .. _settingNames]);
 
-    public static FieldNames JsonFields { get; } = new(["data", "text", .. _settingNames]);
+    public static FieldNames JsonFields { get; } = new(["data", "text", "digest", .. _settingNames, "path", "legacyKey"]);
 
     public string? Iterations { get; set; }
 
@@ -28,7 +31,14 @@ internal sealed class JobFields
 
     public string? Hash { get; set; }
 
-    public static bool IsData(string name) => name is "data" or "file" or "text";
+    /// <summary>Set if the jobs are files, which are identified by <see cref="Path"/> and content.</summary>
+    public string? Source { get; init; }
+
+    public string? Path { get; set; }
+
+    public string? LegacyKey { get; set; }
+
+    public static bool IsData(string name) => name is "data" or "file" or "text" or "digest";
 
     /// <exception cref="ProblemException">The field is already set to a different value.</exception>
     public void Set(string field, string value)
@@ -41,7 +51,10 @@ internal sealed class JobFields
             "batch" => Batch = SetOnce(Batch),
             "proof" => Proof = SetOnce(Proof),
             "hash" => Hash = SetOnce(Hash),
-            _ => Key = SetOnce(Key),
+            "path" => Path = SetOnce(Path),
+            "legacyKey" => LegacyKey = SetOnce(LegacyKey),
+            "idempotencyKey" => Key = SetOnce(Key),
+            _ => throw new InvariantException($"there is no job field {field}"),
         };
 
         string SetOnce(string? current) => current is null || current == value ? value
@@ -62,5 +75,14 @@ internal sealed class JobFields
         Batch = Query.ParseBatch(Batch),
         HasProof = Query.ParseProof(Proof),
         Hash = Query.ParseHash(Hash).Kind,
+        Path = ParsePath(Path, "path"),
+        LegacyKey = ParsePath(LegacyKey, "legacyKey"),
     };
+
+    private string ParsePath(string? text, string field) => text is null ? ""
+        : Source is null ? throw new ProblemException(Problems.NameInvalid(
+            $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."))
+        : text.Length > MaxPathLength ? throw new ProblemException(Problems.NameInvalid(
+            $"\"{field}\" must have at most {MaxPathLength} characters."))
+        : text;
 }

@@ -3,6 +3,8 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using JobNode.Hashing;
+using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
@@ -55,7 +57,7 @@ internal sealed class JsonJobParser
     /// Parses an object returned by <see cref="TryTake"/>. <paramref name="defaults"/> holds the request-wide settings. Errors
     /// include the line number.
     /// </summary>
-    /// <returns>The job without its digest, and the data to hash.</returns>
+    /// <returns>The job, and the data to hash unless the line gives the digest.</returns>
     public static (Job Job, ReadOnlyMemory<byte> Data) Parse(
         byte[] json, int line, JobFields defaults, int part, ulong maxIterations)
     {
@@ -84,8 +86,9 @@ internal sealed class JsonJobParser
                 "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
         }
 
-        var fields = new JobFields();
+        var fields = new JobFields { Source = defaults.Source };
         ReadOnlyMemory<byte>? data = null;
+        bool isDigest = false;
         var reader = new Utf8JsonReader(
             json.AsSpan().TrimEnd("\r\n"u8), new() { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip });
         if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
@@ -124,8 +127,9 @@ internal sealed class JsonJobParser
             ReadOnlySpan<byte> value = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan;
             data = data is not null
                 ? throw new ProblemException(Problems.LineInvalid(
-                    $"A job has either \"data\" (base64) or \"text\", and only once, {Example}."))
-                : name == "text" ? value.ToArray() : FromBase64(value);
+                    $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."))
+                : name == "data" ? FromBase64(value) : value.ToArray();
+            isDigest = name == "digest";
         }
 
         // Throws if anything follows the object.
@@ -139,9 +143,23 @@ internal sealed class JsonJobParser
         fields.Hash ??= defaults.Hash;
         part = fields.Key is null ? part : 0;
         fields.Key ??= defaults.Key;
-        return (fields.ToJob(maxIterations, part), data ?? throw new ProblemException(Problems.LineInvalid(
-            $"The job has no data: put it in \"text\", or in \"data\" as base64, {Example}.")));
+        Job job = fields.ToJob(maxIterations, part);
+        ReadOnlyMemory<byte> content = data ?? throw new ProblemException(Problems.LineInvalid(
+            $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));
+        if (isDigest)
+        {
+            job.Digest = ParseDigest(Encoding.UTF8.GetString(content.Span).Trim(), HashFunction.Of(job.Hash)).ToBytes();
+        }
+
+        return (job, content);
     }
+
+    private static Digest512 ParseDigest(string hex, HashFunction function) => function.TryParse(hex, out Digest512 digest)
+        ? digest
+        : throw new ProblemException(Problems.DigestInvalid(HashFunction.OfDigest(hex) is { } other
+            ? $"\"digest\" has the length of {other.Title}, but the job's function is {function.Title}: set \"hash\" to "
+                + $"{other.Name}, or send the data's {function.Title}."
+            : $"\"digest\" must be the {function.Title} of the data, as {2 * function.DigestBytes} hex digits."));
 
     /// <summary>Also accepts base64url and missing padding.</summary>
     private static ReadOnlyMemory<byte> FromBase64(ReadOnlySpan<byte> text)

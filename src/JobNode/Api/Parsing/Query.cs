@@ -43,9 +43,26 @@ internal static class Query
     public static int ParseTop(string? text) => text is null ? throw new ProblemException(Problems.TopMissing()) : ParseClamped(
         Limits.MaxJobsPerCommand, text, "top", "; pull again for more", Problems.TopInvalid);
 
-    /// <summary>Parses the page size, clamped to 1000.</summary>
-    public static int ParseLimit(string? text) =>
-        text is null ? 100 : ParseClamped(1000, text, "limit", "", Problems.PageInvalid);
+    /// <summary>Parses the page size, clamped to the maximum.</summary>
+    public static int ParseLimit(string? text, int defaultLimit = 100, int max = 1000) =>
+        text is null ? defaultLimit : ParseClamped(max, text, "limit", "", Problems.PageInvalid);
+
+    /// <summary>Returns null for the first page.</summary>
+    public static PageCursor? ParseCursor(string? text) => text is null ? null
+        : PageCursor.TryParse(text, out PageCursor cursor) ? cursor
+        : throw new ProblemException(Problems.PageInvalid(
+            "\"cursor\" must be the nextCursor of the previous page; omit it for the first page."));
+
+    /// <summary>Parses how many jobs a sender announces; zero if it does not know.</summary>
+    public static ulong ParseFiles(string? text) => string.IsNullOrEmpty(text) ? 0 : ParseCount(
+        text, "files", 0, int.MaxValue, static max => $"must be a whole number up to {max}", Problems.PageInvalid);
+
+    public static string ParseSource(string text) => !string.IsNullOrWhiteSpace(text) ? ValidateName(text)
+        : throw new ProblemException(Problems.NameInvalid(
+            "\"source\" is missing or blank: name what you are sending, such as a folder's path."));
+
+    /// <summary>Never zero, which means no source.</summary>
+    public static ulong SourceKey(string source) => (ulong)TextKey.Of($"source\0{source}") | 1;
 
     public static bool IsNewestFirst(string? order) => order?.ToLowerInvariant() switch
     {
@@ -88,10 +105,7 @@ internal static class Query
 
     /// <inheritdoc cref="ParseKey"/>
     public static UInt128 HashKey(string text, string scope, int part) =>
-        Hash($"{scope}\0{text}{(part == 0 ? "" : $"\0{part}")}");
-
-    public static UInt128 Hash(string text) => System.Buffers.Binary.BinaryPrimitives.ReadUInt128BigEndian(
-        BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes);
+        TextKey.Of($"{scope}\0{text}{(part == 0 ? "" : $"\0{part}")}");
 
     public static string? Unquote(string? text) => text is ['"', .. var quoted, '"'] ? quoted : text;
 
@@ -150,8 +164,11 @@ internal static class Query
         : throw new ProblemException(Problems.NameInvalid(
             "The batch name is blank: specify a name, or omit it."));
 
+    public static string RequireBatch(string? text) => ParseBatch(text) is { Length: > 0 } name ? name
+        : throw new ProblemException(Problems.NameInvalid("\"batch\" is missing or empty: specify the name of a batch."));
+
     /// <param name="name">The result of <see cref="ParseBatch"/>.</param>
-    public static UInt128 BatchKey(string name) => name.Length == 0 ? UInt128.Zero : Hash($"batch\0{name}");
+    public static UInt128 BatchKey(string name) => name.Length == 0 ? UInt128.Zero : TextKey.Of($"batch\0{name}");
 
     /// <summary>
     /// Returns the last path segment, decoded exactly once. ASP.NET Core leaves slashes encoded, so its decoded path cannot

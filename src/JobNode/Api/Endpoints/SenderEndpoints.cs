@@ -1,0 +1,109 @@
+using JobNode.Api.Parsing;
+using JobNode.Forwarding;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Settings;
+using Microsoft.AspNetCore.Mvc;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>
+/// <c>/senders</c>: a client says that it has more jobs for a batch, that it is still alive, and that it has finished.
+/// </summary>
+internal static class SenderEndpoints
+{
+    private static readonly TimeSpan DefaultLease = TimeSpan.FromSeconds(60);
+
+    public static void MapSenders(this IEndpointRouteBuilder routes)
+    {
+        RouteGroupBuilder group = routes.MapGroup("").RequireScope("enqueue")
+            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<ProtocolGate>().Require(LogProtocol.Files))
+            .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync);
+        group.MapPost("/senders", BeginAsync)
+            .WithName("BeginSending")
+            .WithSummary("Announce more jobs for a batch")
+            .WithDescription("The batch is not done until the sender finishes, and is incomplete if its lease runs out.")
+            .Produces<Done>();
+        group.MapPut("/senders", Renew)
+            .WithName("RenewSender")
+            .WithSummary("Renew a sender's lease")
+            .WithDescription("A lease of 0 says that the sender has stopped.")
+            .Produces<Done>();
+        group.MapDelete("/senders", FinishAsync)
+            .WithName("FinishSending")
+            .WithSummary("Declare that a sender has sent everything")
+            .WithDescription("Without a source, accepts the batch as it is, whichever senders have not finished.")
+            .Produces<Done>();
+    }
+
+    private static async Task<IResult> BeginAsync(
+        HttpContext http,
+        string? batch,
+        string? source,
+        string? files,
+        string? lease,
+        [FromServices] CommandRouter router,
+        [FromServices] SenderLeases leases,
+        [FromServices] Backpressure backpressure)
+    {
+        string name = Query.RequireBatch(batch);
+        var sender = new Sender
+        {
+            BatchKey = Query.BatchKey(name).ToBytes(),
+            Batch = name,
+            Client = Caller.Of(http).Name,
+            Source = Query.ParseSource(source ?? ""),
+            Files = Query.ParseFiles(files),
+            LeaseMs = (uint)(string.IsNullOrEmpty(lease) ? DefaultLease : Query.ParseLease(lease)).TotalMilliseconds,
+        };
+        sender.SourceKey = Query.SourceKey(sender.Source);
+        backpressure.Check();
+        if (await router.SendAsync(new Command { AddSender = sender }, http.RequestAborted) is { Code: Code.TooManySenders })
+        {
+            return Problems.TooManySenders();
+        }
+
+        leases.Renew(sender, TimeSpan.FromMilliseconds(sender.LeaseMs));
+        return new JsonResponse(new Done($"Batch {name} waits for the jobs of {sender.Source}."));
+    }
+
+    private static JsonResponse Renew(
+        HttpContext http, string? batch, string? source, string? lease, ReplicatedJobs jobs, SenderLeases leases)
+    {
+        TimeSpan? duration = string.IsNullOrEmpty(lease) ? null : lease is "0" or "0s" ? TimeSpan.Zero : Query.ParseLease(lease);
+        Sender[] senders = Find(http, jobs, batch, source ?? "");
+        Array.ForEach(senders, sender => leases.Renew(sender, duration ?? TimeSpan.FromMilliseconds(sender.LeaseMs)));
+        return new JsonResponse(new Done(senders.Length == 0 ? "The batch does not wait for this sender."
+            : duration == TimeSpan.Zero ? "The sender has stopped, so the batch is incomplete."
+            : "The lease was renewed."));
+    }
+
+    private static async Task<IResult> FinishAsync(
+        HttpContext http, string? batch, string? source, ReplicatedJobs jobs, CommandRouter router)
+    {
+        Sender[] senders = Find(http, jobs, batch, source);
+        foreach (Sender[] chunk in senders.Chunk(Limits.MaxSendersPerClient))
+        {
+            await router.SendAsync([.. chunk.Select(sender => new Command { RemoveSender = sender })], http.RequestAborted);
+        }
+
+        return new JsonResponse(new Done(senders.Length == 0
+            ? $"Batch {batch} was not waiting for any sender{(Caller.Of(http).IsOperator ? "" : " of yours")}."
+            : $"Batch {batch} no longer waits for {HumanFormat.Count(senders.Length, "sender")}."));
+    }
+
+    /// <summary>
+    /// Finds the caller's senders, or an operator's choice of anybody's. Without tokens everybody is an operator, and a client is
+    /// its address, which may change when it fails over to another node.
+    /// </summary>
+    private static Sender[] Find(HttpContext http, ReplicatedJobs jobs, string? batch, string? source)
+    {
+        Caller caller = Caller.Of(http);
+        UInt128 key = Query.BatchKey(Query.RequireBatch(batch));
+        source = source is null ? null : Query.ParseSource(source);
+        Sender[] found = jobs.Read(tables => tables.Senders.Of(key, caller.IsOperator ? null : caller.Name)
+            .Where(sender => source is null || sender.Source == source).ToArray());
+        return source is not null && Array.Find(found, sender => sender.Client == caller.Name) is { } own ? [own] : found;
+    }
+}

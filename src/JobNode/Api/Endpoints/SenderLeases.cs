@@ -1,0 +1,71 @@
+using System.Collections.Concurrent;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
+using JobNode.Raft.DotNext;
+using JobNode.Settings;
+
+namespace JobNode.Api.Endpoints;
+
+/// <summary>
+/// Tracks on the leader which <see cref="Senders"/> are alive. Heartbeats are not logged, so a new leader starts every lease
+/// again, and a failover never makes a live sender look stopped.
+/// </summary>
+internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer proposer, NodeOptions options, TimeProvider time)
+    : ILeaderService
+{
+    private static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(1);
+
+    private readonly ConcurrentDictionary<(string Batch, string Client, string Source), Lease> _leases = new();
+
+    public void Renew(Sender sender, TimeSpan duration) =>
+        _leases[KeyOf(sender)] = new Lease(raft.Term, time.GetTimestamp(), duration);
+
+    public List<SenderView> ToViews(IEnumerable<Sender> senders) =>
+    [
+        .. senders.OrderBy(sender => sender.Client, StringComparer.Ordinal)
+            .ThenBy(sender => sender.Source, StringComparer.Ordinal)
+            .Select(sender => new SenderView(sender.Client, sender.Source, (long)sender.Files, Overdue(sender) >= TimeSpan.Zero)),
+    ];
+
+    /// <summary>Forgets a stopped sender after the retention period, once its client has no jobs in the batch.</summary>
+    public async Task RunAsync(CancellationToken leading)
+    {
+        for (; ; await Task.Delay(SweepInterval, time, leading))
+        {
+            // Taken first, so that the lease of a sender that is added meanwhile is not among them.
+            var unused = new Dictionary<(string, string, string), Lease>(_leases);
+            Sender[] senders = jobs.Read(tables => tables.Senders.All.ToArray());
+            foreach (Sender sender in senders)
+            {
+                unused.Remove(KeyOf(sender));
+                if (Overdue(sender) > options.Retention
+                    && !jobs.Read(tables => tables.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
+                {
+                    await proposer.ProposeAsync([new Command { RemoveSender = sender }], leading);
+                }
+            }
+
+            foreach (KeyValuePair<(string, string, string), Lease> lease in unused)
+            {
+                _leases.TryRemove(lease);
+            }
+        }
+    }
+
+    private static (string, string, string) KeyOf(Sender sender) => (sender.Batch, sender.Client, sender.Source);
+
+    /// <summary>How long ago a sender's lease ran out; negative while it is alive.</summary>
+    private TimeSpan Overdue(Sender sender)
+    {
+        if (!_leases.TryGetValue(KeyOf(sender), out Lease lease) || lease.Term != raft.Term)
+        {
+            lease = new Lease(raft.Term, time.GetTimestamp(), TimeSpan.FromMilliseconds(sender.LeaseMs));
+            _leases[KeyOf(sender)] = lease;
+        }
+
+        return time.GetElapsedTime(lease.RenewedAt) - lease.Duration;
+    }
+
+    private readonly record struct Lease(long Term, long RenewedAt, TimeSpan Duration);
+}

@@ -1,0 +1,91 @@
+// Needed for runs of 'jobnode enqueue' that versions up to 0.13 began.
+using System.Text;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Settings;
+
+namespace JobNode.Raft.Legacy;
+
+/// <summary>
+/// The CLI used to key a file by its SHA-512 whatever the job's function, followed by "-N" for the Nth file with that content.
+/// The line field "legacyKey" gives this, unless it equals the digest. A file continues the job under such a key if that job has
+/// the file's name.
+/// </summary>
+internal static class ContentKeys
+{
+    /// <summary>Runs on the leader before a command is logged, and gives a file the key of its earlier job, if any.</summary>
+    public static void Resolve(JobTables tables, Command command)
+    {
+        if (command.EnqueueFile is not { } file)
+        {
+            return;
+        }
+
+        if (file.Path.Length > 0 && MayExist(tables, file) && FindKey(tables, file) is { } key)
+        {
+            file.Key = key.ToBytes();
+        }
+
+        (file.Path, file.LegacyKey) = ("", "");
+    }
+
+    /// <summary>Returns the key of 0.12 and 0.13, then that of earlier versions, which left out the client and batch.</summary>
+    public static string[] Of(Job file)
+    {
+        var function = HashFunction.Of(file.Hash);
+        string settings = $"cli-{file.Iterations}-{file.Priority}{(file.HasProof ? "-proof" : "")}";
+        string content = file.LegacyKey.Length > 0 ? file.LegacyKey : Convert.ToHexStringLower(file.Digest.Span);
+        string scope = $"{(ulong)TextKey.Of($"{file.ClientName}\0{file.Batch}"):x16}";
+        return function == HashFunction.Sha512 ? [$"{settings}-{scope}-{content}", $"{settings}-{content}"]
+            : file.LegacyKey.Length > 0 ? [$"{settings}-{function.Name}-{scope}-{content}"]
+            : [];
+    }
+
+    /// <summary>The key under which a file was sent again after its job had been cancelled.</summary>
+    public static string Successor(string key, string cancelledId) => $"{key[..Math.Min(key.Length, 200)]}-{cancelledId}";
+
+    /// <summary>Whether a job with a file's content key is that file's, and not that of a copy or another batch.</summary>
+    /// <remarks>The job's name is the path as it was typed, or only its last segment if it was long.</remarks>
+    public static bool BelongsTo(Job file, string? client, string batch, string name)
+    {
+        string[] typed = [.. name.Split('/').Where(segment => segment is not ("" or "." or ".."))];
+        return client == file.ClientName && batch == file.Batch && typed.Length > 0
+            && (name == AsStored(file.Name) || AsStored(file.Path).Split('/').AsSpan().EndsWith(typed));
+
+        static string AsStored(string path) =>
+            string.Concat(Encoding.UTF8.GetString(StoredName.Unescape(path)).Select(c => char.IsControl(c) ? ' ' : c));
+    }
+
+    private static bool MayExist(JobTables tables, Job file) =>
+        tables.Clients.Find(file) is { } client
+        && (file.BatchKey.IsEmpty
+            || tables.Labels.FindBatch(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 })
+        && tables.Keys.Find(file.Key.ToUInt128()) < 0;
+
+    private static UInt128? FindKey(JobTables tables, Job file)
+    {
+        foreach (string first in Of(file))
+        {
+            UInt128? found = null;
+            for (string text = first; TextKey.Of($"enqueue\0{text}") is var key && tables.FindByKey(key) is { } job;)
+            {
+                JobLabel label = tables.FindLabel(job.Id);
+                found = BelongsTo(file, tables.ClientNameOf(job), label.Batch, label.Name) ? key : found;
+                if (job.State != JobState.Cancelled)
+                {
+                    break;
+                }
+
+                text = Successor(text, new JobId(job.Id).ToString());
+            }
+
+            if (found is not null)
+            {
+                return found;
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,102 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+using JobNode.Jobs;
+
+namespace JobNode.Settings;
+
+/// <summary>
+/// Converts between a file's path, which may contain any byte, and a job's name, which is printable UTF-8 of limited length. A
+/// byte that cannot be stored becomes U+241B and two hex digits. The dashboard and the client libraries use the same escapes.
+/// </summary>
+internal static class StoredName
+{
+    private const char Marker = '\u241B';
+
+    /// <summary>Replaces the start of a path that is too long.</summary>
+    private const string Ellipsis = "\u241B\u2026";
+
+    private static readonly SearchValues<char> HexDigits = SearchValues.Create("0123456789ABCDEF");
+
+    /// <summary>Escapes control characters, invalid UTF-8 and the marker itself. The result may still be too long.</summary>
+    public static string Escape(ReadOnlySpan<byte> path)
+    {
+        string text = Encoding.UTF8.GetString(path);
+        bool isBlank = string.IsNullOrWhiteSpace(text);
+        if (!isBlank && !path.ContainsAnyExceptInRange((byte)' ', (byte)'~'))
+        {
+            return text;
+        }
+
+        var name = new StringBuilder();
+        for (int length; !path.IsEmpty; path = path[length..])
+        {
+            if (Rune.DecodeFromUtf8(path, out Rune rune, out length) == OperationStatus.Done
+                && !isBlank && !Rune.IsControl(rune) && rune.Value != Marker)
+            {
+                name.Append(rune.ToString());
+                continue;
+            }
+
+            foreach (byte value in path[..length])
+            {
+                name.Append(CultureInfo.InvariantCulture, $"{Marker}{value:X2}");
+            }
+        }
+
+        return name.ToString();
+    }
+
+    /// <summary>The inverse of <see cref="Escape"/>.</summary>
+    public static byte[] Unescape(ReadOnlySpan<char> name)
+    {
+        if (!name.Contains(Marker))
+        {
+            byte[] bytes = new byte[Encoding.UTF8.GetByteCount(name)];
+            Encoding.UTF8.GetBytes(name, bytes);
+            return bytes;
+        }
+
+        var path = new ArrayBufferWriter<byte>();
+        for (int length; !name.IsEmpty; name = name[length..])
+        {
+            if (StartsWithEscape(name))
+            {
+                path.Write([byte.Parse(name[1..3], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)]);
+                length = 3;
+            }
+            else
+            {
+                length = name[1..].IndexOf(Marker) is >= 0 and int next ? next + 1 : name.Length;
+                Encoding.UTF8.GetBytes(name[..length], path);
+            }
+        }
+
+        return path.WrittenSpan.ToArray();
+    }
+
+    /// <summary>Cuts off the start of an escaped path that is too long for a name, and marks the cut.</summary>
+    public static string Shorten(string name)
+    {
+        int excess = Encoding.UTF8.GetByteCount(name) - Limits.MaxNameBytes;
+        if (excess <= 0)
+        {
+            return name;
+        }
+
+        ReadOnlySpan<char> tail = name;
+        for (excess += Encoding.UTF8.GetByteCount(Ellipsis); excess > 0;)
+        {
+            int length = StartsWithEscape(tail) ? 3 : char.IsHighSurrogate(tail[0]) ? 2 : 1;
+            excess -= Encoding.UTF8.GetByteCount(tail[..length]);
+            tail = tail[length..];
+        }
+
+        return $"{Ellipsis}{tail}";
+    }
+
+    public static bool IsShortened(string? name) => name?.StartsWith(Ellipsis, StringComparison.Ordinal) == true;
+
+    private static bool StartsWithEscape(ReadOnlySpan<char> text) =>
+        text is [Marker, var high, var low, ..] && HexDigits.Contains(high) && HexDigits.Contains(low);
+}
