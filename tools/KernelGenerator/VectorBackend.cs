@@ -151,10 +151,19 @@ internal abstract class VectorBackend(Sha2Spec spec)
     /// <summary>In every 128 bits, the "Low" or "High" word of both operands.</summary>
     protected virtual string Interleave(string half, string x, string y) => throw new NotSupportedException("requires vectors");
 
-    private static string Concatenate(string[] sources) => sources.Length == 1
-        ? $"Vector128.Load({sources[0]})"
-        : $"Vector{128 * sources.Length}.Create("
-            + $"{Concatenate(sources[..(sources.Length / 2)])}, {Concatenate(sources[(sources.Length / 2)..])})";
+    /// <remarks>With <c>Vector512.Create</c>, the compiler would add an insert and a spill to every register.</remarks>
+    private static string Concatenate(string[] sources)
+    {
+        string[] parts = [.. sources.Select(source => $"Vector128.Load({source})")];
+        return parts.Length switch
+        {
+            1 => parts[0],
+            2 => $"Vector256.Create({parts[0]}, {parts[1]})",
+            _ => parts.Index().Skip(1).Aggregate(
+                $"{parts[0]}.ToVector256Unsafe().ToVector512Unsafe()",
+                (vector, part) => $"Avx512F.InsertVector128({vector}, {part.Item}, {part.Index})"),
+        };
+    }
 }
 
 /// <summary>AVX-512F on 512-bit registers, or its 256-bit forms (VL). Both have rotations and ternary logic.</summary>

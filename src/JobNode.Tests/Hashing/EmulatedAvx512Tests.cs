@@ -27,6 +27,12 @@ public sealed unsafe class EmulatedAvx512Tests
             public static V RotateRight(V x, int bits) => (x >>> bits) | (x << (8 * sizeof(ulong) - bits));
             public static V LoadAlignedVector512(ulong* at) => (nuint)at % 64 == 0 ? Vector512.Load(at) : default;
             public static void StoreAligned(ulong* at, V x) => ((nuint)at % 64 == 0 ? x : default).Store(at);
+            public static V InsertVector128(V x, Vector128<ulong> part, int index)
+            {
+                ((Vector128<ulong>*)&x)[index] = part;
+                return x;
+            }
+
             public static Vector512<T> UnpackLow<T>(Vector512<T> x, Vector512<T> y) => Unpack(x, y, 0);
             public static Vector512<T> UnpackHigh<T>(Vector512<T> x, Vector512<T> y) => Unpack(x, y, 1);
 
