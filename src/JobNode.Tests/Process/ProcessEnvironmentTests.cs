@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using System.Runtime.Intrinsics.X86;
 using JobNode.Hashing;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
@@ -61,6 +62,17 @@ public sealed class ProcessEnvironmentTests : IDisposable
         string log = File.Exists(Log) ? await File.ReadAllTextAsync(Log) : "Stopping";
         Assert.Contains("Stopping", log, StringComparison.Ordinal);
         Assert.DoesNotContain("Starting over", log, StringComparison.Ordinal);
+    }
+
+    [BinaryFact]
+    public async Task A_node_that_cannot_load_the_AVX512_library_says_why_and_runs()
+    {
+        using Process node = Start($"ulimit -f 100 && exec env {Avx512Library.TestVariable}=1 NODE >LOG");
+        await UntilLoggedAsync("New jobs are accepted");
+        await KillAsync("TERM", node.Id);
+        await node.WaitForExitAsync();
+        Assert.Equal(0, node.ExitCode);
+        Assert.Equal(X86Base.IsSupported, (await File.ReadAllTextAsync(Log)).Contains("'ulimit -f'", StringComparison.Ordinal));
     }
 
     [BinaryTheory]
