@@ -67,7 +67,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
     [BinaryFact]
     public async Task A_node_that_cannot_load_the_AVX512_library_says_why_and_runs()
     {
-        using Process node = Start($"ulimit -f 100 && exec env {Avx512Library.TestVariable}=1 NODE >LOG");
+        using Process node = Start($"ulimit -f 1000 && exec env {Avx512Library.TestVariable}=1 NODE >LOG");
         await UntilLoggedAsync("New jobs are accepted");
         await KillAsync("TERM", node.Id);
         await node.WaitForExitAsync();
@@ -155,7 +155,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
             "env",
             [
                 "--default-signal", "bash", "-c",
-                command.Replace("NODE", node, StringComparison.Ordinal).Replace("LOG", Log, StringComparison.Ordinal)
+                command.Replace(" NODE", $" {node}", StringComparison.Ordinal).Replace("LOG", Log, StringComparison.Ordinal)
                     .Replace("LISTEN", address, StringComparison.Ordinal),
             ]);
     }
