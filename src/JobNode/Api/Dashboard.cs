@@ -44,7 +44,7 @@ internal static partial class Dashboard
     /// <summary>Appends a module after its imports, wrapped in an IIFE that returns its exports.</summary>
     private static void AddModule(string name, HashSet<string> visited, StringBuilder script)
     {
-        string text = ReadResource($"{name}.js");
+        string text = CommentLinesRegex().Replace(ReadResource($"{name}.js"), "");
         foreach (Match import in ImportRegex().Matches(text))
         {
             if (visited.Add(import.Groups["module"].Value))
@@ -70,6 +70,11 @@ internal static partial class Dashboard
         using var reader = new StreamReader(stream);
         return reader.ReadToEnd();
     }
+
+    /// <summary>Comments that have their lines to themselves. They would be a fifth of the compressed page.</summary>
+    [GeneratedRegex(
+        @"^ *(//.*|/\*([^*]|\*(?!/))*\*/)\n", RegexOptions.ExplicitCapture | RegexOptions.Multiline, InputParser.RegexTimeoutMs)]
+    private static partial Regex CommentLinesRegex();
 
     [GeneratedRegex(
         """^import (?:(?<names>\{[^}]+\}) from )?"\./(?<module>\w+)\.js";$""",
