@@ -123,6 +123,9 @@ internal sealed class OpenPage : IAsyncDisposable
     /// <summary>The outcome of the last action.</summary>
     public ILocator Toast => Page.Locator("#toast");
 
+    /// <summary>The rows of the runs that are sending, or that have something to report.</summary>
+    public ILocator Runs => Page.GetByRole(AriaRole.List, new() { Name = "Uploads" }).GetByRole(AriaRole.Listitem);
+
     /// <summary>The tab of a list. Its name may be followed by a count.</summary>
     public ILocator Tab(string name) =>
         Page.GetByRole(AriaRole.Navigation, new() { Name = "Lists" }).GetByRole(AriaRole.Button, new() { Name = name });
@@ -137,11 +140,11 @@ internal sealed class OpenPage : IAsyncDisposable
     public ILocator Row(string text) => Page.GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
     /// <summary>Clicks a download button and returns the file's content.</summary>
-    public async Task<string> DownloadAsync(string button)
-    {
-        IDownload saved = await Page.RunAndWaitForDownloadAsync(() => Button(button).ClickAsync());
-        return await File.ReadAllTextAsync(await saved.PathAsync());
-    }
+    public async Task<string> DownloadAsync(string button) => await File.ReadAllTextAsync(await SaveAsync(button));
+
+    /// <summary>Clicks a download button and returns the file's path.</summary>
+    public async Task<string> SaveAsync(string button) =>
+        await (await Page.RunAndWaitForDownloadAsync(() => Button(button).ClickAsync())).PathAsync();
 
     /// <summary>Simulates dragging files or directories onto the page from a file manager.</summary>
     public async Task DropAsync(params string[] paths)

@@ -1,4 +1,5 @@
 using System.Text;
+using JobNode.Api;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -40,9 +41,9 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
     public async Task One_click_saves_all_results_of_a_batch_as_CSV_with_a_byte_order_mark()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
-        foreach (string state in (string[])["completed", "pulled", "pending"])
+        foreach (string state in (string[])["completed", "pulled"])
         {
-            node.AddJob(state, 3, 1, null, state == "pending" ? null : "00");
+            node.AddJob(state, 3, 1, null, "00");
             node.Jobs[^1] = node.Jobs[^1] with { Name = "Müller", Batch = "night/1" };
         }
 
@@ -52,7 +53,96 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         string text = Encoding.UTF8.GetString(await File.ReadAllBytesAsync(await saved.PathAsync()));
         Assert.StartsWith("\uFEFFid,name,", text, StringComparison.Ordinal);
         Assert.Equal(2, text.Split("\r\n").Count(line => line.Contains(",Müller,", StringComparison.Ordinal)));
-        await Expect(open.Toast).ToHaveTextAsync("Saved 2 jobs. The other results have expired.");
+        await Expect(open.Toast).ToHaveTextAsync("Saved 2 jobs.");
+        open.AssertNoErrors();
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_download_says_what_is_missing_or_doubtful(bool isOutdated)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Outdated = isOutdated ? Problems.PathUnknown() : null;
+        node.Batch = new("night/1", 1, 2, 1, 2, 0.5, Owners: ["anna"], Expired: 7, Senders: [new("bob", "/films", 9, true)]);
+        (string, string, string?)[] jobs =
+        [
+            ("edited", "pulled", "aa"), ("slow", "running", null), ("␛…tail", "completed", "bb"), ("unwanted", "cancelled", null),
+            ("edited", "cancelled", null), ("edited", "completed", "cc"),
+        ];
+        foreach ((string name, string state, string? result) in jobs)
+        {
+            node.AddJob(state, 3, 1, null, result);
+            node.Jobs[^1] = node.Jobs[^1] with { Name = name, Batch = "night/1" };
+        }
+
+        await using OpenPage open = await browser.OpenAsync(node.Url, width: 390);
+        Assert.Contains(",unwanted,cancelled,", await open.DownloadAsync("Download the results: night/1"));
+        await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.");
+        Assert.Equal("aa  edited\nbb  ␛…tail\ncc  edited\n", await open.DownloadAsync("sha512sum"));
+        await Expect(open.Dialog).ToContainTextAsync("Saved 3 of 6 jobs.");
+        await Expect(open.Dialog.Locator(".names")).ToHaveTextAsync(
+        [
+            "1 job is unfinishedslow", "1 job was cancelledunwanted", "1 name was shortened to 255 bytes␛…tail",
+            "1 name has different results: the file or the settings changededited",
+        ]);
+        await Expect(open.Dialog).ToContainTextAsync("7 jobs have expired");
+        await Expect(open.Dialog.GetByText("bob stopped sending /films (9 files).")).ToHaveCountAsync(isOutdated ? 0 : 1);
+        Assert.True(await open.Dialog.EvaluateAsync<bool>("dialog => dialog.scrollWidth <= dialog.clientWidth"));
+        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task Sums_have_the_original_bytes_of_names()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        foreach (string name in (string[])["caf␛E9", "-", "␛E2␛90␛9B0A"])
+        {
+            node.AddJob("completed", 1, 1, null, "00");
+            node.Jobs[^1] = node.Jobs[^1] with { Name = name };
+        }
+
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=oldest");
+        await open.Button("Download").ClickAsync();
+        byte[] expected = [.. "00  caf"u8, 0xE9, .. "\n00  ./-\n00  ␛0A\n"u8];
+        Assert.Equal(expected, await File.ReadAllBytesAsync(await open.SaveAsync("sha512sum")));
+    }
+
+    [Theory]
+    [InlineData(1280, ColorScheme.Light)]
+    [InlineData(390, ColorScheme.Dark)]
+    public async Task A_batch_with_a_sender_or_cancelled_jobs_never_looks_complete(int width, ColorScheme scheme)
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Caller = ("anna", ["enqueue", "cancel", "pull"]);
+        node.Batch = new("night/1", 0, 0, 0, 0, 0, State: "sending", Owners: ["anna"], Senders: [new("anna", "a", 25, false)]);
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#batches", width, scheme);
+        ILocator row = open.Row("night/1");
+        await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["sending", "0 so far", "still being sent"]);
+
+        node.Batch = node.Batch with { Completed = 25, Progress = 0.99 };
+        node.Batch = node.Batch with { State = "incomplete", Senders = [new("bob", "/a", 0, true)] };
+        await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["incomplete", "25 so far"]);
+        await Expect(row.GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.9);
+        await Expect(open.Page.Locator("#incomplete")).ToContainTextAsync("bob stopped sending /a. To finish, drop the same");
+        await Expect(open.Button("Accept as it is: night/1")).ToHaveCountAsync(0);
+
+        node.Batch = node.Batch with { Senders = [new("anna", "photos", 30, true), new("anna", "films", 2, false)] };
+        await open.Link("night/1").ClickAsync();
+        await Expect(open.Page.Locator("#batch-message"))
+            .ToHaveTextAsync("25 completed so far · anna is sending films (2 files)");
+        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
+        Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
+        await open.Button("Accept as it is: night/1").ClickAsync();
+        await open.Button("Accept").ClickAsync();
+        await Expect(open.Toast).ToContainTextAsync("accepted");
+        Assert.Equal(["DELETE ?batch=night%2F1&source=photos"], node.SenderRequests);
+
+        // As a node before 0.14 reports it.
+        node.Batch = node.Batch with { Cancelled = 75, Progress = 1, State = "done", Senders = null };
+        await open.Tab("Batches").ClickAsync();
+        await Expect(row.GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.25);
         open.AssertNoErrors();
     }
 

@@ -1,78 +1,280 @@
-using Microsoft.Playwright;
+using System.Diagnostics;
+using System.Text;
+using JobNode.Api;
+using JobNode.Settings;
+using JobNode.Tests.Cluster;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Uploads from the dashboard.</summary>
+/// <summary>Sending files from the dashboard.</summary>
 public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
 {
+    /// <summary>As on a page that was loaded over plain HTTP from another machine.</summary>
+    private const string WithoutWebCrypto = "delete Crypto.prototype.subtle";
+
+    /// <summary>Leaves 8 MiB for a file.</summary>
+    private const string LittleMemory = "Object.defineProperty(navigator, 'deviceMemory', { value: 1 / 16 })";
+
     [Fact]
-    public async Task A_dropped_folder_arrives_in_one_request_and_one_batch()
+    public async Task A_dropped_folder_arrives_sorted_and_as_digests_while_its_batch_has_a_sender()
     {
-        using var folder = new UploadDirectory(
-            [.. Enumerable.Range(1, 120).Select(number => $"photos/{number}.png"), "photos/a/b.png"]);
+        string[] names = [.. Enumerable.Range(1000, 600).Select(number => $"photos/{number}"), "photos/a.b", "photos/a/b",
+            "photos/\uFF21", "photos/\U0001F600"];
+        using var folder = new UploadDirectory(names);
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await open.DropAsync(folder.PathOf("photos"));
-        await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("121 files");
-        await open.Field("Iterations").FillAsync("7");
-        await open.Button("Send").ClickAsync();
-        await Expect(open.Heading).ToHaveTextAsync("About 50 s left.");
-        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Uploads" }).GetByRole(AriaRole.Listitem))
-            .ToHaveCountAsync(0);
+        await SendAsync(open, folder.PathOf("photos"));
+        await Expect(open.Page.Locator("#announcer")).ToHaveTextAsync("photos: 604 files sent.");
+        await Expect(open.Runs).ToHaveCountAsync(0);
 
-        Assert.Equal(1, node.Enqueues);
-        Assert.Equal(121, node.Jobs.Count);
-        Assert.All(node.Jobs, job => Assert.Equal(("photos", 7ul), (job.Batch, job.Iterations)));
-        Assert.Contains(node.Jobs, job => job.Name == "photos/a/b.png");
-        Assert.Contains("the content of photos/a/b.png", node.Bodies);
+        Assert.Equal(names, node.Jobs.Select(job => job.Name));
+        Assert.All(node.Jobs, job => Assert.Equal(("photos", 1ul), (job.Batch, job.Iterations)));
+        Assert.Equal((2, 604, 0), (node.Enqueues, node.Digests.Count, node.Bodies.Count));
+        Assert.Equal("POST ?batch=photos&source=photos&files=604&lease=150s", node.SenderRequests.First());
+        Assert.Equal("DELETE ?batch=photos&source=photos", node.SenderRequests.Last());
+        open.AssertNoErrors();
+    }
+
+    [Theory]
+    [InlineData("sha512")]
+    [InlineData("sha256")]
+    public async Task A_folder_sent_again_in_another_way_creates_only_the_missing_jobs_and_its_sums_check(string hash)
+    {
+        using var folder = new UploadDirectory("f/Icon\r", "f/two\nlines", "f/␛0A", "f/a\\b", "f/Cafe\u0301 ", "f/\u0085\t");
+        File.WriteAllBytes(folder.PathOf("f/empty"), []);
+        File.WriteAllBytes(folder.PathOf("f/empty too"), []);
+        File.WriteAllBytes(folder.PathOf("f/large"), new byte[2_000_000]);
+        await using ClusterUnderTest cluster = await StartClusterAsync();
+        await using OpenPage uploading = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: WithoutWebCrypto);
+        await SendAsync(uploading, folder.PathOf("f"), hash);
+        await Expect(uploading.Runs).ToContainTextAsync("9 files sent.");
+        await Expect(uploading.Runs).ToContainTextAsync("Files are uploaded, because the browser can hash them only");
+
+        File.WriteAllText(folder.PathOf("f/new"), "new");
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await SendAsync(open, folder.PathOf("f"), hash);
+        await Expect(open.Runs).ToContainTextAsync("10 files sent. The cluster already had 9: 1 new job.");
+        await Expect(open.Runs).Not.ToContainTextAsync("uploaded");
+        await Expect(open.Work("10 of 10")).ToContainTextAsync("completed");
+        await cluster.PullAsync(0, 3);
+
+        await open.Link("f").ClickAsync();
+        await open.Button("Download").ClickAsync();
+        string sums = await open.SaveAsync($"{hash}sum");
+        await Expect(open.Page.Locator("#download-message")).ToHaveTextAsync("Saved 10 jobs.");
+        await Expect(open.Page.Locator("#download-warnings")).ToBeEmptyAsync();
+        await RunAsync(folder, $"{hash}sum", "--check", "--strict", "--quiet", sums);
+        uploading.AssertNoErrors();
         open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_deleted_file_does_not_fail_the_rest_of_the_upload()
+    public async Task Long_names_are_shortened_as_the_CLI_does_and_stay_distinct()
     {
-        using var folder = new UploadDirectory("photos/1.png", "photos/2.png", "photos/3.png");
-        await using FakeCluster node = await FakeCluster.StartAsync();
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        string tail = $"{new string('é', 100)}/{new string('\t', 20)}x";
+        string[] paths = [$"f/a/{tail}", $"f/b/{tail}"];
+        using var folder = new UploadDirectory(paths);
+        Array.ForEach(paths, path => File.WriteAllText(folder.PathOf(path), "the same"));
+        await using ClusterUnderTest cluster = await StartClusterAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("2 names had more than 255 bytes");
+        await Expect(open.Work("2 of 2")).ToBeVisibleAsync();
+        string expected = StoredName.Shorten(StoredName.Escape(Encoding.UTF8.GetBytes(paths[0])));
+        Assert.Equal([expected, expected], (await cluster.PullAsync(0, 2)).Select(job => job.Name));
+    }
+
+    [Fact]
+    public async Task Typed_text_and_Send_again_create_new_jobs()
+    {
+        using var folder = new UploadDirectory("a.txt");
+        await using ClusterUnderTest cluster = await StartClusterAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        foreach (int count in (int[])[1, 2])
+        {
+            await open.Button("New job").ClickAsync();
+            await open.Field("or text").FillAsync("two\nlines");
+            await open.Button("Send").ClickAsync();
+            await Expect(open.Work("“two lines”")).ToHaveCountAsync(count);
+        }
+
+        await SendAsync(open, folder.PathOf("a.txt"));
+        await open.Link("a.txt").ClickAsync();
+        await open.Button("Send again").ClickAsync();
+        await open.Field("Files, one job each").SetInputFilesAsync(folder.PathOf("a.txt"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Work("a.txt")).ToHaveCountAsync(2);
+        await SendAsync(open, folder.PathOf("a.txt"));
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 1: 0 new jobs.");
+        open.AssertNoErrors();
+    }
+
+    [Theory]
+    [InlineData(null, 10)]
+    [InlineData(WithoutWebCrypto, 10)]
+    [InlineData(WithoutWebCrypto, 2_000_000)]
+    public async Task A_deleted_file_is_named_and_leaves_the_batch_incomplete_until_the_folder_is_sent_again(
+        string? script, int size)
+    {
+        using var folder = new UploadDirectory("photos/1.png", "photos/3.png");
+        File.WriteAllBytes(folder.PathOf("photos/2.png"), new byte[size]);
+        await using ClusterUnderTest cluster = await StartClusterAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: script);
         await open.DropAsync(folder.PathOf("photos"));
-        await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("3 files");
+        await Expect(open.Dialog).ToContainTextAsync("3 files");
+        await open.Field("Iterations").FillAsync("1");
         File.Delete(folder.PathOf("photos/2.png"));
         await open.Button("Send").ClickAsync();
-        await Expect(open.Page.GetByText("This file cannot be read.")).ToBeVisibleAsync();
-        await Expect(open.Button("Stop sending 3 files")).ToHaveCountAsync(0);
-        Assert.Equal(["photos/1.png", "photos/3.png"], node.Jobs.Select(job => job.Name).Order(StringComparer.Ordinal));
-        await open.Button("Dismiss: photos/2.png").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("2 of 3 files sent.");
+        await Expect(open.Page.GetByText("photos/2.png: cannot be read")).ToBeVisibleAsync();
+        await Expect(open.Heading).ToHaveTextAsync("1 batch is incomplete.");
+        await Expect(open.Page.Locator("#own-incomplete")).ToContainTextAsync("stopped sending photos (3 files)");
+        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
+
+        await SendAsync(open, folder.PathOf("photos"));
+        await Expect(open.Runs).ToContainTextAsync(["2 files sent. The cluster already had 2"]);
+        await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
+        await Expect(open.Runs).ToHaveCountAsync(1);
         open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task Leaving_during_an_upload_asks_for_confirmation()
+    public async Task Names_that_the_browser_cannot_decode_are_reported()
     {
-        using var folder = new UploadDirectory("film.mp4");
-        File.WriteAllBytes(folder.PathOf("film.mp4"), new byte[20_000_000]);
+        using var folder = new UploadDirectory("f/plain");
+        await RunAsync(folder, "sh", "-c", @"mkdir ""$(printf 'f/caf\351')""");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("f/: has a name in it that the browser cannot decode");
+        Assert.Equal("f/plain", Assert.Single(node.Jobs).Name);
+        Assert.Equal("PUT ?batch=f&source=f&lease=0", node.SenderRequests.Last());
+
+        // .NET cannot spell the name either.
+        await RunAsync(folder, "rm", "-r", "f");
+    }
+
+    [Theory]
+    [InlineData("photos", "old node")]
+    [InlineData("photos", "old voter")]
+    [InlineData("", "old node")]
+    [InlineData("", "old voter")]
+    public async Task A_cluster_that_is_not_upgraded_gets_plain_uploads(string batch, string reason)
+    {
+        using var folder = new UploadDirectory("photos/1.png", "photos/3.png");
+        File.WriteAllText(folder.PathOf("photos/2.png"), new string('x', 17_000_000));
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Outdated = reason == "old voter" ? Problems.NodeOutdated("10.0.0.2")
+            : batch == "" ? Problems.ParameterInvalid("Unknown parameter")
+            : Problems.PathUnknown();
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await open.DropAsync(folder.PathOf("photos"));
+        await open.Dialog.GetByLabel("Batch").FillAsync(batch);
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("3 files sent.");
+        await Expect(open.Runs).ToContainTextAsync("Files are uploaded, because not all nodes are upgraded.");
+        Assert.Equal([27, 27, 17_000_000], node.Bodies.Select(body => body.Length).Order());
+        Assert.Empty(node.Digests);
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task After_a_response_that_ends_early_only_the_rest_is_sent()
+    {
+        using var folder = new UploadDirectory("f/1", "f/2", "f/3");
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        int attempts = 0;
+        node.Refuse = name => name != "f/2" ? null : ++attempts switch
+        {
+            1 => new("/problems/no-quorum", "No quorum", 503, "There is no quorum.", "a"),
+            2 => new("/problems/forbidden", "Not allowed", 403, "This is not allowed.", "a"),
+            _ => null,
+        };
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("Stopped: 1 of 3 files sent.");
+        await Expect(open.Runs).ToContainTextAsync("This is not allowed.");
+        Assert.Equal("PUT ?batch=f&source=f&lease=0", node.SenderRequests.Last());
+
+        await open.Button("Try again").ClickAsync();
+        await Expect(open.Runs).ToHaveCountAsync(0);
+        Assert.Equal(["f/1", "f/2", "f/3"], node.Jobs.Select(job => job.Name));
+        Assert.Equal("DELETE ?batch=f&source=f", node.SenderRequests.Last());
+        open.AssertNoErrors();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_slow_upload_holds_back_no_other_file_and_its_end_is_reported_to_the_batch(bool isLeaving)
+    {
+        using var folder = new UploadDirectory("f/text");
+        File.WriteAllBytes(folder.PathOf("f/film.mp4"), new byte[20_000_000]);
         await using FakeCluster node = await FakeCluster.StartAsync();
         var mayRead = new TaskCompletionSource();
         node.BeforeEnqueue = () => mayRead.Task;
-        await using OpenPage open = await browser.OpenAsync(node.Url);
-        await open.DropAsync(folder.PathOf("film.mp4"));
-        await open.Button("Send").ClickAsync();
-        ILocator uploads = open.Page.GetByRole(AriaRole.List, new() { Name = "Uploads" });
-        await Expect(uploads).ToContainTextAsync("MB of 20 MB · ");
-        await Expect(uploads).ToContainTextAsync(" left");
+        await using OpenPage open = await browser.OpenAsync(node.Url, script: LittleMemory);
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("1 of 2 files");
+        await Expect(open.Runs).ToContainTextAsync("MB of 20 MB · ");
+        await Expect(open.Runs).ToContainTextAsync("Files that do not fit in the browser's memory are uploaded.");
 
-        var question = new TaskCompletionSource<string>();
+        var questions = new List<string>();
         open.Page.Dialog += async (_, dialog) =>
         {
-            question.TrySetResult(dialog.Type);
-            await dialog.DismissAsync();
+            questions.Add(dialog.Type);
+            await dialog.AcceptAsync();
         };
-        await open.Page.CloseAsync(new() { RunBeforeUnload = true });
-        Assert.Equal("beforeunload", await question.Task);
-
+        await (isLeaving ? open.Page.ReloadAsync() : open.Button("Stop sending f").ClickAsync());
+        await ClusterUnderTest.UntilAsync(
+            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=0"), "the sender has stopped");
+        Assert.Equal(isLeaving ? ["beforeunload"] : [], questions);
+        Assert.DoesNotContain("DELETE ?batch=f&source=f", node.SenderRequests);
         mayRead.SetResult();
-        await Expect(open.Work("film.mp4")).ToBeVisibleAsync();
-        await Expect(uploads.GetByRole(AriaRole.Listitem)).ToHaveCountAsync(0);
         open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task A_long_run_renews_its_lease()
+    {
+        using var folder = new UploadDirectory("f/text");
+        File.WriteAllBytes(folder.PathOf("f/film.mp4"), new byte[9_000_000]);
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        var mayRead = new TaskCompletionSource();
+        node.BeforeEnqueue = () => mayRead.Task;
+        await using OpenPage open = await browser.OpenAsync(node.Url, script: LittleMemory);
+        await open.Page.Clock.InstallAsync();
+        await SendAsync(open, folder.PathOf("f"));
+        await Expect(open.Runs).ToContainTextAsync("1 of 2 files");
+        await open.Page.Clock.FastForwardAsync("01:00");
+        await ClusterUnderTest.UntilAsync(
+            () => node.SenderRequests.Contains("PUT ?batch=f&source=f&lease=150s"), "a heartbeat has arrived");
+        mayRead.SetResult();
+        await Expect(open.Runs).ToContainTextAsync("2 files sent.");
+    }
+
+    private static async Task<ClusterUnderTest> StartClusterAsync()
+    {
+        var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
+        await cluster.StartAsync();
+        await cluster.WaitForLeaderAsync();
+        return cluster;
+    }
+
+    private static async Task RunAsync(UploadDirectory folder, string program, params string[] arguments)
+    {
+        using var child = System.Diagnostics.Process.Start(
+            new ProcessStartInfo(program, arguments) { WorkingDirectory = folder.Root })!;
+        await child.WaitForExitAsync();
+        Assert.Equal(0, child.ExitCode);
+    }
+
+    private static async Task SendAsync(OpenPage open, string path, string hash = "sha512")
+    {
+        await open.DropAsync(path);
+        await open.Dialog.GetByLabel("Iterations").FillAsync("1");
+        await open.Dialog.GetByLabel("Function").SelectOptionAsync(hash);
+        await open.Button("Send").ClickAsync();
     }
 }

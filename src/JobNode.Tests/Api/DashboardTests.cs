@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
 using Microsoft.Playwright;
@@ -21,10 +22,10 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         await open.DropAsync(folder.PathOf("dropped.bin"));
         await Expect(open.Field("Iterations")).ToBeFocusedAsync();
-        Assert.Empty(node.Bodies);
+        Assert.Empty(node.Jobs);
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Work("dropped.bin")).ToContainTextAsync("25%");
-        Assert.Equal("the content of dropped.bin", Assert.Single(node.Bodies));
+        Assert.Equal(Convert.ToHexStringLower(SHA512.HashData("the content of dropped.bin"u8)), Assert.Single(node.Digests));
 
         node.Change(node.Jobs[0].Id, "completed", Digest);
         await open.Button("Copy result: dropped.bin").ClickAsync();
@@ -177,10 +178,10 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
         await Expect(open.Names).ToHaveCountAsync(2);
         await open.Button("Download").ClickAsync();
-        Assert.Equal($"\\{Digest}  back\\\\slash, \"quoted\"\n{Digest}  =1+1\n", await open.DownloadAsync("sha512sum"));
+        Assert.Equal($"{Digest}  =1+1\n\\{Digest}  back\\\\slash, \"quoted\"\n", await open.DownloadAsync("sha512sum"));
         string table = await open.DownloadAsync("CSV");
-        Assert.Contains(",\"back\\slash, \"\"quoted\"\"\",night/1,", table);
-        Assert.Contains(",'=1+1,night/1,", table);
+        Assert.Contains(",\"back\\slash, \"\"quoted\"\"\",completed,", table);
+        Assert.Contains(",'=1+1,completed,", table);
         open.AssertNoErrors();
     }
 

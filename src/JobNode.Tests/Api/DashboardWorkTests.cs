@@ -36,10 +36,11 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
         Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
 
-        // The button exports exactly the batch's results.
+        // The button exports exactly the batch's jobs.
         string[] results = (await open.DownloadAsync("Download the results: night/1")).Split("\r\n");
-        Assert.Equal(3, results.Length);
+        Assert.Equal(4, results.Length);
         Assert.Contains(Digest, results[1]);
+        await open.Button("Close").ClickAsync();
 
         node.Batch = node.Batch with { Owners = ["bob"] };
         await Expect(open.Work("night/1")).ToHaveCountAsync(0);
@@ -66,7 +67,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task A_completed_batch_raises_a_notification_if_enabled()
+    public async Task A_batch_raises_a_notification_if_enabled_but_is_not_completed_while_it_has_a_sender()
     {
         const string Notifications =
             """
@@ -82,9 +83,19 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await open.Link("My work").ClickAsync();
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
         await open.Page.GetByLabel("Notify me").CheckAsync();
-        node.Batch = node.Batch with { Pending = 0, Completed = 490, State = "done" };
+        node.Batch = node.Batch with { Pending = 0, State = "sending", Senders = [new("anna", "photos", 500, Stopped: false)] };
+        await Expect(open.Work("night/1")).ToContainTextAsync("140 so far");
+        await Expect(open.Heading).ToHaveTextAsync("In progress.");
+        node.Batch = node.Batch with { Completed = 490, State = "done", Senders = [] };
         await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
         Assert.Equal(["night/1: Completed: 500 results"], await open.Page.EvaluateAsync<string[]>("() => news"));
+
+        node.Batch = node.Batch with { State = "sending", Senders = [new("anna", "more", 0, Stopped: false)] };
+        await Expect(open.Heading).ToHaveTextAsync("In progress.");
+        node.Batch = node.Batch with { State = "incomplete", Senders = [new("anna", "more", 0, Stopped: true)] };
+        await Expect(open.Heading).ToHaveTextAsync("1 batch is incomplete.");
+        Assert.Equal(
+            ["night/1: Incomplete: anna stopped sending more"], await open.Page.EvaluateAsync<string[]>("() => news.slice(1)"));
         await open.Page.ReloadAsync();
         await Expect(open.Page.GetByLabel("Notify me")).ToBeCheckedAsync();
         open.AssertNoErrors();

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using JobNode.Api;
@@ -49,8 +51,20 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public PastDay EventsResponse { get; set; } = new([], []);
 
-    /// <summary>Bodies of the enqueued jobs.</summary>
+    /// <summary>Bodies of the jobs that were uploaded.</summary>
     public List<string> Bodies { get; } = [];
+
+    /// <summary>Digests of the jobs that were hashed in the browser.</summary>
+    public List<string> Digests { get; } = [];
+
+    /// <summary>The requests to <c>/senders</c>, as method and query.</summary>
+    public ConcurrentQueue<string> SenderRequests { get; } = [];
+
+    /// <summary>If set, the response to <c>/senders</c>, <c>/results</c> and <c>source=</c>, as before an upgrade.</summary>
+    public IResult? Outdated { get; set; }
+
+    /// <summary>Ends the response to <c>POST /jobs</c> with the problem that it returns for a job's name, if any.</summary>
+    public Func<string, ProblemView?> Refuse { get; set; } = _ => null;
 
     /// <summary>Number of enqueue requests received.</summary>
     public int Enqueues { get; private set; }
@@ -119,7 +133,8 @@ internal sealed class FakeCluster : IAsyncDisposable
     private JsonObject ToJson(object view)
     {
         JsonObject all = JsonSerializer.SerializeToNode(view, JsonSerializerOptions.Web)!.AsObject();
-        string[] newer = view is BatchView ? ["paused", "client", "etaSeconds", "state", "owners", "expired"] : ["paused"];
+        string[] newer = view is BatchView ? ["paused", "client", "etaSeconds", "state", "owners", "expired", "senders"]
+            : ["paused"];
         Array.ForEach(Caller is null ? newer : [], name => all.Remove(name));
         return all;
     }
@@ -172,6 +187,19 @@ internal sealed class FakeCluster : IAsyncDisposable
         app.MapGet("/events", (HttpContext http) => http.Request.Headers.Authorization == Authorization
             ? Results.Json(EventsResponse)
             : Problems.TokenNeeded("This node requires a token."));
+        app.MapGet("/results", (string batch) => Outdated ?? Results.Json(new ResultPage(
+            [
+                .. Jobs.Where(job => job.Batch == batch).Select(job => new ListedResult(
+                    job.Id, job.Name, job.State == "running" ? "pending" : job.State, job.Result, job.Iterations, job.Hash)),
+            ],
+            NextCursor: null,
+            Batch.Expired,
+            Batch.Senders ?? [])));
+        app.MapMethods("/senders", ["POST", "PUT", "DELETE"], (HttpRequest request) =>
+        {
+            SenderRequests.Enqueue($"{request.Method} {request.QueryString}");
+            return Outdated ?? Results.Json(new Done("ok"));
+        });
         app.MapMethods("/enqueue", ["PUT"], EnqueueAsync);
         app.MapPost("/jobs", EnqueueManyAsync);
         app.MapPost("/pullCompleted", (int top, string? client) =>
@@ -216,30 +244,57 @@ internal sealed class FakeCluster : IAsyncDisposable
             });
     }
 
-    private async Task<IResult> EnqueueAsync(HttpContext http, string iterations, string? name, string? batch)
+    private async Task<IResult> EnqueueAsync(HttpContext http, string iterations, string? name, string? batch, string? source)
     {
-        Enqueues++;
-        await BeforeEnqueue();
-        return Results.Json(await AddAsync(http.Request.Body, iterations, name, batch));
-    }
-
-    private async Task<IResult> EnqueueManyAsync(HttpContext http, string iterations, string? batch)
-    {
-        Enqueues++;
-        var lines = new List<string>();
-        foreach (IFormFile file in (await http.Request.ReadFormAsync()).Files)
+        if (source is not null && Outdated is not null)
         {
-            lines.Add(JsonSerializer.Serialize(
-                await AddAsync(file.OpenReadStream(), iterations, file.FileName, batch), ApiJson.Default.EnqueuedJob));
+            return Outdated;
         }
 
-        return Results.Text(string.Join('\n', lines) + "\n");
+        Enqueues++;
+        await BeforeEnqueue();
+        using var reader = new StreamReader(http.Request.Body);
+        Bodies.Add(await reader.ReadToEndAsync());
+        return Results.Json(Add(iterations, name, batch));
     }
 
-    private async Task<EnqueuedJob> AddAsync(Stream body, string iterations, string? name, string? batch)
+    private async Task<IResult> EnqueueManyAsync(HttpContext http, string iterations, string? batch, string? source)
     {
-        using var reader = new StreamReader(body);
-        Bodies.Add(await reader.ReadToEndAsync());
+        if (source is not null && Outdated is not null)
+        {
+            return Outdated;
+        }
+
+        Enqueues++;
+        var response = new StringBuilder();
+        using var reader = new StreamReader(http.Request.Body);
+        foreach (string text in (await reader.ReadToEndAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        {
+            JsonNode line = JsonNode.Parse(text)!;
+            string name = (string)line["name"]!;
+            if (Refuse(name) is { } problem)
+            {
+                response.AppendLine(JsonSerializer.Serialize(problem, ApiJson.Default.ProblemView));
+                break;
+            }
+
+            if ((string?)line["digest"] is { } digest)
+            {
+                Digests.Add(digest);
+            }
+            else
+            {
+                Bodies.Add(Encoding.UTF8.GetString(Convert.FromBase64String((string)line["data"]!)));
+            }
+
+            response.AppendLine(JsonSerializer.Serialize(Add(iterations, name, batch), ApiJson.Default.EnqueuedJob));
+        }
+
+        return Results.Text($"{response}");
+    }
+
+    private EnqueuedJob Add(string iterations, string? name, string? batch)
+    {
         AddJob("running", InputParser.TryParseCount(iterations, out ulong count, out _) ? count : 0, 0.25, 30);
         Jobs[^1] = Jobs[^1] with { Name = name, Batch = string.IsNullOrEmpty(batch) ? null : batch, Client = Caller?.Name };
         return new EnqueuedJob(Jobs[^1].Id);

@@ -28,7 +28,10 @@ export class ApiError extends Error {
   }
 
   // A retry may succeed, and is safe with the same Idempotency-Key.
-  get isTransient() { return this.status === 0 || this.status === 429 || this.status >= 500; }
+  get isTransient() { return this.status === 0 || this.status === 429 || (this.status >= 500 && this.status !== 501); }
+
+  // The node, or a voter of its cluster, is too old for the route or for one of its parameters.
+  get isOutdated() { return ["node-outdated", "path-unknown", "parameter-invalid"].includes(this.type.split("/").at(-1) ?? ""); }
 }
 
 /**

@@ -1,11 +1,12 @@
 // Batches: reading them, their table rows, and their actions.
 import { ApiError, mayChange, ownersOf, request } from "./api.js";
-import { bind, compact, el, formatTime, plural, reconcile, setText, toast } from "./common.js";
+import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
-import { saveList } from "./results.js";
+import { saveBatch } from "./results.js";
 import { hrefOf } from "./route.js";
 import { cell, linkTo, percentOf, rowButton, showState } from "./rows.js";
+import { describeSenders, isSending, stoppedOf } from "./senders.js";
 
 /**
  * @typedef {import("./confirm.js").Action} Action
@@ -21,12 +22,14 @@ import { cell, linkTo, percentOf, rowButton, showState } from "./rows.js";
  * @property {number} [paused]
  * @property {string | null} [client] the sender of its latest job
  * @property {string[] | null} [owners]
- * @property {"running" | "paused" | "done" | "cancelled" | null} [state]
+ * @property {"running" | "paused" | "sending" | "incomplete" | "done" | "cancelled" | null} [state]
+ * @property {import("./senders.js").Sender[]} [senders] those that have more to send
  * @property {number} [expired]
  * @property {string | null} [enqueuedAt]
  */
 
 const maxOwnerLinks = 5;
+const maxOpenProgress = 0.9; // a bar that is any fuller looks complete
 
 /** Reads all batches, or one client's part of each. @param {string} [part] the client @returns {Promise<Batch[]>} */
 export const readBatches = async (part = "") => {
@@ -47,8 +50,22 @@ export const sizeOf = batch => batch.pending + batch.completed + batch.pulled + 
 /** @param {Batch} batch */
 export const resultsOf = batch => batch.completed + batch.pulled;
 
-/** @param {Batch} batch */
-export const completedOf = batch => `${compact(resultsOf(batch) + (batch.expired ?? 0))} of ${compact(sizeOf(batch))}`;
+/** While there is a sender, the number of jobs is not final. @param {Batch} batch @param {string} [word] */
+export const completedOf = (batch, word = "") => {
+  const completed = resultsOf(batch) + (batch.expired ?? 0), size = sizeOf(batch);
+  return !batch.senders?.length ? `${compact(completed)} of ${compact(size)}${word}`
+    : completed < size ? `${compact(completed)} of ${compact(size)}+${word}` : `${compact(completed)}${word} so far`;
+};
+
+/** Nodes before 0.14 count cancelled jobs as progress. @param {Batch} batch */
+export const progressOf = batch => Math.min(batch.progress,
+  batch.senders?.length ? maxOpenProgress : batch.pending === 0 ? 1 - batch.cancelled / Math.max(1, sizeOf(batch)) : 1);
+
+/** Whether more results will come without anybody's help. @param {Batch} batch */
+export const isUnfinished = batch => batch.pending > 0 || isSending(batch);
+
+/** The state does not tell, because "incomplete" takes precedence. @param {Batch} batch */
+export const isPaused = batch => batch.pending > 0 && batch.paused === batch.pending;
 
 /** @param {Batch} batch */
 export const batchStateOf = ({ state, pending, paused, cancelled }) => state === "done" ? "completed"
@@ -58,14 +75,18 @@ export const batchStateOf = ({ state, pending, paused, cancelled }) => state ===
 export const keyOf = batch => JSON.stringify([batch.name, batch.part]);
 
 /** @param {Batch} batch */
-export const timeOf = batch => batch.pending === 0 ? batch.enqueuedAt ? `enqueued ${formatTime(batch.enqueuedAt, false)}` : ""
+export const timeOf = batch => isSending(batch) ? "still being sent" // an estimate would cover only the jobs so far
+  : batch.pending === 0 ? batch.enqueuedAt ? `enqueued ${formatTime(batch.enqueuedAt, false)}` : ""
   : batch.paused && batch.paused < batch.pending ? timeLeft(keyOf(batch), batch.etaSeconds) || `${compact(batch.paused)} paused`
   : timeLeft(keyOf(batch), batch.etaSeconds);
 
-/** Unfinished batches first, then the newest. @param {Batch} one @param {Batch} other */
-export const byUrgency = (one, other) => Number(other.pending > 0) - Number(one.pending > 0)
+/** @param {Batch} batch */
+const isOpen = batch => isUnfinished(batch) || stoppedOf(batch).length > 0;
+
+/** Unfinished and incomplete batches first, then the newest. @param {Batch} one @param {Batch} other */
+export const byUrgency = (one, other) => Number(isOpen(other)) - Number(isOpen(one))
   // The time of an unfinished batch changes while it is being uploaded, and its row must not move.
-  || (one.pending > 0 ? 0 : (other.enqueuedAt ?? "").localeCompare(one.enqueuedAt ?? ""));
+  || (isOpen(one) ? 0 : (other.enqueuedAt ?? "").localeCompare(one.enqueuedAt ?? ""));
 
 /** Whether the caller may change any of its unfinished jobs. @param {Batch} batch */
 export const isChangeable = batch => batch.pending > 0 && mayChange(batch.part ? { client: batch.part } : batch);
@@ -97,9 +118,7 @@ export const showResults = (button, batch) => {
   button.onclick = async () => {
     if (button.ariaBusy) return;
     button.ariaBusy = "true";
-    const list = { view: "finished", batch: batch.name, client: batch.part };
-    const { saved, message } = await saveList(list, "csv", text => setText(button, text));
-    toast(saved !== null && saved < results ? `${message} The other results have expired.` : message);
+    await saveBatch({ batch: batch.name, client: batch.part }, text => setText(button, text));
     button.ariaBusy = null;
     setText(button, label);
   };
@@ -113,18 +132,19 @@ export const makeBatchRow = ({ name, part }) => {
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, hrefOf({ batch: name, client: part }))), owners, cell("state", badge),
     cell("progress", bar, count), time, cell("actions", pause, cancel, results)), (/** @type {Batch} */ batch) => {
-    const state = batchStateOf(batch), isPaused = state === "paused";
+    const state = batchStateOf(batch);
     showOwners(owners, batch, "batches");
     showState(badge, state);
     bar.className = state;
-    bar.value = state === "cancelled" ? resultsOf(batch) / sizeOf(batch) : batch.progress;
-    bar.title = batch.pending > 0 ? `${percentOf(batch)} of its iterations` : "";
+    bar.value = progressOf(batch);
+    bar.title = batch.pending > 0 && !batch.senders?.length ? `${percentOf(batch)} of its iterations` : "";
     setText(count, completedOf(batch));
     setText(time, timeOf(batch));
+    time.title = badge.title = describeSenders(batch.senders ?? []);
     pause.hidden = cancel.hidden = !isChangeable(batch);
-    setText(pause, isPaused ? "Resume" : "Pause");
+    setText(pause, isPaused(batch) ? "Resume" : "Pause");
     pause.ariaLabel = `${pause.textContent}: ${name}`;
-    pause.onclick = () => changeBatches(isPaused ? "resume" : "pause", [batch]);
+    pause.onclick = () => changeBatches(isPaused(batch) ? "resume" : "pause", [batch]);
     cancel.onclick = () => changeBatches("cancel", [batch]);
     showResults(results, batch);
   });

@@ -130,6 +130,19 @@ export const formatTime = (time, withSeconds = true) => {
     + date.toLocaleTimeString("en-GB", { timeStyle: withSeconds ? "medium" : "short" });
 };
 
+const maxNamesOpen = 5, maxNames = 1000;
+
+/**
+ * A sentence with the names that it is about, folded if they are many. Empty if there are none.
+ * @param {string} sentence
+ * @param {string[]} names
+ */
+export const nameList = (sentence, names) => names.length === 0 ? [] : [
+  el("details", { className: "names", open: names.length <= maxNamesOpen }, el("summary", {}, sentence),
+    el("pre", { tabIndex: 0 }, names.slice(0, maxNames).join("\n"),
+      names.length > maxNames ? `\nand ${(names.length - maxNames).toLocaleString("en")} more` : "")),
+];
+
 /** Announces a message to screen readers. @param {string} message */
 export const announce = message => { byId("announcer").textContent = message; };
 

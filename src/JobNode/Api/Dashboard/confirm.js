@@ -68,6 +68,21 @@ export const cancelJob = job => {
   open("Cancel this job?", "Cancel job", async () => JSON.parse(await request("DELETE", `jobs/${job.id}`)).detail ?? "");
 };
 
+/**
+ * Stops a batch from waiting for senders.
+ * @param {string} batch
+ * @param {string} senders describes them
+ * @param {string[]} sources theirs. Naming them spares the senders that are still at work.
+ */
+export const acceptBatch = (batch, senders, sources) => {
+  showMessage(senders, `Batch ${batch} will no longer wait for the files that were not sent. Its jobs are not changed.`);
+  open("Accept this batch as it is?", "Accept", async () => {
+    for (const source of sources) await request("DELETE", `senders?${new URLSearchParams({ batch, source })}`);
+    return `Batch ${batch} was accepted as it is.`;
+  });
+  confirmButton.className = "primary";
+};
+
 /** The actions of POST /jobs/{action}. @type {Record<Action, { title: string, verb: string, effect: string }>} */
 const actions = {
   pause: { title: "Pause these jobs?", verb: "Pause", effect: "They will not run until they are resumed." },

@@ -1,10 +1,11 @@
 // The filters of a list: the client menu, the summary of the open batch, and the actions on all jobs that match.
 import { ApiError, caller, mayChange, ownersOf, request } from "./api.js";
-import { batchStateOf, clientOf, completedOf, isChangeable, showOwners, showResults, timeOf } from "./batches.js";
+import { batchStateOf, clientOf, completedOf, isChangeable, progressOf, showOwners, showResults, timeOf } from "./batches.js";
 import { byId, el, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { hrefOf, navigate } from "./route.js";
 import { isOpen, showState } from "./rows.js";
+import { describeSenders, isSending } from "./senders.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -50,9 +51,10 @@ export const showBatch = (now, batch) => {
   if (!batch) return;
   showState(byId("batch-state"), bar.className = batchStateOf(batch));
   showOwners(byId("batch-owners"), batch, "batches");
-  bar.hidden = batch.pending === 0;
-  bar.value = batch.progress;
-  setText(byId("batch-message"), [`${completedOf(batch)} completed`, timeOf(batch)].filter(Boolean).join(" · "));
+  bar.hidden = batch.pending === 0 && !batch.senders?.length;
+  bar.value = progressOf(batch);
+  const outlook = isSending(batch) ? describeSenders(batch.senders?.filter(sender => !sender.stopped) ?? []) : timeOf(batch);
+  setText(byId("batch-message"), [completedOf(batch, " completed"), outlook].filter(Boolean).join(" · "));
   showResults(byId("batch-results", HTMLButtonElement), batch);
 };
 byId("all-batches").onclick = () => navigate({ batch: "" });

@@ -12,6 +12,7 @@ import { openResults } from "./results.js";
 import { isDefaultList, navigate, onRoute, route, setDefaultView } from "./route.js";
 import { makeRow } from "./rows.js";
 import { selectable, showSelection } from "./selection.js";
+import { showIncomplete } from "./senders.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -177,6 +178,7 @@ export const refresh = async () => {
     showSelection(jobs, shownBatches);
     showClients(now, [...jobs, ...batches]);
     showBatch(now, batch);
+    showIncomplete(byId("incomplete"), batch ? [batch] : shownBatches);
     showFoundBatches(now, isBatchList ? [] : found);
     showChanges(now, jobs, hasMore, batch);
     const isEmpty = jobs.length + shownBatches.length + eventRows.length === 0;

@@ -1,4 +1,4 @@
-// Opt-in desktop notifications when a batch, or the last unbatched job, completes. The page must be open in some tab.
+// Opt-in desktop notifications when a batch ends, or the last unbatched job completes. The page must be open in some tab.
 import { withoutControls } from "./bidi.js";
 import { byId, plural, setText } from "./common.js";
 
@@ -15,14 +15,14 @@ export const isNotifying = () =>
 /** Keys of the items that were unfinished at the previous poll. @type {Set<string>} */
 let open = new Set();
 
-/** @param {{ key: string, name: string, isOpen: boolean, results: number, job?: unknown }[]} work */
+/** @param {{ key: string, name: string, isOpen: boolean, outcome: string, job?: unknown }[]} work */
 export const notify = work => {
   const before = open, unbatched = work.filter(each => each.job);
   open = new Set(work.filter(each => each.isOpen).map(each => each.key));
   if (!isNotifying()) return;
-  const done = work.filter(each => before.has(each.key) && !each.isOpen && each.results > 0);
+  const done = work.filter(each => before.has(each.key) && !each.isOpen && each.outcome);
   const batches = done.filter(each => !each.job), jobs = done.filter(each => each.job);
-  for (const { name, results } of batches) showNotification(name, `Completed: ${plural(results, "result")}`);
+  for (const { name, outcome } of batches) showNotification(name, outcome);
   if (jobs.length > 0 && !unbatched.some(each => each.isOpen)) {
     showNotification(jobs.length === 1 ? jobs[0].name : plural(jobs.length, "job"), "Completed");
   }

@@ -8,7 +8,7 @@ import { ApiError, request } from "./api.js";
 
 /** The states that each list fetches from GET /jobs, in order. @type {Record<string, string[]>} */
 export const statesOf = {
-  all: [""], active: ["running", "pending"], unfinished: ["pending"], finished: ["completed", "pulled"],
+  all: [""], active: ["running", "pending"], unfinished: ["pending"],
   paused: ["paused"], completed: ["completed"], pulled: ["pulled"], cancelled: ["cancelled"],
 };
 export const maxPageSize = 1000; // jobs per response

@@ -1,11 +1,18 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
-import { announce, byId, el, hashOf, newKey, plural, save, setText } from "./common.js";
+import { announce, byId, el, hashOf, nameList, newKey, plural, save, setText, toast } from "./common.js";
 import { ApiError, caller, request } from "./api.js";
-import { readJobs } from "./paging.js";
+import { isShortened, sumLine } from "./names.js";
+import { maxPageSize, readJobs } from "./paging.js";
+import { describeSenders, howToFinish } from "./senders.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
  * @typedef {import("./paging.js").List} List
+ * @typedef {object} Listing the jobs to export
+ * @property {Job[]} jobs those of GET /results have only `resultFields`
+ * @property {boolean} hasMore
+ * @property {number} [expired] the jobs of a batch that can no longer be listed
+ * @property {import("./senders.js").Sender[]} [senders]
  */
 
 const maxJobs = 1_000_000; // per exported file
@@ -31,6 +38,7 @@ export const openResults = wanted => {
     batch && `batch ${batch}`, client && `client ${client}`, search && `“${search}”`,
   ].filter(Boolean).join(" · "));
   setText(byId("download-message"), "Downloading leaves the results in the queue for other clients.");
+  byId("download-warnings").replaceChildren();
   batchField.value = batch ?? "";
   byId("pull-section").hidden = Boolean(ids || search); // a pull cannot select by ID or name
   pullOthers.checked = false;
@@ -40,43 +48,116 @@ export const openResults = wanted => {
 };
 
 // Prevents CSV injection: spreadsheets evaluate a cell that starts like a formula.
-/** @param {string | number | null | undefined} value */
+/** @param {unknown} value */
 const cell = value => {
   const text = String(value ?? "").replace(/^[=+\-@]/, "'$&");
-  return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 };
 
-const fields = /** @type {const} */ (
-  ["id", "name", "batch", "client", "state", "iterations", "priority", "enqueuedAt", "completedAt", "result", "hash"]);
-
-/** A checksum file has the results of one function. @param {string} hash */
-const sums = hash => ({
-  name: `${hash.toUpperCase()}SUMS`, type: "text/plain", head: "", end: "",
-  // GNU coreutils prefixes the line with a backslash if the name contains one.
-  write: (/** @type {string} */ page) => parse(page).filter(job => job.result && hashOf(job) === hash).map(
-    ({ id, name, result }) => `${name?.includes("\\") ? "\\" : ""}${result}  ${(name ?? id).replaceAll("\\", "\\\\")}\n`),
-});
+/** @type {(keyof Job)[]} */
+const jobFields =
+  ["id", "name", "batch", "client", "state", "iterations", "priority", "enqueuedAt", "completedAt", "result", "hash"];
+/** @type {(keyof Job)[]} */
+const resultFields = ["id", "name", "state", "iterations", "result", "hash"];
 
 /**
- * Export formats. Pages are passed as raw JSON, because JSON.parse rounds integers above 2^53.
- * @type {Record<string, { name: string, type: string, head: string, end: string, write: (page: string) => string[] }>}
+ * Export formats. A checksum file has the results of one function.
+ * @type {Record<string, { name: string, type: string, write: (jobs: Job[], fields: (keyof Job)[]) => BlobPart[] }>}
  */
 const formats = {
   csv: {
+    name: "jobs.csv", type: "text/csv",
     // Without the byte-order mark, Excel reads the file in the system's legacy code page.
-    name: "jobs.csv", type: "text/csv", head: `\uFEFF${fields.join()}\r\n`, end: "",
-    write: page => parse(page).map(job => `${fields.map(name => cell(job[name])).join()}\r\n`),
+    write: (jobs, fields) =>
+      [`\uFEFF${fields.join()}\r\n`, ...jobs.map(job => `${fields.map(name => cell(job[name])).join()}\r\n`)],
   },
   json: {
-    name: "jobs.json", type: "application/json", head: "[\n", end: "\n]\n",
-    write: page => parse(page).length > 0 ? [page.slice(page.indexOf("[") + 1, page.lastIndexOf("]"))] : [],
+    name: "jobs.json", type: "application/json",
+    write: jobs => ["[", ...jobs.map((job, index) =>
+      `${index > 0 ? "," : ""}\n${JSON.stringify(job).replace(/"iterations":"(\d+)"/, '"iterations":$1')}`), "\n]\n"],
   },
-  sha512: sums("sha512"),
-  sha256: sums("sha256"),
+  sha512: { name: "SHA512SUMS", type: "text/plain", write: jobs => jobs.map(sumLine) },
+  sha256: { name: "SHA256SUMS", type: "text/plain", write: jobs => jobs.map(sumLine) },
 };
 
-/** @param {string} page @returns {Job[]} */
-const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"')).jobs;
+/** Keeps large iteration counts as strings, because JSON.parse rounds integers above 2^53. @param {string} page */
+const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
+
+/** @param {List} wanted */
+const isWholeBatch = ({ view = "all", batch, search, ids }) => Boolean(batch) && view === "all" && !search && !ids;
+
+/** @param {List} wanted @param {(found: number) => boolean} onPage false aborts @returns {Promise<Listing>} */
+const readList = async (wanted, onPage) => {
+  /** @type {Map<string, Job>} */
+  const jobs = new Map();
+  const { hasMore } = await readJobs(wanted, maxJobs, (page, found) => {
+    for (const job of parse(page).jobs) jobs.set(job.id, job);
+    return onPage(found);
+  });
+  return { jobs: [...jobs.values()], hasMore };
+};
+
+/**
+ * Reads every job of a batch in the order sent, pulled or not.
+ * @param {List} wanted
+ * @param {(found: number) => boolean} onPage false aborts
+ * @returns {Promise<Listing>}
+ */
+const readBatch = async ({ batch = "", client }, onPage) => {
+  const whose = client ? { client } : undefined;
+  const read = async (/** @type {string} */ route) => {
+    const query = new URLSearchParams({ batch, ...whose, limit: String(maxPageSize) }), jobs = [];
+    while (true) {
+      const { jobs: more, nextCursor, expired, senders } = parse(await request("GET", `${route}?${query}`));
+      jobs.push(...more);
+      const hasMore = Boolean(nextCursor);
+      if (!onPage(jobs.length) || !hasMore || jobs.length >= maxJobs) return { jobs, hasMore, expired, senders };
+      query.set("cursor", nextCursor);
+    }
+  };
+  try {
+    return await read("results");
+  } catch (error) {
+    if (!(error instanceof ApiError) || !error.isOutdated) throw error;
+    // Before 0.14. The total is read first, so that jobs that arrive meanwhile do not count as expired.
+    /** @type {{ name: string, total?: number }[]} */
+    const batches = JSON.parse(await request("GET", `batches?${new URLSearchParams(whose)}`));
+    const total = batches.find(each => each.name === batch)?.total ?? 0, listing = await read("jobs");
+    return { ...listing, expired: listing.hasMore ? 0 : Math.max(0, total - listing.jobs.length) };
+  }
+};
+
+/** @param {Job[]} jobs */
+const namesOf = jobs => jobs.map(job => job.name ?? job.id);
+
+/** Says what a batch's listing lacks. @param {Listing} listing */
+const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
+  const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
+  // Sending a file again replaces its cancelled job. A shortened name may stand for several files.
+  const fileOf = (/** @type {Job} */ job) =>
+    job.name && !isShortened(job.name) ? `${hashOf(job)} ${job.iterations} ${job.name}` : job.id;
+  const latest = new Map(jobs.map(job => [fileOf(job), job]));
+  const cancelled = jobs.filter(job => job.state === "cancelled" && latest.get(fileOf(job))?.state === "cancelled");
+  const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
+  return [
+    ...senders.length > 0 ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
+    ...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)),
+    ...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)),
+    ...expired > 0 ? [el("p", {}, `${plural(expired, "job has", "jobs have")} expired, and can no longer be listed.`)] : [],
+  ];
+};
+
+/** Warns of the names that a check of these results would fail on. @param {Job[]} jobs */
+const doubtsOf = jobs => {
+  const named = jobs.filter(job => job.name && job.result), shortened = namesOf(named).filter(isShortened);
+  const ambiguous = [...Map.groupBy(named, job => `${hashOf(job)} ${job.name}`).values()]
+    .filter(same => same.some(job => job.result !== same[0].result)).map(([first]) => first);
+  return [
+    ...nameList(`${plural(shortened.length, "name was", "names were")} shortened to 255 bytes`, shortened),
+    ...nameList(`${plural(ambiguous.length, "name has", "names have")} different results: the file or the settings changed`,
+      namesOf(ambiguous)),
+  ];
+};
 
 /**
  * Exports a job list to a file.
@@ -84,32 +165,51 @@ const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"itera
  * @param {string} type a key of `formats`
  * @param {(message: string) => void} onProgress
  * @param {() => boolean} [isWanted] returns false to abort
- * @returns {Promise<{ saved: number | null, message: string }>} saved: how many jobs, or null if no file was written
+ * @returns {Promise<{ message: string, warnings: HTMLElement[] }>}
  */
-export const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
-  const format = formats[type];
-  /** @type {string[]} */
-  const parts = [];
-  let found = 0;
+const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
+  const format = formats[type], isBatch = isWholeBatch(wanted), isSums = type.startsWith("sha");
   try {
-    const { hasMore } = await readJobs(wanted, maxJobs, (page, jobs) => {
-      parts.push(...format.write(page));
-      found = jobs;
-      onProgress(`${plural(jobs, "job")} …`);
+    const listing = await (isBatch ? readBatch : readList)(wanted, found => {
+      onProgress(`${plural(found, "job")} …`);
       return isWanted();
     });
-    if (!isWanted()) return { saved: null, message: "" };
-    const saved = type === "json" ? found : parts.length; // the other formats have a part per job that they include
-    if (saved === 0 && found > 0) return { saved: null, message: `None of these jobs has a ${type} result.` };
+    if (!isWanted()) return { message: "", warnings: [] };
+    const { jobs, hasMore } = listing, saved = isSums ? jobs.filter(job => job.result && hashOf(job) === type) : jobs;
+    const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && hashOf(job) !== type);
+    const warnings = [
+      ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
+      ...nameList(`${plural(others.length, "result is", "results are")} of the other function`, namesOf(others)),
+      ...isBatch || isSums ? doubtsOf(saved) : [],
+    ];
+    if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };
     const name = (wanted.batch ?? "").replace(/[^\p{L}\p{N}._-]+/gu, "-");
-    save(name ? `${name}-${format.name}` : format.name,
-      [format.head, ...type === "json" ? [parts.join(",\n")] : parts, format.end], format.type);
-    const rest = hasMore ? " There are more: filter the list, and save it in parts." : "";
-    return { saved, message: `Saved ${saved < found ? `${saved.toLocaleString("en")} of ` : ""}${plural(found, "job")}.${rest}` };
+    save(name ? `${name}-${format.name}` : format.name, format.write(saved, isBatch ? resultFields : jobFields), format.type);
+    const count = `${saved.length < jobs.length ? `${saved.length.toLocaleString("en")} of ` : ""}${plural(jobs.length, "job")}`;
+    const rest = isBatch ? "use “jobnode results” for a batch of this size" : "filter the list, and save it in parts";
+    return { message: `Saved ${count}.`, warnings: hasMore ? [el("b", {}, `There are more: ${rest}.`), ...warnings] : warnings };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    return { saved: null, message: `${error.message} Nothing was saved.` };
+    return { message: `${error.message} Nothing was saved.`, warnings: [] };
   }
+};
+
+/** @param {{ message: string, warnings?: HTMLElement[] }} outcome */
+const showOutcome = ({ message, warnings = [] }) => {
+  setText(byId("download-message"), message);
+  byId("download-warnings").replaceChildren(...warnings);
+};
+
+/**
+ * Saves a batch as CSV. The dialog opens only if there are warnings.
+ * @param {List} batch
+ * @param {(message: string) => void} onProgress
+ */
+export const saveBatch = async (batch, onProgress) => {
+  const outcome = await saveList(batch, "csv", onProgress);
+  if (outcome.warnings.length === 0) return toast(outcome.message);
+  openResults(batch);
+  showOutcome(outcome);
 };
 
 let isStopped = false;
@@ -117,8 +217,7 @@ for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (dialog.queryS
   button.onclick = async () => {
     isStopped = false;
     byId("downloads").inert = true;
-    const show = (/** @type {string} */ message) => setText(byId("download-message"), message);
-    show((await saveList(list, button.dataset.format ?? "", show, () => !isStopped)).message);
+    showOutcome(await saveList(list, button.dataset.format ?? "", message => showOutcome({ message }), () => !isStopped));
     byId("downloads").inert = false;
   };
 }

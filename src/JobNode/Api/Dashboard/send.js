@@ -1,12 +1,13 @@
 // The form for new jobs, which also handles files and folders dropped on the page.
-import { announce, byId, defaultHash, hashOf, plural, setText } from "./common.js";
+import { announce, byId, defaultHash, hashOf, newKey, plural, setText, toast } from "./common.js";
 import { caller, readToken } from "./api.js";
+import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
-import { bytes, sizeOf, upload } from "./upload.js";
+import { bytes, totalOf, upload } from "./upload.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
- * @typedef {import("./upload.js").JobData} JobData
+ * @typedef {import("./run.js").Item} Item
  */
 
 /** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
@@ -21,9 +22,11 @@ const fileInput = byId("files", HTMLInputElement), textInput = byId("text", HTML
 const batch = byId("batch", HTMLInputElement), hash = byId("hash", HTMLSelectElement);
 const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
 
-/** Dropped files, held until the form is submitted. @type {JobData[]} */
+/** Dropped files, held until the form is submitted. @type {Item[]} */
 let dropped = [];
 let folder = ""; // the dropped folder's name is the default batch name
+let listed = 0; // files of the latest drop that were found so far
+let isAgain = false; // the files get new jobs, even if the cluster has theirs
 
 const open = (message = "") => {
   setText(byId("send-error"), "");
@@ -35,6 +38,7 @@ const open = (message = "") => {
 byId("open-send").onclick = () => open();
 dialog.onclose = () => {
   dropped = [];
+  isAgain = false;
   if (batch.value === folder) batch.value = "";
 };
 
@@ -44,26 +48,30 @@ export const sendAgain = job => {
   hash.value = hashOf(job);
   priority.value = String(job.priority);
   batch.value = job.batch ?? "";
+  isAgain = true;
   open(`The cluster does not keep files: choose ${job.name ?? "it"} again.`);
 };
 
 form.onsubmit = event => {
   event.preventDefault();
-  const text = textInput.value, jobs = [...dropped];
-  if (dropped.length === 0) {
-    for (const file of fileInput.files ?? []) jobs.push({ name: file.name, body: file });
-    if (text !== "") jobs.push({ name: `“${text.length > 24 ? `${text.slice(0, 24)}…` : text}”`, body: text });
+  const text = dropped.length > 0 ? "" : textInput.value;
+  /** @type {Item[]} */
+  const files = dropped.length > 0 ? dropped : Array.from(fileInput.files ?? [], body => ({ path: body.name, body }));
+  const items = sortByBytes(files, file => file.path);
+  if (isAgain) for (const item of items) item.key = newKey();
+  if (text !== "") {
+    const name = text.replace(/\s+/g, " ").replace(/^(.{24}).+/su, "$1…");
+    items.push({ path: `“${name}”`, body: new Blob([text]), key: newKey() });
   }
-  if (jobs.length === 0) {
+  if (items.length === 0) {
     setText(byId("send-error"), "Choose a file, or enter some text.");
     return;
   }
-  const fields = new URLSearchParams({
+  upload(items, {
     iterations: iterations.value.trim(), priority: priority.value, batch: batch.value.trim(),
-  });
-  if (byId("proof", HTMLInputElement).checked) fields.set("proof", "true");
-  if (hash.value !== defaultHash) fields.set("hash", hash.value); // nodes before 0.13 reject the parameter
-  upload(jobs, fields);
+    ...byId("proof", HTMLInputElement).checked && { proof: "true" },
+    ...hash.value !== defaultHash && { hash: hash.value }, // nodes before 0.13 reject the parameter
+  }, sourceOf(files.length > 0 ? files.map(file => file.path.split("/")[0]) : [items[0].path]));
   localStorage.setItem(hasSentKey, "1");
   fileInput.value = textInput.value = "";
   dialog.close();
@@ -73,19 +81,31 @@ for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (document.quer
   button.onclick = () => button.closest("dialog")?.close();
 }
 
-/** Lists files recursively, named by relative path. @param {FileSystemEntry} entry @returns {Promise<JobData[]>} */
+/**
+ * Lists files recursively. What cannot be listed is kept without a body, so that the run names it and stays incomplete.
+ * @param {FileSystemEntry} entry
+ * @returns {Promise<Item[]>}
+ */
 const readEntry = async entry => {
-  if (entry.isFile) {
-    /** @type {File} */
-    const body = await new Promise((resolve, reject) => /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject));
-    return [{ name: entry.fullPath.slice(1), body }];
-  }
-  const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader(), found = [];
-  while (true) { // readEntries returns at most 100 entries at a time
-    /** @type {FileSystemEntry[]} */
-    const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-    if (entries.length === 0) return found;
-    for (const each of entries) found.push(...await readEntry(each));
+  const path = entry.fullPath.slice(1), found = [];
+  // Chromium gives an entry an empty name if its real one is not UTF-8. Such a directory would list its parent, without end.
+  if (entry.name === "") return [{ path, body: null }];
+  try {
+    if (entry.isFile) {
+      if (++listed % 500 === 0) toast(`Listing: ${plural(listed, "file")} so far …`);
+      const file = /** @type {FileSystemFileEntry} */ (entry);
+      return [{ path, body: await new Promise((resolve, reject) => file.file(resolve, reject)) }];
+    }
+    const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
+    while (true) { // readEntries returns at most 100 entries at a time
+      /** @type {FileSystemEntry[]} */
+      const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+      if (entries.length === 0) return found.flat();
+      found.push(...await Promise.all(entries.map(readEntry)));
+    }
+  } catch (error) {
+    if (!(error instanceof DOMException)) throw error;
+    return [...found.flat(), { path, body: null }];
   }
 };
 
@@ -102,21 +122,14 @@ addEventListener("drop", async event => {
   document.body.classList.remove("dropping");
   if (!accepts(event)) return;
   const entries = [...event.dataTransfer?.items ?? []].map(item => item.webkitGetAsEntry() ?? item.getAsFile());
-  try {
-    const found = [];
-    for (const entry of entries) {
-      if (entry instanceof File) found.push({ name: entry.name, body: entry });
-      else if (entry) found.push(...await readEntry(entry));
-    }
-    dropped.push(...found);
-  } catch (error) {
-    if (!(error instanceof DOMException)) throw error;
-    open(`Cannot read the dropped files: ${error.message}`);
-    return;
-  }
+  listed = 0;
+  const found = await Promise.all(entries.map(entry =>
+    entry instanceof File ? [{ path: entry.name, body: entry }] : entry ? readEntry(entry) : []));
+  toast("");
+  dropped = [...dropped, ...found.flat()];
   const first = entries.find(entry => entry && "isDirectory" in entry && entry.isDirectory);
   if (first) batch.value = folder = first.name;
-  const message = `${plural(dropped.length, "file")}, ${bytes(dropped.reduce((sum, job) => sum + sizeOf(job), 0))}`;
+  const message = `${plural(dropped.length, "file")}, ${bytes(totalOf(dropped))}`;
   open(message);
   announce(message);
 });

@@ -1,143 +1,101 @@
-// The upload queue. Small files share a request. Each request has its own idempotency key, so retries create no duplicates.
-import { announce, byId, compact, el, newKey, plural, setText } from "./common.js";
-import { ApiError, headers } from "./api.js";
+// The rows that show the progress and outcome of each run.
+import { announce, byId, compact, el, nameList, newKey, plural, setText } from "./common.js";
 import { timeLeft } from "./estimate.js";
+import { escapePath, isShortened, shorten } from "./names.js";
+import { Run, sizeOf } from "./run.js";
 
-/**
- * @typedef {{ name: string, body: Blob | string }} JobData the data of one job: a file or text
- * @typedef {object} Upload one request
- * @property {JobData[]} jobs
- * @property {URLSearchParams} fields shared by all its jobs
- * @property {string} key
- * @property {XMLHttpRequest} [xhr]
- * @property {HTMLElement} row
- * @property {(sent: number, all: number) => void} showProgress
- * @property {(label: string, canRetry: boolean) => void} showStatus
- */
+/** @typedef {import("./run.js").Item} Item */
 
-const maxAttempts = 6;
-const small = { bytes: 1 << 20, requestBytes: 16 << 20, requestFiles: 500 };
-let sending = Promise.resolve();
+const drawIntervalMs = 200;
+const bytesPerFile = 100_000; // opening a file takes about as long as hashing this much
+const uploadNotes = {
+  "": "",
+  insecure: "Files are uploaded, because the browser can hash them only on a page from HTTPS or localhost.",
+  large: "Files that do not fit in the browser's memory are uploaded. The jobnode command hashes any size locally.",
+  outdated: "Files are uploaded, because not all nodes are upgraded. Until they are, sending a file twice creates two jobs.",
+};
 
 /** @param {number} number */
-export const bytes = number => number < 9999.5 ? plural(number, "byte") : `${compact(number)}B`;
+export const bytes = number => number < 9999.5 ? plural(Math.round(number), "byte") : `${compact(number)}B`;
 
-/** @param {JobData} job */
-export const sizeOf = ({ body }) => body instanceof Blob ? body.size : body.length;
+/** @param {Item[]} items @param {(item: Item) => number} [measure] */
+export const totalOf = (items, measure = sizeOf) => items.reduce((sum, item) => sum + measure(item), 0);
 
-// Uses XMLHttpRequest because fetch does not report upload progress.
-/** @param {Upload} task @returns {Promise<void>} rejects with null if aborted */
-const post = task => new Promise((resolve, reject) => {
-  const xhr = task.xhr = new XMLHttpRequest(), { jobs, fields, key } = task, [{ name, body }] = jobs;
-  const isOne = jobs.length === 1, form = new FormData();
-  if (isOne) xhr.open("PUT", `enqueue?${new URLSearchParams([...fields, ["name", name]])}`);
-  else xhr.open("POST", `jobs?${fields}`);
-  const extra = { "Idempotency-Key": key, ...isOne && { "Content-Type": "application/octet-stream" } };
-  for (const [header, value] of Object.entries(headers(extra))) xhr.setRequestHeader(header, value);
-  if (!isOne) for (const job of jobs) form.append("file", new Blob([job.body]), job.name);
-  xhr.upload.onprogress = event => task.showProgress(event.loaded, event.total);
-  xhr.onload = () => {
-    // A bulk response has one line per job: an ID or a problem.
-    const lines = xhr.responseText.trim().split("\n"), problem = lines.find(row => !row.startsWith('{"id"'));
-    if (xhr.status === 200 && problem === undefined) resolve();
-    else reject(new ApiError(problem && xhr.status === 200 ? JSON.parse(problem).status : xhr.status, problem));
-  };
-  xhr.onerror = () => reject(new ApiError(0));
-  xhr.onabort = () => reject(null);
-  xhr.send(isOne ? body : form);
-});
+/** @param {Item} item */
+const sentOf = item => item.outcome ? sizeOf(item) : item.sent ?? 0;
 
-/** A single deleted or inaccessible file would fail the whole request. @param {Upload} task */
-const dropUnreadable = async task => {
-  const checks = await Promise.allSettled(task.jobs.map(({ body }) => new Blob([body]).slice(0, 1).arrayBuffer()));
-  const unreadable = task.jobs.filter((_, index) => checks[index].status === "rejected");
-  if (unreadable.length === 0) return;
-  task.jobs = task.jobs.filter(job => !unreadable.includes(job));
-  task.key = newKey();
-  for (const { name } of unreadable) {
-    const row = el("li", {}, el("b", {}, name), el("span", { className: "bad" }, "This file cannot be read."),
-      el("button", { type: "button", onclick: () => row.remove(), ariaLabel: `Dismiss: ${name}` }, "Dismiss"));
-    byId("uploads").append(row);
-  }
+/** @param {Item[]} items */
+const progressOf = items => totalOf(items, item => sentOf(item) + (item.outcome ? bytesPerFile : 0))
+  / (totalOf(items) + items.length * bytesPerFile);
+
+/** Such as "3 of 5 files sent. The cluster already had 2." @param {Item[]} items */
+const outcomeOf = items => {
+  const sent = items.filter(item => item.outcome).length, had = items.filter(item => item.outcome === "replayed").length;
+  return `${sent < items.length ? `${sent.toLocaleString("en")} of ` : ""}${plural(items.length, "file")} sent.`
+    + (had === 0 ? "" : ` The cluster already had ${had.toLocaleString("en")}: ${plural(sent - had, "new job")}.`);
 };
 
-/** @param {Upload} task */
-const send = async task => {
-  const what = nameOf(task.jobs);
-  for (let attempt = 1; task.jobs.length > 0; attempt++) {
-    task.showStatus("", false);
-    try {
-      await post(task);
-      announce(`${what}: accepted`);
-      break;
-    } catch (error) {
-      if (!(error instanceof ApiError)) return;
-      if (error.status === 0) await dropUnreadable(task);
-      const givesUp = !error.isTransient || attempt === maxAttempts;
-      task.showStatus(error.message, givesUp);
-      if (givesUp) {
-        announce(`${what}: not accepted`);
-        return;
-      }
-      await new Promise(resolve => setTimeout(resolve, 1000 * attempt));
-      if (!task.row.isConnected) return;
-    }
+/** What the user must know about a run that has ended. @param {Run} run @param {boolean} isComplete */
+const notesOf = ({ items, fields, uploadReason }, isComplete) => {
+  const failed = items.filter(item => item.problem);
+  const shortened = items.filter(item => item.outcome).map(item => shorten(escapePath(item.path))).filter(isShortened);
+  const canResume = !isComplete && uploadReason !== "outdated" && items.every(item => !item.key);
+  return [
+    ...nameList(`${plural(failed.length, "file")} could not be sent`,
+      [...new Set(failed.map(item => `${item.path}: ${item.problem}`))]),
+    ...nameList(`${plural(shortened.length, "name")} had more than 255 bytes, and only the end was kept`, shortened),
+    ...canResume ? [el("p", {}, `${fields.batch ? `Batch ${fields.batch} is incomplete. ` : ""}`
+      + "To finish, drop the same files again with the same settings: only the missing jobs are created.")] : [],
+  ];
+};
+
+/** Starts a run. @param {Item[]} items @param {Record<string, string>} fields @param {string} source */
+export const upload = async (items, fields, source) => {
+  const run = new Run(items, fields, source), key = newKey(), startedAt = Date.now(), before = progressOf(items);
+  const bar = el("progress", { value: before, ariaLabel: `Sending ${source}` }), label = el("span", { className: "soft" });
+  const error = el("p", { className: "bad" }), method = el("p", { className: "soft" });
+  const stop = el("button", { type: "button", ariaLabel: `Stop sending ${source}`, onclick: () => run.stop() }, "Stop");
+  const actions = el("span", { className: "row" }, stop);
+  const row = el("li", {}, el("div", {}, el("b", {}, source), bar, label, actions), error, method);
+
+  // A new run supersedes the reports of successful runs, and that of an earlier attempt.
+  const identity = JSON.stringify([source, fields.batch]);
+  for (const old of /** @type {NodeListOf<HTMLElement>} */ (byId("uploads").querySelectorAll("[data-ended]"))) {
+    if (["", identity].includes(old.dataset.ended ?? "")) old.remove();
   }
-  task.row.remove();
+  byId("uploads").append(row);
+
+  const draw = () => {
+    const progress = bar.value = progressOf(items), elapsed = (Date.now() - startedAt) / 1000;
+    setText(label, [
+      items.length > 1 && `${items.filter(item => item.outcome).length.toLocaleString("en")} of ${plural(items.length, "file")}`,
+      `${bytes(totalOf(items, sentOf))} of ${bytes(totalOf(items))}`,
+      progress > before && timeLeft(key, elapsed * (1 - progress) / (progress - before)),
+    ].filter(Boolean).join(" · "));
+    setText(error, run.error);
+    setText(method, uploadNotes[run.uploadReason]);
+  };
+  draw();
+  const timer = setInterval(draw, drawIntervalMs);
+  await run.send();
+  clearInterval(timer);
+  draw();
+
+  const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run, isComplete);
+  const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`, hadFocus = document.activeElement === stop;
+  const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
+  const again = el("button", { type: "button", onclick: () => upload(items, fields, source) }, "Try again");
+  bar.remove();
+  setText(label, outcome);
+  label.className = "";
+  actions.replaceChildren(...run.isStopped || items.some(item => item.body && !item.outcome) ? [again] : [], dismiss);
+  if (hadFocus) dismiss.focus();
+  row.append(...notes);
+  row.className = isComplete ? "" : "wait";
+  row.dataset.ended = isComplete && notes.length === 0 ? "" : identity;
+  if (isComplete && notes.length === 0 && !run.uploadReason && items.every(item => item.outcome === "created")) row.remove();
+  announce(`${source}: ${outcome}`);
   dispatchEvent(new Event("changed"));
-};
-
-/** @param {JobData[]} jobs */
-const nameOf = jobs => jobs.length === 1 ? jobs[0].name : plural(jobs.length, "file");
-
-/** @param {JobData[]} jobs @param {URLSearchParams} fields */
-const add = (jobs, fields) => {
-  const name = nameOf(jobs), bar = el("progress", { value: 0, ariaLabel: `Sending ${name}` });
-  const label = el("span", { className: "soft" }, "waiting");
-  const again = el("button", { type: "button", hidden: true }, "Try again");
-  const stop = el("button", { type: "button", ariaLabel: `Stop sending ${name}` }, "Stop");
-  let startedAt = 0;
-  /** @type {Upload} */
-  const task = {
-    jobs, fields, key: newKey(), row: el("li", {}, el("b", {}, name), bar, label, again, stop),
-    showProgress: (sent, all) => {
-      const secondsLeft = (Date.now() - startedAt) / 1000 * (all / sent - 1);
-      bar.value = sent / all;
-      setText(label, sent === all ? "waiting for commit"
-        : `${bytes(sent)} of ${bytes(all)}${secondsLeft < 1e9 ? ` · ${timeLeft(task.key, secondsLeft)}` : ""}`);
-    },
-    showStatus: (text, canRetry) => {
-      startedAt = Date.now();
-      setText(label, text);
-      again.hidden = !canRetry;
-    },
-  };
-  const enqueue = () => { sending = sending.then(() => task.row.isConnected ? send(task) : undefined); };
-  again.onclick = enqueue;
-  stop.onclick = () => {
-    task.row.remove();
-    task.xhr?.abort();
-  };
-  byId("uploads").append(task.row);
-  enqueue();
-};
-
-/** @param {JobData[]} jobs @param {URLSearchParams} fields */
-export const upload = (jobs, fields) => {
-  /** @type {JobData[]} */
-  let group = [];
-  let size = 0;
-  const flush = () => {
-    if (group.length > 0) add(group, fields);
-    [group, size] = [[], 0];
-  };
-  for (const job of jobs.filter(each => sizeOf(each) <= small.bytes)) {
-    if (group.length === small.requestFiles || size + sizeOf(job) > small.requestBytes) flush();
-    group.push(job);
-    size += sizeOf(job);
-  }
-  flush();
-  for (const job of jobs.filter(each => sizeOf(each) > small.bytes)) add([job], fields);
 };
 
 addEventListener("beforeunload", event => { if (byId("uploads").querySelector("progress")) event.preventDefault(); });

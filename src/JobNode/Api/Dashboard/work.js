@@ -1,12 +1,15 @@
 // The "My work" view: this client's part of each batch, and its unbatched jobs.
 import { ApiError, caller, curlExample } from "./api.js";
-import { batchStateOf, byUrgency, keyOf, makeBatchRow, readBatches, resultsOf } from "./batches.js";
-import { byId, reconcile, setText } from "./common.js";
+import {
+  batchStateOf, byUrgency, completedOf, isPaused, isUnfinished, keyOf, makeBatchRow, readBatches, resultsOf,
+} from "./batches.js";
+import { byId, plural, reconcile, setText } from "./common.js";
 import { about, steady } from "./estimate.js";
 import { isNotifying, notify } from "./notify.js";
 import { readJobs } from "./paging.js";
 import { hrefOf, onRoute, route } from "./route.js";
 import { isOpen, makeRow } from "./rows.js";
+import { describeSenders, isSending, showIncomplete, stoppedOf } from "./senders.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -17,23 +20,29 @@ import { isOpen, makeRow } from "./rows.js";
  * @property {boolean} isOpen
  * @property {boolean} isPaused
  * @property {number | null | undefined} etaSeconds
- * @property {number} results
+ * @property {string} outcome what a notification says once it is no longer open; empty for none
  * @property {Job} [job]
  */
 
 const jobsPerState = 100, initialRows = 25, idleIntervalMs = 10000;
 let limit = initialRows, generation = 0, timer = 0;
 
+/** @param {Batch} batch */
+const outcomeOf = batch => stoppedOf(batch).length > 0 ? `Incomplete: ${describeSenders(stoppedOf(batch))}`
+  : resultsOf(batch) === 0 ? ""
+  : batchStateOf(batch) === "cancelled" ? `Cancelled: ${completedOf(batch, " completed")}`
+  : `Completed: ${plural(resultsOf(batch), "result")}${batch.cancelled > 0 ? `, ${batch.cancelled} cancelled` : ""}`;
+
 /** @param {Batch} batch @returns {Work} */
 const ofBatch = batch => ({
-  key: keyOf(batch), name: batch.name, isOpen: batch.pending > 0, isPaused: batchStateOf(batch) === "paused",
-  etaSeconds: batch.etaSeconds, results: resultsOf(batch),
+  key: keyOf(batch), name: batch.name, isOpen: isUnfinished(batch), isPaused: isPaused(batch),
+  etaSeconds: isSending(batch) ? null : batch.etaSeconds, outcome: outcomeOf(batch),
 });
 
 /** @param {Job} job @returns {Work} */
 const ofJob = job => ({
   key: job.id, name: job.name ?? job.id, isOpen: isOpen(job), isPaused: job.paused === true, etaSeconds: job.etaSeconds,
-  results: job.result ? 1 : 0, job,
+  outcome: job.result ? "Completed" : "", job,
 });
 
 /** Unfinished items first, then the newest. */
@@ -82,10 +91,12 @@ const refresh = async () => {
 
 /** @param {Work[]} work @param {Batch[]} batches @param {Job[]} jobs */
 const show = (work, batches, jobs) => {
-  const headline = headlineOf(work);
+  const incomplete = batches.filter(batch => stoppedOf(batch).length > 0), isBusy = work.some(each => each.isOpen);
+  const warning = incomplete.length > 0 && `${plural(incomplete.length, "batch is", "batches are")} incomplete`;
+  const headline = [(isBusy || !warning) && headlineOf(work), warning].filter(Boolean).join(". ");
   setText(byId("work-headline"), `${headline}.`);
-  byId("work-headline").className = headline === "Paused" ? "wait"
-    : work.length === 0 || work.some(each => each.isOpen) ? "" : "good";
+  byId("work-headline").className = warning || headline === "Paused" ? "wait" : work.length === 0 || isBusy ? "" : "good";
+  showIncomplete(byId("own-incomplete"), incomplete.slice(0, limit));
   setText(byId("work-message"), work.length > 0 ? `The batches and jobs of ${caller.name}`
     : `Drop files on this page, or use: ${curlExample()}`);
   if (route().view === "work") document.title = `${headline} · jobnode`;

@@ -1,0 +1,303 @@
+// A run: one attempt to give every chosen file a job. The node derives each job's key from the file's path and content, so
+// retries and repeated runs create only the jobs that are missing.
+import { ApiError, headers, request } from "./api.js";
+import { newKey } from "./common.js";
+import { escapePath, shorten } from "./names.js";
+
+/**
+ * @typedef {object} Item a file, or typed text
+ * @property {string} path relative to the dropped folder's parent
+ * @property {Blob | null} body null if it could not be listed
+ * @property {string} [key] an idempotency key that replaces the derived one, so that the job is a new one
+ * @property {"created" | "replayed"} [outcome] set once it has a job
+ * @property {string} [problem] why it has none
+ * @property {number} [sent] bytes uploaded so far
+ * @typedef {{ digest?: string, data?: string }} Content
+ * @typedef {{ id?: string, replayed?: boolean, status?: number }} Answer a line of the response: a job or a problem
+ */
+
+const maxAttempts = 6, parallelReads = 16, maxDelayMs = 1000;
+const maxChunk = { files: 500, hashedBytes: 32 << 20, uploadedBytes: 8 << 20 }, maxLineBytes = 1 << 20;
+
+// Browsers run the timers of a hidden tab once a minute, so the lease outlasts two late heartbeats.
+const lease = "150s", heartbeatMs = 10000;
+
+/** WebCrypto cannot stream, and copies its input. `deviceMemory` is in GiB; only Chromium has it. */
+const maxHashedBytes = Math.min(8, /** @type {{ deviceMemory?: number }} */ (navigator).deviceMemory ?? 4) * 2 ** 30 / 8;
+
+const nameProblem = "has a name in it that the browser cannot decode; rename that to UTF-8";
+
+/** The large files of all runs take turns, which bounds memory and leaves connections for the rest of the page. */
+let largeFiles = Promise.resolve();
+
+/** @param {Item} item */
+export const sizeOf = item => item.body?.size ?? 0;
+
+/** @param {number} ms */
+const delay = ms => new Promise(resolve => setTimeout(resolve, ms));
+
+/** Whether only the request's files are at fault: too large, too long a path, or changed since. @param {ApiError} error */
+const isRefusal = error => [413, 414, 422].includes(error.status);
+
+/** @param {Blob} body @returns {Promise<string>} */
+const base64Of = body => new Promise((resolve, reject) => {
+  const reader = new FileReader();
+  reader.onload = () => resolve(String(reader.result).split(";base64,")[1] ?? "");
+  reader.onerror = () => reject(reader.error);
+  reader.readAsDataURL(body);
+});
+
+export class Run {
+  /** Why files are uploaded instead of hashed here; empty if none is. @type {"" | "outdated" | "insecure" | "large"} */
+  uploadReason = crypto.subtle ? "" : "insecure";
+  /** The error that ended the run, or that is being retried. */
+  error = "";
+  #stop = new AbortController();
+  #stopped = new Promise(resolve => this.#stop.signal.addEventListener("abort", resolve));
+  #heartbeat = Promise.resolve();
+  #isSender = false;
+
+  /**
+   * @param {Item[]} items in order. The run records their outcomes, and skips those that have one.
+   * @param {Record<string, string>} fields the settings of all jobs
+   * @param {string} source what is being sent
+   */
+  constructor(items, fields, source) {
+    this.items = items;
+    this.fields = fields;
+    this.source = source;
+  }
+
+  get isStopped() { return this.#stop.signal.aborted; }
+
+  get #isPlain() { return this.uploadReason === "outdated"; }
+
+  /** Resolves when the run has ended and the cluster has been told how. */
+  async send() {
+    for (const item of this.items) item.problem = undefined;
+    const beat = () => { this.#heartbeat = this.#heartbeat.then(() => this.#renew(lease)); };
+    const leave = () => {
+      this.stop();
+      this.#renew("0");
+    };
+    const timer = setInterval(beat, heartbeatMs);
+    addEventListener("pagehide", leave);
+    await this.#retry(() => this.#register());
+    await Promise.race([this.#sendAll(), this.#stopped]);
+    clearInterval(timer);
+    await this.#heartbeat; // or it could arrive last, and revive the sender
+    if (this.items.every(item => item.outcome)) {
+      await this.#retry(async () => {
+        if (this.#isSender) await request("DELETE", this.#senderPath());
+        this.#isSender = false;
+      });
+    }
+    await this.#renew("0");
+    removeEventListener("pagehide", leave);
+  }
+
+  stop() { this.#stop.abort(); }
+
+  /** @param {Record<string, string>} [extra] */
+  #senderPath(extra) { return `senders?${new URLSearchParams({ batch: this.fields.batch, source: this.source, ...extra })}`; }
+
+  /** Tells the batch that more is coming. Typed text has no folder to resume from. */
+  async #register() {
+    if (!this.fields.batch || this.#isPlain || this.items.every(item => item.body && !(item.body instanceof File))) return;
+    await request("POST", this.#senderPath({ files: String(this.items.length), lease }));
+    this.#isSender = true;
+  }
+
+  /** Best effort, and outlives the page. @param {string} duration 0 says that the sender has stopped */
+  async #renew(duration) {
+    if (!this.#isSender) return;
+    const options = { method: "PUT", headers: headers(), keepalive: true, signal: AbortSignal.timeout(heartbeatMs) };
+    await fetch(this.#senderPath({ lease: duration }), options).catch(() => {});
+  }
+
+  /**
+   * Repeats a step after transient errors, or as plain uploads if a node is outdated. Any other error stops the run.
+   * @param {() => Promise<void>} step
+   */
+  async #retry(step) {
+    for (let attempt = 1; !this.isStopped; attempt++) {
+      const wasPlain = this.#isPlain;
+      try {
+        await step();
+        if (!this.isStopped) this.error = "";
+        return;
+      } catch (error) {
+        if (!(error instanceof ApiError)) throw error;
+        if (this.isStopped) return;
+        if (!wasPlain && error.isOutdated) {
+          this.uploadReason = "outdated";
+          continue;
+        }
+        this.error = error.message;
+        if (!error.isTransient || attempt === maxAttempts) this.stop();
+        await Promise.race([delay(1000 * attempt), this.#stopped]);
+      }
+    }
+  }
+
+  /** Reads each chunk while the previous one is submitted. */
+  async #sendAll() {
+    let submitting = Promise.resolve(), large = Promise.resolve(), largeLeft = 0;
+    for (const chunk of this.#chunks()) {
+      if (this.isStopped) return;
+      if (this.#isLarge(chunk[0])) {
+        await submitting;
+        large = largeFiles = largeFiles.then(() => this.#sendLarge(chunk[0])).finally(() => largeLeft--);
+        // Keep the order, unless that holds back the later files.
+        if (++largeLeft === 1) await Promise.race([large, delay(maxDelayMs)]);
+      } else {
+        const contents = await this.#read(chunk);
+        await submitting;
+        submitting = this.#retry(() => this.#submit(contents));
+      }
+    }
+    await Promise.all([submitting, large]);
+  }
+
+  get #hashes() { return this.uploadReason === "" || this.uploadReason === "large"; }
+
+  /** @param {Item} item */
+  #isLarge(item) { return sizeOf(item) > (this.#hashes ? Math.min(maxChunk.hashedBytes, maxHashedBytes) : maxLineBytes); }
+
+  /** Yields consecutive small files together, and each large one alone. */
+  * #chunks() {
+    /** @type {Item[]} */
+    let chunk = [];
+    let size = 0;
+    for (const item of this.items.filter(each => !each.outcome)) {
+      const isFull = chunk.length === maxChunk.files
+        || size + sizeOf(item) > (this.#hashes ? maxChunk.hashedBytes : maxChunk.uploadedBytes);
+      if (chunk.length > 0 && (isFull || this.#isLarge(item) || this.#isLarge(chunk[0]))) {
+        yield chunk;
+        [chunk, size] = [[], 0];
+      }
+      chunk.push(item);
+      size += sizeOf(item);
+    }
+    if (chunk.length > 0) yield chunk;
+  }
+
+  /** @param {Blob} body */
+  async #digestOf(body) {
+    const digest = await crypto.subtle.digest((this.fields.hash ?? "sha512").replace("sha", "SHA-"), await body.arrayBuffer());
+    return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+  }
+
+  /** Returns the digest or data of each readable file, in order. @param {Item[]} items */
+  async #read(items) {
+    /** @type {Map<Item, Content>} */
+    const contents = new Map(items.map(item => [item, {}])), queue = items.values();
+    await Promise.all(Array.from({ length: parallelReads }, async () => {
+      for (const item of queue) {
+        const { body } = item;
+        const content = body && await (this.#hashes ? this.#digestOf(body).then(digest => ({ digest }))
+          : base64Of(body).then(data => ({ data }))).catch(() => null);
+        if (content) contents.set(item, content);
+        else if (contents.delete(item)) item.problem = item.path.endsWith("/") ? nameProblem : "cannot be read";
+      }
+    }));
+    return contents;
+  }
+
+  /** The fields that identify a file. An outdated node derives no key, so retries need one. @param {Item} item */
+  #identityOf(item) {
+    const path = escapePath(item.path), name = shorten(path);
+    if (this.#isPlain) item.key ??= newKey();
+    return { name, ...name !== path && !item.key && { path } };
+  }
+
+  /** @param {Record<string, string>} [extra] */
+  #query(extra) { return new URLSearchParams({ ...this.fields, ...!this.#isPlain && { source: this.source }, ...extra }); }
+
+  /**
+   * Submits those of the files that still lack a job.
+   * @param {Map<Item, Content>} contents
+   * @returns {Promise<void>}
+   */
+  async #submit(contents) {
+    const items = [...contents.keys()].filter(item => !item.outcome && !item.problem);
+    if (this.#isPlain && items.some(item => contents.get(item)?.digest)) {
+      // They were hashed before a node turned out to be outdated.
+      for (const item of items.filter(each => this.#isLarge(each))) await this.#upload(item);
+      return this.#submit(await this.#read(items.filter(item => !this.#isLarge(item))));
+    }
+    if (items.length === 0) return;
+    const lines = items.map(item =>
+      JSON.stringify({ ...this.#identityOf(item), idempotencyKey: item.key, ...contents.get(item) }));
+    const xhr = await this.#exchange("POST", `jobs?${this.#query()}`, items, `${lines.join("\n")}\n`);
+    if (!xhr) return;
+
+    // One line per file, but the response ends early if the cluster stops accepting jobs.
+    const answers = xhr.responseText.split("\n").slice(0, -1);
+    /** @type {ApiError | undefined} */
+    let failure;
+    items.forEach((item, index) => {
+      /** @type {Answer} */
+      const { id, replayed, status = 0 } = answers[index]?.startsWith("{") ? JSON.parse(answers[index]) : {};
+      if (id) {
+        item.outcome = replayed && !item.key ? "replayed" : "created";
+        return;
+      }
+      const error = new ApiError(status, answers[index]);
+      if (isRefusal(error)) item.problem = error.message;
+      else failure ??= error;
+    });
+    if (failure) throw failure;
+  }
+
+  /** @param {Item} item */
+  async #sendLarge(item) {
+    if (this.isStopped || !item.body) return;
+    // Memory may run out below the limit too. If the file is unreadable instead, the upload finds that out.
+    const digest = this.#hashes && sizeOf(item) <= maxHashedBytes && await this.#digestOf(item.body).catch(() => "");
+    await this.#retry(() => digest ? this.#submit(new Map([[item, { digest }]])) : this.#upload(item));
+  }
+
+  /** @param {Item} item */
+  async #upload(item) {
+    const isReadable = await item.body?.slice(0, 1).arrayBuffer().then(() => true, () => false);
+    if (!item.body || !isReadable) {
+      item.problem = "cannot be read";
+      return;
+    }
+    this.uploadReason ||= "large";
+    const path = `enqueue?${this.#query(this.#identityOf(item))}`;
+    const xhr = await this.#exchange("PUT", path, [item], item.body, item.key ? { "Idempotency-Key": item.key } : {});
+    if (xhr) item.outcome = xhr.getResponseHeader("Idempotent-Replayed") === "true" && !item.key ? "replayed" : "created";
+  }
+
+  /**
+   * Uses XMLHttpRequest, because fetch does not report upload progress.
+   * @param {string} method
+   * @param {string} path
+   * @param {Item[]} items the files in the body
+   * @param {Blob | string} body
+   * @param {Record<string, string>} [extra] headers
+   * @returns {Promise<XMLHttpRequest | null>} null if the files were refused
+   */
+  async #exchange(method, path, items, body, extra) {
+    const xhr = new XMLHttpRequest(), abort = () => xhr.abort(), { signal } = this.#stop;
+    if (signal.aborted) throw new ApiError(0);
+    xhr.open(method, path);
+    const type = body instanceof Blob ? "application/octet-stream" : "application/x-ndjson";
+    for (const [name, value] of Object.entries(headers({ "Content-Type": type, ...extra }))) xhr.setRequestHeader(name, value);
+    xhr.upload.onprogress = ({ loaded, total }) => { for (const item of items) item.sent = sizeOf(item) * loaded / total; };
+    signal.addEventListener("abort", abort);
+    await new Promise(resolve => {
+      xhr.onloadend = resolve;
+      xhr.send(body);
+    });
+    signal.removeEventListener("abort", abort);
+    for (const item of items) item.sent = 0;
+    if (xhr.status === 200) return xhr;
+    const error = new ApiError(xhr.status, xhr.responseText);
+    if (!isRefusal(error)) throw error;
+    for (const item of items) item.problem = error.message;
+    return null;
+  }
+}

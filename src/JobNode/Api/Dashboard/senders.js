@@ -1,0 +1,39 @@
+// A batch's senders: who has more to send, and what to do if one has stopped.
+import { caller, mayChangeOthers } from "./api.js";
+import { bind, el, plural, reconcile, setText } from "./common.js";
+import { acceptBatch } from "./confirm.js";
+
+/**
+ * @typedef {{ client: string | null, source: string, files: number, stopped: boolean }} Sender `files` is 0 if unknown
+ * @typedef {{ name: string, senders?: Sender[] }} Batch nodes before 0.14 omit `senders`
+ */
+
+const maxDescribed = 3;
+
+export const howToFinish = "To finish, drop the same folder again with the same settings, or repeat the command.";
+
+/** @param {Batch} batch */
+export const stoppedOf = batch => batch.senders?.filter(sender => sender.stopped) ?? [];
+
+/** @param {Batch} batch */
+export const isSending = batch => batch.senders?.some(sender => !sender.stopped) === true;
+
+/** Such as "ana stopped sending photos (25 files)". @param {Sender[]} senders */
+export const describeSenders = senders => [
+  ...senders.slice(0, maxDescribed).map(({ client, source, files, stopped }) =>
+    `${client || "A client"} ${stopped ? "stopped" : "is"} sending ${source}${files > 0 ? ` (${plural(files, "file")})` : ""}`),
+  ...senders.length > maxDescribed ? [`and ${senders.length - maxDescribed} more`] : [],
+].join("; ");
+
+/** Lists a warning for each of the batches that is incomplete. @param {HTMLElement} list @param {Batch[]} batches */
+export const showIncomplete = (list, batches) =>
+  reconcile(list, batches.filter(batch => stoppedOf(batch).length > 0), batch => batch.name, ({ name }) => {
+    const text = el("span"), accept = el("button", { type: "button", ariaLabel: `Accept as it is: ${name}` }, "Accept as it is");
+    accept.dataset.needs = "enqueue";
+    return bind(el("li", {}, el("p", {}, el("b", {}, `Batch ${name} is incomplete: `), text), accept), batch => {
+      const stopped = stoppedOf(batch), allowed = stopped.filter(sender => mayChangeOthers() || sender.client === caller.name);
+      setText(text, `${describeSenders(stopped)}. ${howToFinish}`);
+      accept.hidden = allowed.length === 0;
+      accept.onclick = () => acceptBatch(name, `${describeSenders(allowed)}.`, allowed.map(sender => sender.source));
+    });
+  });
