@@ -42,6 +42,8 @@ internal sealed class RandomCommands(int seed)
     private Command NextKind() => _random.Next(100) switch
     {
         < 4 => new Command { EnqueueWithHash = new Job(AnyJob()) { Hash = HashKind.Sha256, HasProof = _random.Next(4) == 0 } },
+        < 12 => new Command { EnqueueFile = AnyFile() },
+        < 14 => _random.Next(2) == 0 ? new Command { AddSender = AnySender() } : new Command { RemoveSender = AnySender() },
         < 29 => new Command { Enqueue = AnyJob() },
         < 32 => new Command { Change = AnyChange() },
         < 33 => _random.Next(2) == 0 ? new Command { Pause = AnyPause() } : new Command { Resume = AnyPause() },
@@ -100,6 +102,18 @@ internal sealed class RandomCommands(int seed)
         ClientJobsMax = (uint)_random.Next(4) * 4,
         Key = Number(Math.Max(0, _random.Next(-20, 10))),
         BatchKey = AnyBatch(),
+    };
+
+    /// <summary>Files with the same key have the same settings, so that they meet their cancelled jobs.</summary>
+    private Job AnyFile() =>
+        new(AnyJob()) { Key = Number(_random.Next(10, 13)), Digest = Digest(0), Iterations = 9, Priority = 0, SourceKey = 1 };
+
+    private Sender AnySender() => new()
+    {
+        BatchKey = Number(_random.Next(1, 4)),
+        Client = AnyClient(),
+        SourceKey = 2,
+        Files = (ulong)_random.Next(3),
     };
 
     private Pull AnyPull() => new()

@@ -19,6 +19,7 @@ internal sealed class ReferenceModel(int maxJobs)
     private readonly Dictionary<ByteString, ulong> _emptyPulls = [];
     private readonly Dictionary<ByteString, (long EndMs, List<Job> Jobs)> _leases = [];
     private readonly HashSet<ByteString> _endedLeases = [];
+    private readonly HashSet<(ByteString Batch, string Client)> _senders = [];
     private readonly Dictionary<(string? Client, ByteString Batch), bool> _isRuleByOperator = [];
 
     /// <summary>The name of each job's client.</summary>
@@ -56,6 +57,12 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
             Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
             Command.KindOneofCase.EnqueueWithHash => Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof),
+            Command.KindOneofCase.EnqueueFile => Enqueue(command.EnqueueFile, command.EnqueueFile.HasProof),
+            Command.KindOneofCase.AddSender => AddSender(command.AddSender),
+            Command.KindOneofCase.RemoveSender => new Outcome
+            {
+                Code = _senders.Remove((command.RemoveSender.BatchKey, command.RemoveSender.Client)) ? Code.Ok : Code.Duplicate,
+            },
             Command.KindOneofCase.Pull => Pull(command.Pull),
             Command.KindOneofCase.Lease => Lease(command.Lease),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
@@ -98,6 +105,12 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome();
     }
 
+    private Outcome AddSender(Sender sender)
+    {
+        _senders.Add((sender.BatchKey, sender.Client));
+        return new Outcome();
+    }
+
     private bool IsVisible(ByteString id, Command command) =>
         !_areClientsNamed || !command.IsConfined || _owners.GetValueOrDefault(id) == command.Caller;
 
@@ -115,7 +128,8 @@ internal sealed class ReferenceModel(int maxJobs)
             return new Outcome { Code = Code.Duplicate, Id = command.Id };
         }
 
-        if (_firstByKey.TryGetValue(command.Key, out Job? first))
+        if (_firstByKey.TryGetValue(command.Key, out Job? first)
+            && (command.SourceKey == 0 || _jobs[first.Id].State != JobState.Cancelled))
         {
             return (first.Digest, first.Iterations, first.Priority, first.HasProof, first.Hash)
                 == (command.Digest, command.Iterations, command.Priority, hasProof, command.Hash)
@@ -127,6 +141,12 @@ internal sealed class ReferenceModel(int maxJobs)
             && _pending.Concat(_completed).Where(job => _owners[job.Id] == owner).Sum(WeightOf) >= command.ClientJobsMax)
         {
             return new Outcome { Code = Code.ClientFull };
+        }
+
+        if (first is not null)
+        {
+            _inBatches.FindAll(item => item.Job.Id == first.Id).ForEach(item => _everInBatch[item.Batch]--);
+            Evict(_cancelled, _jobs[first.Id]);
         }
 
         while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > maxJobs)
@@ -155,6 +175,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Key = ByteString.Empty,
             BatchKey = ByteString.Empty,
             ClientJobsMax = 0,
+            SourceKey = 0,
             Done = 1,
             State = JobState.Pending,
             EnqueuedMs = _nowMs,
@@ -496,9 +517,11 @@ internal sealed class ReferenceModel(int maxJobs)
         (job.State, job.FinishedMs, job.IsPaused, job.IsHeld) = (state, _nowMs, false, false);
     }
 
-    private void EvictFirst(List<Job> queue)
+    private void EvictFirst(List<Job> queue) => Evict(queue, queue[0]);
+
+    private void Evict(List<Job> queue, Job evicted)
     {
-        ByteString id = queue[0].Id;
+        ByteString id = evicted.Id;
         RemoveFromLeases(job => job.Id == id);
         _jobs.Remove(id);
         _owners.Remove(id);
@@ -509,6 +532,6 @@ internal sealed class ReferenceModel(int maxJobs)
         }
 
         _deliveries.Remove(id);
-        queue.RemoveAt(0);
+        queue.Remove(evicted);
     }
 }
