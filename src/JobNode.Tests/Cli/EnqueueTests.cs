@@ -1,292 +1,172 @@
+using System.Security.Cryptography;
 using System.Text.Json;
-using Microsoft.AspNetCore.Http;
+using JobNode.Tests.Deploy;
+using static JobNode.Tests.Cli.SharedNode;
 
 namespace JobNode.Tests.Cli;
 
-public sealed class EnqueueTests : IDisposable
+/// <summary>Which files become which jobs.</summary>
+public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-enqueue-");
+    private readonly string _directory = node.MakeFiles(0);
 
     [Fact]
     public async Task A_directory_expands_to_its_files_in_order()
     {
-        Make("b", 10);
-        Make("a/z", 10);
-        Make("a/deep/y", 0);
-        await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --priority 2 --json");
-        string[] files =
-        [
-            .. run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-                .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("file").GetString()!),
-        ];
+        Make("b", "a/z", "a/deep/y");
+        string[] files = [.. LinesOf(await EnqueueAsync($"{_directory} -i 3 --json"))
+            .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("file").GetString()!)];
         Assert.Equal([PathOf("a/deep/y"), PathOf("a/z"), PathOf("b")], files);
-        Assert.Equal(3, node.Changes.Count);
-        Assert.All(node.Changes, call => Assert.Matches("^PUT /enqueue.iterations=3&priority=2&name=.*&batch= cli-3-2-", call));
     }
 
     [Fact]
-    public async Task The_same_file_has_the_same_key_unless_new_jobs_are_wanted()
+    public async Task A_file_is_the_same_job_however_its_path_is_spelled()
     {
-        Make("a", 10);
-        await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        foreach (string flags in (string[])["3", "3", "4", "3 --again", "3 --again", "3 --idempotency-key mine"])
+        Make("d/a");
+        Directory.CreateSymbolicLink(PathOf("link"), PathOf("d"));
+        string id = (await EnqueueAsync($"{PathOf("d")} -i 3")).Output;
+        string relative = Path.GetRelativePath(Environment.CurrentDirectory, PathOf("d"));
+        foreach (string path in (string[])[PathOf("./d//"), PathOf("d/../d/a"), PathOf("link"), PathOf("link/a"), relative])
         {
-            Assert.Equal(0, (await node.RunAsync($"enqueue {PathOf("a")} --iterations {flags}")).Code);
+            CliRun run = await EnqueueAsync($"{path} -i 3");
+            Assert.Equal(id, run.Output);
+            Assert.Contains("already had 1 of 1 file", run.Errors, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task Another_path_content_or_setting_is_another_job()
+    {
+        Make("a", "b");
+        List<string> ids = [];
+        foreach (string flags in (string[])
+            ["3", "4", "3 --priority 1", "3 --proof", "3 --hash sha256", "3 --again", "3 --again"])
+        {
+            ids.AddRange(LinesOf(await EnqueueAsync($"{_directory} -i {flags}")));
         }
 
-        string[] keys = [.. node.Changes.Select(call => call.Split(' ')[^1])];
-        Assert.Equal(keys[0], keys[1]);
-        Assert.Equal(5, keys.Distinct().Count());
-        Assert.Equal("mine", keys[^1]);
+        await File.WriteAllTextAsync(PathOf("a"), "edited");
+        ids.AddRange(LinesOf(await EnqueueAsync($"{PathOf("a")} -i 3")));
+        Assert.Equal(15, ids.Distinct().Count());
     }
 
     [Fact]
-    public async Task A_large_file_that_the_cluster_already_has_is_not_sent()
+    public async Task A_job_that_was_cancelled_runs_if_its_file_is_sent_again_unless_the_key_was_given()
     {
-        Make("a", 64 << 10);
-        await using FakeNode node = await FakeNode.StartAsync(
-            _ => "{\"id\":\"known\",\"state\":\"pending\",\"iterations\":3}");
-        CliRun run = await node.RunAsync($"enqueue {PathOf("a")} --iterations 3");
-        Assert.Equal("known\n", run.Output);
-        Assert.Contains("already had 1 of 1 file", run.Errors, StringComparison.Ordinal);
-        Assert.StartsWith("GET /jobs/key:cli-3-0-", node.Calls[0], StringComparison.Ordinal);
-        Assert.Empty(node.Changes);
+        Make("a");
+        string line = $"{_directory} -i 3 -b resent";
+        string first = (await EnqueueAsync(line)).Output;
+        await EnqueueAsync($"{line} --idempotency-key resent");
+        await node.RunAsync("ana", "cancel -b resent --yes");
+        Assert.NotEqual(first, (await EnqueueAsync(line)).Output);
+        Assert.Equal(1, await node.CountAsync("resent", "pending"));
+        CliRun run = await EnqueueAsync($"{line} --idempotency-key resent");
+        Assert.Equal((1, ""), (run.Code, run.Output));
+        Assert.Contains("with this key was cancelled", run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("no-quorum")]
-    [InlineData("outcome-unknown")]
-    public async Task After_a_failure_the_file_is_sent_again_under_the_same_key(string problem)
+    [InlineData("sha512", "")]
+    [InlineData("sha256", "-sha256")]
+    public async Task A_run_that_0_13_began_is_continued_under_the_same_names_only(string hash, string keyPart)
     {
-        Make("a", 10);
-        int tries = 0;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = ++tries == 1 ? 503 : 200;
-            return tries == 1 ? FakeNode.ProblemOf(problem, 503) : Accept(http);
-        });
-        CliRun run = await node.RunAsync($"enqueue {PathOf("a")} --iterations 3");
-        Assert.Equal(0, run.Code);
-        Assert.Equal(2, node.Changes.Count);
-        Assert.Single(node.Changes.Distinct());
-    }
-
-    [Fact]
-    public async Task A_rejection_says_how_many_files_are_in_the_cluster()
-    {
-        Make("a", 10);
-        Make("b", 20);
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            bool isFirst = http.Request.ContentLength == 10;
-            http.Response.StatusCode = isFirst ? 200 : 507;
-            return isFirst ? Accept(http) : FakeNode.ProblemOf("queue-full", 507);
-        });
-        CliRun run = await node.RunAsync($"enqueue {PathOf("a")} {PathOf("b")} --iterations 3");
-        Assert.Equal(1, run.Code);
-        Assert.Contains("of 2 files are in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task A_lookup_that_fails_is_repeated()
-    {
-        Make("a", 64 << 10);
-        int tries = 0;
-        await using FakeNode node = await FakeNode.StartAsync(
-            _ => ++tries == 1 ? null : "{\"id\":\"known\",\"state\":\"pending\",\"iterations\":3}");
-        Assert.Equal("known\n", (await node.RunAsync($"enqueue {PathOf("a")} --iterations 3")).Output);
-    }
-
-    [Fact]
-    public async Task Lookups_stop_in_a_directory_of_new_files()
-    {
-        for (int i = 0; i < 300; i++)
-        {
-            Make($"{i}", 64 << 10);
-        }
-
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = http.Request.Method == "GET" ? 404 : 200;
-            return Accept(http);
-        });
-        Assert.Equal(0, (await node.RunAsync($"enqueue {_directory} --iterations 3")).Code);
-        Assert.Equal(300, node.Calls.Count(call => call.StartsWith("PUT", StringComparison.Ordinal)));
-        Assert.InRange(node.Calls.Count - 300, 16, 200);
-    }
-
-    [Fact]
-    public async Task With_wait_each_file_gets_its_own_result_even_from_a_node_that_cannot_list_jobs_by_ID()
-    {
-        for (int i = 10; i < 50; i++)
-        {
-            Make($"{i}", i);
-        }
-
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            if (http.Request.Path == "/jobs")
-            {
-                http.Response.StatusCode = 400;
-                return FakeNode.ProblemOf("parameter-invalid", 400);
-            }
-
-            string id = http.Request.Method == "PUT" ? $"{http.Request.ContentLength}" : http.Request.Path.Value![^2..];
-            string result = id != "30" || http.Request.Query.ContainsKey("wait") ? $"\"r{id}\"" : "null";
-            return $"{{\"id\":\"{id}\",\"state\":\"pending\",\"iterations\":3,\"result\":{result}}}";
-        });
-        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --wait");
-        Assert.Equal(string.Concat(Enumerable.Range(10, 40).Select(i => $"r{i}  {PathOf($"{i}")}\n")), run.Output);
+        Make("a", "b", "c");
+        string scope = Convert.ToHexStringLower(SHA512.HashData("ana\0old"u8))[16..32];
+        string key = $"cli-9-0{keyPart}-{scope}-{Convert.ToHexStringLower(SHA512.HashData("same"u8))}";
+        string flags = $"-i 9 -b old --hash {hash}";
+        string cancelled = LinesOf(await EnqueueAsync($"{PathOf("./a")} {flags} --idempotency-key {key}"))[0];
+        await node.RunAsync("ana", $"cancel {cancelled}");
+        string a = LinesOf(await EnqueueAsync($"{PathOf("./a")} {flags} --idempotency-key {key}-{cancelled}"))[0];
+        string b = LinesOf(await EnqueueAsync($"{PathOf("b")} {flags} --idempotency-key {key}-2"))[0];
+        string[] ids = LinesOf(await EnqueueAsync($"{_directory} {flags}"));
+        Assert.Equal([a, b], ids[..2]);
+        File.Move(PathOf("a"), PathOf("A"));
+        Assert.DoesNotContain(a, LinesOf(await EnqueueAsync($"{_directory} {flags}")));
     }
 
     [Fact]
     public async Task Nothing_is_sent_when_a_file_is_missing()
     {
-        Make("a", 10);
-        await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        CliRun run = await node.RunAsync($"enqueue {PathOf("a")} {PathOf("none")} --iterations 3");
-        Assert.Equal(2, run.Code);
-        Assert.Empty(node.Calls);
+        Make("a");
+        Assert.Equal(2, (await EnqueueAsync($"{PathOf("a")} {PathOf("none")} -i 3 -b missing")).Code);
+        Assert.Equal(1, (await node.RunAsync("ana", "wait -b missing")).Code);
     }
 
     [Fact]
-    public async Task What_cannot_be_sent_does_not_stop_the_rest()
+    public async Task What_is_not_a_file_is_named_and_does_not_stop_the_rest()
     {
-        Make("a", 10);
-        Make("b", 20);
-        Make("c", 30);
-        using (var make = System.Diagnostics.Process.Start("mkfifo", PathOf("pipe")))
-        {
-            await make.WaitForExitAsync();
-        }
-
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            bool isLarge = http.Request.ContentLength == 20;
-            http.Response.StatusCode = isLarge ? 413 : 200;
-            return isLarge ? FakeNode.ProblemOf("body-too-large", 413) : Accept(http);
-        });
-        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3");
-        Assert.Equal(1, run.Code);
-        Assert.Equal(2, run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
-        Assert.Contains($"{PathOf("b")}: Title: Detail.", run.Errors, StringComparison.Ordinal);
+        Make("a");
+        File.CreateSymbolicLink(PathOf("link"), PathOf("a"));
+        CliRun run = await EnqueueAsync($"{_directory} -i 1 -b special");
+        Assert.Equal(0, run.Code);
+        Assert.Contains($"{PathOf("link")} is a symbolic link, and was skipped", run.Errors, StringComparison.Ordinal);
+        await Shell.RunAsync($"mkfifo {PathOf("pipe")}");
+        run = await EnqueueAsync($"{_directory} -i 1 -b special");
+        Assert.Equal((1, 1), (run.Code, LinesOf(run).Length));
         Assert.Contains($"{PathOf("pipe")} is a pipe", run.Errors, StringComparison.Ordinal);
-        Assert.Contains("2 of 4 files are in the cluster", run.Errors, StringComparison.Ordinal);
+        Assert.Equal(0, (await node.RunAsync("ana", "results -b special")).Code);
     }
 
     [Fact]
-    public async Task After_ten_rejections_the_rest_is_not_sent()
+    public async Task A_file_that_cannot_be_read_leaves_the_batch_incomplete_until_that_is_accepted()
     {
-        for (int i = 0; i < 100; i++)
+        // Even root cannot read the start of this file.
+        Make("a");
+        CliRun run = await EnqueueAsync($"/proc/self/mem {_directory} -i 1 -b unreadable --wait");
+        Assert.Equal((1, 1), (run.Code, LinesOf(run).Length));
+        Assert.Contains("/proc/self/mem cannot be read", run.Errors, StringComparison.Ordinal);
+        foreach (string verb in (string[])["wait -b unreadable", "results -b unreadable", "batches", "pull -b unreadable"])
         {
-            Make($"{i}", i);
+            run = await node.RunAsync("ana", verb);
+            Assert.Equal(verb[0] is 'w' or 'r' ? 1 : 0, run.Code);
+            Assert.Contains("ana stopped before it had sent all of", run.Errors, StringComparison.Ordinal);
         }
 
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            http.Response.StatusCode = 507;
-            return FakeNode.ProblemOf("queue-full", 507);
-        });
-        Assert.Equal(1, (await node.RunAsync($"enqueue {_directory} --iterations 3")).Code);
-        Assert.InRange(node.Calls.Count, 10, 14);
+        await node.RunAsync("bob", "batches --close unreadable");
+        Assert.Equal(1, (await node.RunAsync("ana", "wait -b unreadable")).Code);
+        await node.RunAsync("ana", "batches --close unreadable");
+        Assert.Equal(0, (await node.RunAsync("ana", "wait -b unreadable")).Code);
     }
 
     [Fact]
-    public async Task Each_file_is_a_job_even_if_another_has_the_same_content()
+    public async Task A_pipe_that_is_idle_delays_neither_the_files_after_it_nor_lets_the_batch_finish()
     {
-        Make("a", 10);
-        Make("b", 10);
-        await using FakeNode node = await FakeNode.StartAsync(http => Accept(http));
-        await node.RunAsync($"enqueue {_directory} --iterations 3");
-        await node.RunAsync($"enqueue {_directory} --iterations 3");
-        Assert.Equal([2, 2], node.Changes.CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
-    }
-
-    [Theory]
-    [InlineData(10)]
-    [InlineData(64 << 10)]
-    public async Task A_job_that_was_cancelled_runs_if_its_file_is_sent_again(int bytes)
-    {
-        Make("a", bytes);
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            string key = http.Request.Headers["Idempotency-Key"].ToString();
-            if (http.Request.Method == "GET")
-            {
-                http.Response.StatusCode = http.Request.Path.Value!.EndsWith("-old", StringComparison.Ordinal) ? 404 : 200;
-                return "{\"id\":\"old\",\"state\":\"cancelled\",\"iterations\":3}";
-            }
-
-            bool isNew = key.EndsWith("-old", StringComparison.Ordinal);
-            http.Response.Headers["Idempotent-Replayed"] = isNew ? default(string) : "true";
-            return isNew ? "{\"id\":\"new\"}" : "{\"id\":\"old\"}";
-        });
-        Assert.Equal("new\n", (await node.RunAsync($"enqueue {PathOf("a")} --iterations 3")).Output);
-        CliRun run = await node.RunAsync($"enqueue {PathOf("a")} --iterations 3 --idempotency-key mine");
+        Make("a");
+        await Shell.RunAsync($"mkfifo {PathOf("pipe")}");
+        Task<CliRun> sending = EnqueueAsync($"{PathOf("pipe")} {PathOf("a")} -i 1 -b piped --wait");
+        await Cluster.ClusterUnderTest.UntilAsync(
+            async () => LinesOf(await node.RunAsync("ana", "results -b piped")).Length == 1, () => "the file has its result");
+        CliRun run = await node.RunAsync("ana", "wait -b piped --timeout 1ms");
         Assert.Equal(1, run.Code);
-        Assert.Contains("old with this key was cancelled", run.Errors, StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [InlineData("")]
-    [InlineData(" --again")]
-    public async Task A_file_that_reports_no_size_is_sent_in_full(string flags)
-    {
-        const string File = "/proc/version";
-        long? sent = null;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            sent ??= http.Request.ContentLength;
-            return Accept(http);
-        });
-        Assert.Equal(0, new FileInfo(File).Length);
-        Assert.Equal(0, (await node.RunAsync($"enqueue {File} --iterations 3{flags}")).Code);
-        Assert.Equal((await System.IO.File.ReadAllBytesAsync(File)).Length, sent);
+        Assert.Contains("ana is still sending", run.Errors, StringComparison.Ordinal);
+        await Shell.RunAsync($"printf same >{PathOf("pipe")}");
+        Assert.Equal($"{SumOf(PathOf("a"))}  {PathOf("pipe")}", LinesOf(await sending)[0]);
+        Assert.Equal(0, (await node.RunAsync("ana", "wait -b piped")).Code);
     }
 
     [Fact]
-    public async Task A_file_that_grows_while_it_is_sent_is_cut_at_its_original_length()
+    public async Task A_file_that_is_locked_or_reports_no_size_is_read_in_full()
     {
-        Make("log", 5 << 20);
-        long? sent = null;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
-        {
-            File.AppendAllText(PathOf("log"), "more");
-            sent ??= http.Request.ContentLength;
-            bool isLookup = http.Request.Method == "GET";
-            http.Response.StatusCode = isLookup ? 404 : 200;
-            return isLookup ? FakeNode.ProblemOf("job-not-found", 404) : Accept(http);
-        });
-        CliRun run = await node.RunAsync($"enqueue {PathOf("log")} --iterations 3");
-        Assert.Equal((0, ""), (run.Code, run.Errors));
-        Assert.Equal(5 << 20, sent);
+        Make("a");
+        string sum = SumOf(PathOf("a"));
+        await using FileStream locked = File.Open(PathOf("a"), FileMode.Open, FileAccess.ReadWrite, FileShare.None);
+        Assert.Equal(
+            [$"{sum}  {PathOf("a")}", $"{SumOf("/proc/version")}  /proc/version"],
+            LinesOf(await EnqueueAsync($"{PathOf("a")} /proc/version -i 1 --wait")));
     }
 
-    [Fact]
-    public async Task A_file_that_shrinks_while_it_is_sent_is_named()
+    private static string SumOf(string path) => Convert.ToHexStringLower(SHA512.HashData(File.ReadAllBytes(path)));
+
+    private Task<CliRun> EnqueueAsync(string line) => node.RunAsync("ana", $"enqueue {line}");
+
+    private string PathOf(string name) => $"{_directory}/{name}";
+
+    private void Make(params string[] names)
     {
-        Make("log", 5 << 20);
-        await using FakeNode node = await FakeNode.StartAsync(http =>
+        foreach (string path in names.Select(PathOf))
         {
-            Make("log", 10);
-            http.Response.StatusCode = 404;
-            return FakeNode.ProblemOf("job-not-found", 404);
-        });
-        CliRun run = await node.RunAsync($"enqueue {PathOf("log")} --iterations 3");
-        Assert.Equal(1, run.Code);
-        Assert.Contains($"{PathOf("log")} became shorter", run.Errors, StringComparison.Ordinal);
-    }
-
-    public void Dispose() => _directory.Delete(recursive: true);
-
-    private static string Accept(HttpContext http) => $"{{\"id\":\"{http.TraceIdentifier}\"}}";
-
-    private string PathOf(string name) => Path.Combine(_directory.FullName, name);
-
-    private void Make(string name, int bytes)
-    {
-        Directory.CreateDirectory(Path.GetDirectoryName(PathOf(name))!);
-        File.WriteAllBytes(PathOf(name), new byte[bytes]);
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            File.WriteAllText(path, "same");
+        }
     }
 }

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using JobNode.Api;
 using JobNode.Cli;
 using JobNode.Tests.Api;
@@ -9,8 +8,8 @@ using Microsoft.AspNetCore.Http;
 
 namespace JobNode.Tests.Cli;
 
-/// <summary>A loopback API with scripted responses. By default it is healthy, and no older CLI has used it.</summary>
-internal sealed partial class FakeNode : IAsyncDisposable
+/// <summary>A loopback API with scripted responses. By default it is healthy.</summary>
+internal sealed class FakeNode : IAsyncDisposable
 {
     /// <summary>Scripted response: abort the connection mid-body.</summary>
     public const string BreaksOff = "breaks off";
@@ -48,13 +47,6 @@ internal sealed partial class FakeNode : IAsyncDisposable
                 return;
             }
 
-            if (UnscopedKeyLookup().IsMatch(http.Request.Path.Value!))
-            {
-                http.Response.StatusCode = 404;
-                await http.Response.WriteAsync(ProblemOf("job-unknown", 404));
-                return;
-            }
-
             lock (node.Calls)
             {
                 node.Calls.Add(
@@ -84,7 +76,4 @@ internal sealed partial class FakeNode : IAsyncDisposable
     public Task<CliRun> RunAsync(string line) => CliRun.OfAsync(line, ("JOBNODE_NODE", Address));
 
     public ValueTask DisposeAsync() => _app.DisposeAsync();
-
-    [GeneratedRegex(@"^/jobs/key:cli-\d+-\d(-proof)?-[0-9a-f]{128}")]
-    private static partial Regex UnscopedKeyLookup();
 }

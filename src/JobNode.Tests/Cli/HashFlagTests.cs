@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using JobNode.Tests.Deploy;
 
 namespace JobNode.Tests.Cli;
@@ -36,13 +35,12 @@ public sealed class HashFlagTests(SharedNode node) : IClassFixture<SharedNode>
     }
 
     [Fact]
-    public async Task Naming_the_default_changes_neither_the_request_nor_its_key()
+    public async Task The_default_function_is_left_out_of_the_request_because_older_nodes_would_reject_it()
     {
         string file = $"{node.MakeFiles(1)}/0";
         await using FakeNode old = await FakeNode.StartAsync(_ => "{\"id\":\"a\"}");
         await old.RunAsync($"enqueue {file} --iterations 3 --hash sha512");
-        string digest = Convert.ToHexStringLower(SHA512.HashData(await File.ReadAllBytesAsync(file)));
-        Assert.Matches($"&batch= cli-3-0-[0-9a-f]{{16}}-{digest}$", Assert.Single(old.Changes));
+        Assert.DoesNotContain("hash=", Assert.Single(old.Changes), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -180,9 +180,8 @@ internal sealed class ApiClient : IDisposable
         await parsed.Out.WriteLineAsync(parsed.AsJson ? json : Deserialize(json, ApiJson.Default.Done).Detail);
     }
 
-    /// <summary>Uploads a job. Returns its ID and whether an earlier request with the same key created it.</summary>
-    public Task<(string Id, bool IsDuplicate)> EnqueueAsync(
-        Stream body, string query, string key, CancellationToken cancellation)
+    /// <summary>Uploads a job.</summary>
+    public Task<EnqueuedJob> EnqueueAsync(Stream body, string query, string key, CancellationToken cancellation)
     {
         var content = new StreamContent(body, 256 << 10);
         content.Headers.ContentType = new MediaTypeHeaderValue("application/octet-stream");
@@ -190,16 +189,49 @@ internal sealed class ApiClient : IDisposable
             token => SendCoreAsync(
                 HttpMethod.Put,
                 $"/enqueue?{query}",
-                async response =>
-                {
-                    string json = await response.Content.ReadAsStringAsync(token);
-                    bool isDuplicate = response.Headers.Contains(JobEndpoints.ReplayedHeader);
-                    return (Deserialize(json, ApiJson.Default.EnqueuedJob).Id, isDuplicate);
-                },
+                async response => new EnqueuedJob(
+                    Deserialize(await response.Content.ReadAsStringAsync(token), ApiJson.Default.EnqueuedJob).Id,
+                    response.Headers.Contains(JobEndpoints.ReplayedHeader)),
                 token,
                 content,
                 key),
             cancellation);
+    }
+
+    /// <summary>Sends lines to <c>POST /jobs</c>.</summary>
+    /// <param name="path">The route and its query.</param>
+    /// <param name="lines">NDJSON.</param>
+    /// <param name="jobs">Receives the job of each line that is accepted, even if another is not.</param>
+    /// <param name="cancellation">Ends the command.</param>
+    /// <exception cref="CliException">A line was refused or not answered.</exception>
+    public async Task EnqueueManyAsync(
+        string path, ReadOnlyMemory<byte> lines, EnqueuedJob?[] jobs, CancellationToken cancellation)
+    {
+        Uri target = _nodes[0];
+        var content = new ReadOnlyMemoryContent(lines);
+        content.Headers.ContentType = new MediaTypeHeaderValue("application/x-ndjson");
+        string response = await TransferAsync(
+            token => SendCoreAsync(HttpMethod.Post, path, response => response.Content.ReadAsStringAsync(token), token, content),
+            cancellation);
+        CliException? rejection = null;
+        foreach ((int index, string line) in response.Split('\n', StringSplitOptions.RemoveEmptyEntries).Index())
+        {
+            if (Deserialize(line, ApiJson.Default.EnqueuedJob) is { Id: not null } job)
+            {
+                jobs[index] = job;
+            }
+            else
+            {
+                rejection ??= ToException(target, (HttpStatusCode)Deserialize(line, ApiJson.Default.ProblemView).Status, line);
+            }
+        }
+
+        rejection ??= jobs.Contains(null) ? new CliException(ExitCode.Unreachable, "the response was cut off.") : null;
+        if (rejection is not null)
+        {
+            FailOver(rejection.Code == ExitCode.Failed ? null : target);
+            throw rejection;
+        }
     }
 
     /// <exception cref="IOException">The destination cannot be written.</exception>
@@ -393,7 +425,7 @@ internal sealed class ApiClient : IDisposable
     }
 
     /// <summary>Moves a failed node to the end of the list, unless a concurrent request already has.</summary>
-    private void FailOver(Uri failed)
+    private void FailOver(Uri? failed)
     {
         IReadOnlyList<Uri> nodes = _nodes;
         if (nodes[0] == failed)

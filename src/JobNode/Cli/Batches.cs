@@ -58,6 +58,22 @@ internal static class Batches
     public static string StateOf(BatchView batch) => batch.State
         ?? (batch.Pending > 0 ? batch.Paused == batch.Pending ? "paused" : "running" : DoneOf(batch) > 0 ? "done" : "cancelled");
 
+    /// <summary>Says of each sender that more is coming, or that it has stopped. The last sentence says what to do.</summary>
+    public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch)
+    {
+        foreach (SenderView sender in senders ?? [])
+        {
+            yield return $"{sender.Client} {(sender.Stopped ? "stopped before it had sent all of" : "is still sending")} "
+                + $"{sender.Source}{(sender.Files > 0 ? $" ({HumanFormat.Count(sender.Files, "file")})" : "")}.";
+        }
+
+        if (senders?.Any(sender => sender.Stopped) == true)
+        {
+            yield return "To finish the batch, repeat the enqueue command, or send the folder from the page again. To accept it "
+                + $"as it is, run: jobnode batches --close {InputParser.ShellQuote(batch)}";
+        }
+    }
+
     /// <summary>A line with the batch's progress. Scripts parse it, so new counts go at the end.</summary>
     public static string Describe(BatchView batch) =>
         $"{batch.Name}: {HumanFormat.Percent(batch.Progress)}, {DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done, "

@@ -12,13 +12,15 @@ internal static class BatchesVerb
         "batches",
         "List batches with their progress and time left.",
         "jobnode batches",
-        "jobnode batches --all-clients")
+        "jobnode batches --all-clients",
+        "jobnode batches --close photos  # its sender has stopped for good")
     {
         JobSelection.ClientFlag("Count only jobs"),
         JobSelection.AllClientsFlag(),
+        Flags.Text("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."),
         Flags.Switch("--json", "Print the response of GET /batches, a line of JSON."),
     }
-    .WithApiAction(ListAsync);
+    .WithApiAction(RunAsync);
 
     internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches)
     {
@@ -40,8 +42,15 @@ internal static class BatchesVerb
         return table;
     }
 
-    private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private static async Task RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
     {
+        if (parsed.GetValue<string>("--close") is { } name)
+        {
+            await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
+            await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
+            return;
+        }
+
         var selection = JobSelection.Of(parsed);
         string json = await client.SendAsync(
             HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
@@ -53,6 +62,8 @@ internal static class BatchesVerb
 
         List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
         Terminal.Open(parsed.Out).Write(BuildTable(batches));
+        parsed.RemarkEach([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
+            $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name))}")]);
         if (selection.PrefersOwnJobs
             && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
         {

@@ -122,19 +122,17 @@ internal sealed class ClusterHasher
                 {"data":"{{Convert.ToBase64String(BodyOf(job.Part))}}","iterations":{{job.Part.Iterations - job.Part.Done}},
                 "name":"piece {{job.Number}} of {{_parts.Length}}","idempotencyKey":"{{_batch}}-{{job.Number}}-{{job.After}}"}
                 """.ReplaceLineEndings(""));
-        using var body = new StringContent(string.Join('\n', lines) + "\n", Encoding.UTF8, "application/x-ndjson");
+        var jobs = new EnqueuedJob?[pieces.Length];
         try
         {
-            string response = await _client.SendAsync(
-                HttpMethod.Post, $"/jobs?batch={_batch}{ApiClient.HashParameter(_function)}", cancellation, body: body);
-            string[] ids = [.. response.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(ParseId)];
-            return ids.Length == pieces.Length ? ids : throw new CliException(ExitCode.Unreachable, "the response was cut off.");
+            string path = $"/jobs?batch={_batch}{ApiClient.HashParameter(_function)}";
+            await _client.EnqueueManyAsync(path, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
+            return Array.ConvertAll(jobs, job => job!.Id);
         }
         catch (CliException failure) when (failure is
         {
             Code: ExitCode.Failed,
-            Problem.Status: StatusCodes.Status429TooManyRequests or StatusCodes.Status503ServiceUnavailable
-                or StatusCodes.Status507InsufficientStorage,
+            Problem.Status: StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage,
         })
         {
             // These pass, and pulling finished pieces frees quota for the next.
@@ -144,18 +142,6 @@ internal sealed class ClusterHasher
     }
 
     private byte[] BodyOf(ChainPart part) => Convert.FromHexString(_function.Format(part.Digest));
-
-    /// <summary>A line of the response to <c>POST /jobs</c> has an ID or a problem.</summary>
-    private static string ParseId(string line)
-    {
-        if (ApiClient.Deserialize(line, ApiJson.Default.EnqueuedJob).Id is { } id)
-        {
-            return id;
-        }
-
-        ProblemView problem = ApiClient.Deserialize(line, ApiJson.Default.ProblemView);
-        throw new CliException($"{problem.Title}: {problem.Detail}") { Problem = problem };
-    }
 
     private async Task<Digest512> WaitAsync(JobWaiter waiter, int piece, CancellationToken cancellation)
     {

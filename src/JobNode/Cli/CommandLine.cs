@@ -5,6 +5,7 @@ using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Runtime.InteropServices;
 using JobNode.Api;
+using JobNode.Cli.Files;
 using JobNode.Cli.Legacy;
 using JobNode.Settings;
 
@@ -38,6 +39,9 @@ internal sealed class CliException(int code, string message) : Exception(message
     /// <summary>Whether the node is too old to know the route or one of the parameters.</summary>
     public bool IsUnsupported => Problem?.Type
         is "/problems/parameter-invalid" or "/problems/method-not-allowed" or "/problems/path-unknown";
+
+    /// <summary>Whether this node or a voter is too old for the request.</summary>
+    public bool NeedsUpgrade => IsUnsupported || Problem?.Type == "/problems/node-outdated";
 }
 
 /// <summary>A command with examples in its help.</summary>
@@ -192,6 +196,7 @@ internal sealed class CommandLine(Func<NodeOptions, CancellationToken, Task<int>
             EnqueueVerb.Create(),
             JobsVerb.Create(),
             BatchesVerb.Create(),
+            ResultsVerb.Create(),
             PullVerb.Create(),
             WaitVerb.Create(),
             BulkVerbs.CreateCancel(),

@@ -5,6 +5,9 @@ namespace JobNode.Cli;
 /// <summary>How many of the selected jobs are unfinished, paused (and so unfinished too), or ready to pull.</summary>
 internal readonly record struct JobCounts(long Pending, long Paused, long Completed)
 {
+    /// <summary>Null unless a batch is selected.</summary>
+    public BatchView? Batch { get; init; }
+
     /// <summary>Counts by batch and client; the other filters do not apply.</summary>
     /// <exception cref="CliException">The batch does not exist, or the request failed.</exception>
     public static async Task<JobCounts> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
@@ -12,7 +15,7 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
         if (selection.Batch is not null)
         {
             BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
-            return new JobCounts(batch.Pending, batch.Paused, batch.Completed);
+            return new JobCounts(batch.Pending, batch.Paused, batch.Completed) { Batch = batch };
         }
 
         List<ClientView> rows =

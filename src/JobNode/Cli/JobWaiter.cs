@@ -19,6 +19,7 @@ internal sealed class JobWaiter(
 
     /// <summary>Enough single reads to hide round-trip latency.</summary>
     private const int MaxConcurrentReads = 16;
+    private const int MaxConcurrentPages = 8;
 
     private readonly WaitRetries _retries = new(parsed, client.Time, timeout);
     private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
@@ -64,10 +65,13 @@ internal sealed class JobWaiter(
         bool hasTimedOut = _retries.HasTimedOut;
         Entry[][] pages = [.. unsettled[..^1].Chunk(PageSize)];
         int read = 0;
-        for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut); read++)
+        for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut);)
         {
-            await ReadPageAsync(pages[read], cancellation);
-            hasMore = Array.Exists(pages[read], job => job.IsSettled);
+            // The more pages were finished, the more are read at once.
+            Entry[][] next = pages[read..Math.Min(pages.Length, read + Math.Clamp(read, 1, MaxConcurrentPages))];
+            await Task.WhenAll(next.Select(page => ReadPageAsync(page, cancellation)));
+            read += next.Length;
+            hasMore = Array.Exists(next[^1], job => job.IsSettled);
         }
 
         if (read < pages.Length)
@@ -99,21 +103,24 @@ internal sealed class JobWaiter(
             _readsPages = false;
         }
 
-        // A single read says why a job is missing from the page.
-        await Parallel.ForEachAsync(
-            jobs,
-            new ParallelOptions { MaxDegreeOfParallelism = MaxConcurrentReads, CancellationToken = cancellation },
-            async (job, token) =>
+        List<Entry> missing = [];
+        foreach (Entry job in jobs)
+        {
+            if (found.TryGetValue(job.Id, out JobView? view))
             {
-                if (found.TryGetValue(job.Id, out JobView? view))
-                {
-                    job.Update(view, _rounds);
-                }
-                else
-                {
-                    await ReadOneAsync(job, "", token);
-                }
-            });
+                job.Update(view, _rounds);
+            }
+            else
+            {
+                missing.Add(job);
+            }
+        }
+
+        // A single read says why a job is missing from the page.
+        foreach (Entry[] some in missing.Chunk(MaxConcurrentReads))
+        {
+            await Task.WhenAll(some.Select(job => ReadOneAsync(job, "", cancellation)));
+        }
     }
 
     private async Task ReadOneAsync(Entry job, string query, CancellationToken cancellation)

@@ -48,6 +48,7 @@ internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, Parse
                 if (code == 0)
                 {
                     await RetryAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
+                    remarks.Pulled++;
                     remaining--;
                 }
                 else

@@ -12,16 +12,20 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobSelec
 
     private bool _hasReportedPause;
 
-    /// <param name="isEmpty">Whether the pull returned nothing.</param>
+    /// <summary>The number of results that this command has pulled.</summary>
+    public long Pulled { get; set; }
+
     /// <param name="isAll">Whether it was meant to return everything.</param>
     /// <param name="cancellation">Ends the command.</param>
-    public async Task AfterPullAsync(bool isEmpty, bool isAll, CancellationToken cancellation)
+    public async Task AfterPullAsync(bool isAll, CancellationToken cancellation)
     {
+        bool isEmpty = Pulled == 0;
         if (await CountAsync(selection, reportsUnknownBatch: isEmpty, cancellation) is not { } left)
         {
             return;
         }
 
+        RemarkOnBatch(left.Batch);
         if (left.Completed > 0)
         {
             parsed.Remark($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left"
@@ -64,14 +68,42 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobSelec
         }
 
         _pausedInCluster = status.Queue.Paused;
-        long paused = status.Queue.Paused == 0 && selection.Batch is null ? 0
-            : (await CountAsync(selection, reportsUnknownBatch: isFirst, cancellation))?.Paused ?? 0;
+        JobCounts? left = status.Queue.Paused == 0 && selection.Batch is null ? null
+            : await CountAsync(selection, reportsUnknownBatch: isFirst, cancellation);
+        RemarkOnBatch(isFirst ? left?.Batch : null);
+        long paused = left?.Paused ?? 0;
         if (paused > 0 && !_hasReportedPause)
         {
             parsed.Remark(PausedJobs.Describe(paused, selection));
         }
 
         _hasReportedPause = paused > 0;
+    }
+
+    /// <summary>Names the results of a batch that no pull can return.</summary>
+    private void RemarkOnBatch(BatchView? batch)
+    {
+        if (batch is null)
+        {
+            return;
+        }
+
+        if (batch.Cancelled + batch.Expired > 0)
+        {
+            parsed.Remark($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result to "
+                + $"pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
+        }
+
+        if (batch.Pulled - Pulled is > 0 and long earlier)
+        {
+            parsed.Remark($"{HumanFormat.Count(earlier, "result of this batch was", "results of this batch were")} pulled "
+                + $"earlier. To list all of them, run: jobnode results{selection.AsFlags}");
+        }
+
+        if (batch.Senders?.Count > 0)
+        {
+            parsed.Remark(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name)));
+        }
     }
 
     private async Task<JobCounts?> CountAsync(JobSelection jobs, bool reportsUnknownBatch, CancellationToken cancellation)

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Jobs;
@@ -106,21 +105,20 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
         int top = isAll ? Limits.MaxJobsPerCommand : parsed.GetValue<int?>("--top") ?? DefaultTop;
         int count;
-        bool isEmpty = true;
         do
         {
             cancellation.ThrowIfCancellationRequested();
             string pullKey = key ?? NewKey();
             string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
             count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
-            isEmpty &= count == 0;
+            remarks.Pulled += count;
             if (!HasReader(count, pullKey, ReaderExitTimeout))
             {
                 return;
             }
         }
         while (isAll && count == top);
-        await remarks.AfterPullAsync(isEmpty, isAll, cancellation);
+        await remarks.AfterPullAsync(isAll, cancellation);
     }
 
     /// <summary>Pulls with retries. A failure says how to get the results that the pull may have taken.</summary>
@@ -181,6 +179,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                     {
                         (lastCount, lastKey) = (count, key);
                         remaining -= count;
+                        remarks.Pulled += count;
                     }
 
                     key = null;
@@ -238,12 +237,24 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     private int Print(string json, string key, bool raw)
     {
         List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
-        string text = raw ? json + "\n" : string.Concat(jobs.Select(job => parsed.AsJson
-            ? JsonSerializer.Serialize(job, ApiJson.Default.PulledJob) + "\n"
-            : $"{job.Result}  {job.Name ?? job.Id}\n"));
+        var output = new Sums(parsed);
+        if (raw)
+        {
+            output.AddLine(json);
+        }
+        else if (parsed.AsJson)
+        {
+            jobs.ForEach(job => output.AddLine(JsonSerializer.Serialize(job, ApiJson.Default.PulledJob)));
+        }
+        else
+        {
+            jobs.ForEach(job => output.Add(job.Result, job.Name ?? job.Id));
+        }
+
+        parsed.RemarkEach([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);
         try
         {
-            parsed.WriteOrThrow(Encoding.UTF8.GetBytes(text));
+            output.Flush();
         }
         catch (IOException error)
         {

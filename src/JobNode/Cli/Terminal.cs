@@ -44,9 +44,37 @@ internal static class Terminal
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
         public void Remark(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
 
-        /// <summary>Prints a line on standard output, above the progress bar if both are on the terminal.</summary>
-        public void PrintLine(string line) =>
-            parsed.Out.WriteLine((IsTerminal(parsed.Out) ? parsed.Invocation.EraseBar : "") + line);
+        /// <summary>Prints a message for each of many things. A terminal gets only the first few, and a count.</summary>
+        public void RemarkEach(IReadOnlyList<string> messages)
+        {
+            const int MaxOnTerminal = 20;
+            int shown = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error) ? MaxOnTerminal : messages.Count;
+            for (int i = 0; i < shown; i++)
+            {
+                parsed.Remark(messages[i]);
+            }
+
+            if (shown < messages.Count)
+            {
+                parsed.Remark($"and {messages.Count - shown} more. To list them all, add 2>FILE.");
+            }
+        }
+
+        /// <summary>Makes room for standard output, if that shares the terminal with a progress bar.</summary>
+        public void EraseBar()
+        {
+            if (parsed.Invocation.EraseBar.Length > 0 && IsTerminal(parsed.Out))
+            {
+                parsed.Out.Write(parsed.Invocation.EraseBar);
+            }
+        }
+
+        /// <summary>Prints a line on standard output, above the progress bar.</summary>
+        public void PrintLine(string line)
+        {
+            parsed.EraseBar();
+            parsed.Out.WriteLine(line);
+        }
 
         /// <summary>Writes to standard output, throwing on a broken pipe or a full disk.</summary>
         public void WriteOrThrow(byte[] bytes)

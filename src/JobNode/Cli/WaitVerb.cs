@@ -16,11 +16,11 @@ internal static class WaitVerb
         "wait",
         "Wait for jobs and print their results, or for a batch.",
         "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
-        "jobnode wait --batch photos && jobnode pull --batch photos --all >sums")
+        "jobnode wait --batch photos && jobnode results --batch photos >sums")
     {
         JobSelection.IdsArgument(),
-        JobSelection.BatchFlag("Wait until this batch has no unfinished jobs, and fail if it is cancelled. Prints no results: "
-            + "'jobnode pull' does."),
+        JobSelection.BatchFlag("Wait until this batch is sent and computed, and fail if it is cancelled or its sender has "
+            + "stopped. Prints no results: 'jobnode results' does."),
         JobSelection.ClientFlag("With --batch: wait only for jobs"),
         JobSelection.AllClientsFlag(),
         Flags.Duration("--timeout", "Give up after this long (default: never)."),
@@ -62,9 +62,17 @@ internal static class WaitVerb
         return selection.ForEachIdAsync(parsed, async (_, index) =>
         {
             JobView job = await waiter.WaitAsync(index, cancellation);
-            parsed.PrintLine(parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation)
-                : parsed.GetValue<bool>("--sums") ? EnqueueVerb.ChecksumLine(job.Result!, job.Name ?? job.Id)
-                : job.Result!);
+            if (parsed.AsJson || !parsed.GetValue<bool>("--sums"))
+            {
+                parsed.PrintLine(
+                    parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
+                return;
+            }
+
+            var sums = new Sums(parsed);
+            sums.Add(job.Result!, job.Name ?? job.Id);
+            sums.Flush();
+            parsed.RemarkEach(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
         });
     }
 
@@ -77,9 +85,10 @@ internal static class WaitVerb
         BatchView batch = await ReadAsync();
         long cancelledBefore = batch.Cancelled;
         bool isPaused = false;
-        for (int delayMs = FirstPollMs; batch.Pending > 0; delayMs = Math.Min(2 * delayMs, MaxPollMs))
+        for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))
         {
-            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done";
+            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done"
+                + (batch.Senders?.Count > 0 ? ", more coming" : "");
             bar.Show(done, batch.Progress, batch.EtaSeconds);
             if (batch.Paused > 0 && !isPaused)
             {
@@ -89,7 +98,7 @@ internal static class WaitVerb
             isPaused = batch.Paused > 0;
             if (retries.HasTimedOut)
             {
-                throw new CliException($"the batch is not finished yet. {Batches.Describe(batch)}.");
+                throw new CliException($"the batch is not finished yet. {Describe(batch)}");
             }
 
             await Task.Delay(TimeSpan.FromMilliseconds(delayMs), client.Time, cancellation);
@@ -101,6 +110,11 @@ internal static class WaitVerb
             parsed.PrintLine(JsonSerializer.Serialize(batch, ApiJson.Default.BatchView));
         }
 
+        if (batch.State == "incomplete")
+        {
+            throw new CliException($"the batch is incomplete. {Describe(batch)}");
+        }
+
         // Cancellations from before the wait may belong to an earlier batch of the same name.
         if (Batches.StateOf(batch) == "cancelled" || batch.Cancelled > cancelledBefore)
         {
@@ -108,7 +122,12 @@ internal static class WaitVerb
         }
 
         parsed.Remark($"{Batches.Describe(batch)}."
-            + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode pull{selection.AsFlags} --all"));
+            + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}"));
         return 0;
+
+        static bool IsInProgress(BatchView batch) => batch is { State: "sending" } or { Pending: > 0, State: not "incomplete" };
+
+        static string Describe(BatchView batch) =>
+            string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name).Prepend($"{Batches.Describe(batch)}."));
     }
 }

@@ -242,8 +242,9 @@ internal static class Query
         return text > json;
     }
 
-    public static string ToIso(long unixMs) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'");
+    /// <summary>A standard format is several times as fast as a custom one.</summary>
+    public static string ToIso(long unixMs) => string.Create(
+        CultureInfo.InvariantCulture, $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMs).UtcDateTime:s}.{unixMs % 1000:D3}Z");
 
     private static TimeSpan ParseDuration(
         string? text, string name, TimeSpan min, TimeSpan max, string rule, Func<string, Problem> reject)

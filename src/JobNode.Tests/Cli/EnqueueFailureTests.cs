@@ -1,0 +1,107 @@
+using System.Text;
+using Microsoft.AspNetCore.Http;
+
+namespace JobNode.Tests.Cli;
+
+/// <summary><c>jobnode enqueue</c> against nodes that fail, refuse, or are too old.</summary>
+public sealed class EnqueueFailureTests : IDisposable
+{
+    private const string Accepted = "{\"id\":\"new\"}\n";
+
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("jobnode-enqueue-");
+
+    public EnqueueFailureTests()
+    {
+        File.WriteAllText($"{_directory}/a", "first");
+        File.WriteAllText($"{_directory}/b", "second");
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("outcome-unknown")]
+    public async Task After_a_failure_only_the_lines_without_an_ID_are_sent_again(string problem)
+    {
+        List<string> lines = [];
+        await using FakeNode node = await FakeNode.StartAsync(http => string.Concat(ReadLines(http).Select(line =>
+        {
+            lines.Add(line);
+            return lines.Count != 2 ? Accepted : problem.Length == 0 ? "" : FakeNode.ProblemOf(problem, 503);
+        })));
+        Assert.Equal(new CliRun(0, "new\nnew\n", "", null), await node.RunAsync($"enqueue {_directory} -i 3"));
+        Assert.Equal([lines[0], lines[1], lines[1]], lines);
+        Assert.DoesNotContain(lines, line => line.Contains("first", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_rejection_says_how_many_files_are_in_the_cluster_and_stops_the_sender()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(http => http.Request.Path == "/senders" ? "{}" : string.Concat(
+            ReadLines(http).Select(line => line.Contains("/a\"", StringComparison.Ordinal) ? Accepted
+                : FakeNode.ProblemOf("queue-full", 507))));
+        CliRun run = await node.RunAsync($"enqueue {_directory} -i 3 -b night");
+        Assert.Equal((1, "new\n"), (run.Code, run.Output));
+        Assert.Contains("1 of 2 files are in the cluster; repeat the command", run.Errors, StringComparison.Ordinal);
+        Assert.Matches("^PUT /senders.*&lease=0 $", node.Changes[^1]);
+    }
+
+    [Theory]
+    [InlineData("parameter-invalid", 400)]
+    [InlineData("node-outdated", 501)]
+    public async Task An_older_cluster_gets_uploads_under_keys_that_a_repeat_uses_too(string problem, int status)
+    {
+        List<string> bodies = [];
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            if (http.Request.Path == "/enqueue")
+            {
+                lock (bodies)
+                {
+                    bodies.AddRange(ReadLines(http));
+                }
+
+                return Accepted;
+            }
+
+            bool isLookup = http.Request.Method == "GET";
+            http.Response.StatusCode = isLookup ? 404 : status;
+            return FakeNode.ProblemOf(isLookup ? "job-unknown" : problem, http.Response.StatusCode);
+        });
+        await node.RunAsync($"enqueue {_directory} -i 3 -b night");
+        CliRun run = await node.RunAsync($"enqueue {_directory}/./ -i 3 -b night");
+        Assert.Equal((0, "new\nnew\n"), (run.Code, run.Output));
+        Assert.Contains("the files are uploaded instead", run.Errors, StringComparison.Ordinal);
+        Assert.Equal(["first", "first", "second", "second"], bodies.Order());
+        Assert.Equal([2, 2], node.Changes.Where(call => call.StartsWith("PUT", StringComparison.Ordinal))
+            .CountBy(call => call.Split(' ')[^1]).Select(key => key.Value));
+    }
+
+    [Fact]
+    public async Task With_wait_each_file_gets_its_own_result_even_from_a_node_that_cannot_list_jobs_by_ID()
+    {
+        await File.WriteAllTextAsync($"{_directory}/c", "third");
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            if (http.Request.Method == "POST")
+            {
+                return string.Concat(ReadLines(http).Select(line => $"{{\"id\":\"{line[^3]}\"}}\n"));
+            }
+
+            string id = http.Request.Path.Value![^1..];
+            http.Response.StatusCode = http.Request.Path == "/jobs" ? 400 : 200;
+            return http.Request.Path == "/jobs" ? FakeNode.ProblemOf("parameter-invalid", 400)
+                : $"{{\"id\":\"{id}\",\"state\":\"completed\",\"iterations\":3,\"result\":\"r{id}\"}}";
+        });
+        CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --wait");
+        Assert.Equal(string.Concat("abc".Select(name => $"r{name}  {_directory}/{name}\n")), run.Output);
+    }
+
+    public void Dispose() => _directory.Delete(recursive: true);
+
+    /// <summary>The body is buffered, so the read completes at once.</summary>
+    private static string[] ReadLines(HttpContext http)
+    {
+        using var body = new MemoryStream();
+        http.Request.Body.CopyToAsync(body).GetAwaiter().GetResult();
+        return Encoding.UTF8.GetString(body.ToArray()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+}

@@ -1,0 +1,135 @@
+// Needed for runs of 'jobnode enqueue' that versions up to 0.13 began.
+using System.CommandLine;
+using System.Runtime.InteropServices;
+using JobNode.Api;
+using JobNode.Cli.Files;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft.Legacy;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Legacy;
+
+/// <summary>Gives each file the part of its <see cref="ContentKeys"/> that the node cannot derive.</summary>
+internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles inputs)
+{
+    /// <summary>More than one, because a file may have been edited.</summary>
+    private const int MaxProbes = 3;
+
+    private readonly Dictionary<Digest512, int> _copies = [];
+    private readonly Dictionary<int, string> _keys = [];
+    private string? _caller;
+
+    /// <summary>A SHA-256 run needs each file's SHA-512 too. That is computed only if a few files show such a run.</summary>
+    public async Task PrepareAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        if (options.Function == HashFunction.Sha512 || options.IsAgain || options.Key is not null
+            || !await parsed.RetryAsync(() => ExistsAsync(cancellation), cancellation))
+        {
+            return;
+        }
+
+        parsed.Remark("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
+        foreach (HashedFile file in await HashAsync([.. Enumerable.Range(0, inputs.Files.Count)], cancellation))
+        {
+            _keys[file.Index] = $"{file.Digest}{Number(file)}";
+        }
+    }
+
+    /// <summary>Call it once per file, in order.</summary>
+    public void Add(HashedFile file)
+    {
+        if (options.Function == HashFunction.Sha512 && !inputs.Files[file.Index].IsStream && Number(file) is { } suffix)
+        {
+            _keys[file.Index] = $"{file.Digest}{suffix}";
+        }
+    }
+
+    /// <summary>Returns the line field "legacyKey", or null if it is not needed.</summary>
+    public string? KeyOf(int index) => _keys.GetValueOrDefault(index);
+
+    /// <summary>Describes a file's job as the node does when it derives the job's keys.</summary>
+    public async Task<Job> DescribeAsync(HashedFile file, CancellationToken cancellation) => new()
+    {
+        ClientName = _caller ??= await ReadCallerAsync(cancellation),
+        Batch = Batches.Normalize(options.Batch ?? ""),
+        Hash = options.Function.Kind,
+        Iterations = options.Iterations,
+        Priority = (uint)options.Priority,
+        HasProof = options.HasProof,
+        Name = StoredName.Shorten(inputs.Files[file.Index].Name),
+        Path = inputs.Files[file.Index].Identity,
+        Digest = file.Digest.ToBytes(),
+        LegacyKey = KeyOf(file.Index) ?? "",
+    };
+
+    /// <summary>Looks up a job by its idempotency key; null if there is none.</summary>
+    public async Task<JobView?> FindAsync(string key, CancellationToken cancellation)
+    {
+        try
+        {
+            return await client.GetAsync($"/jobs/key:{key}", ApiJson.Default.JobView, cancellation);
+        }
+        catch (CliException failure) when (failure.Problem?.Status == StatusCodes.Status404NotFound)
+        {
+            return null;
+        }
+    }
+
+    private string? Number(HashedFile file) =>
+        ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, file.Digest, out _) is > 1 and int copy ? $"-{copy}" : null;
+
+    private async Task<bool> ExistsAsync(CancellationToken cancellation)
+    {
+        string path = new JobSelection { Batch = options.Batch }.AppendTo("/jobs?limit=1000");
+        HashSet<string> names =
+        [
+            .. (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation, ownJobs: true)).Jobs
+                .Where(job => job.Hash == options.Function.Name && job.Iterations == options.Iterations)
+                .Select(job => Path.GetFileName(job.Name ?? "")),
+        ];
+        int[] probes = names.Count == 0 ? [] :
+        [
+            .. inputs.Files.Index()
+                .Where(file => names.Contains(Path.GetFileName(file.Item.Name)))
+                .OrderBy(file => RawPaths.SizeOf(file.Item.Path))
+                .Take(MaxProbes)
+                .Select(file => file.Index),
+        ];
+        foreach (HashedFile file in await HashAsync(probes, cancellation))
+        {
+            Job job = await DescribeAsync(file, cancellation);
+            job.LegacyKey = file.Digest.ToString();
+            if (await FindAsync(ContentKeys.Of(job)[0], cancellation) is not null)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns the SHA-512 of the files that can be read, in order. The run itself reports the others.</summary>
+    private async Task<IEnumerable<HashedFile>> HashAsync(int[] indexes, CancellationToken cancellation)
+    {
+        int[] files = Array.FindAll(indexes, index => !inputs.Files[index].IsStream);
+        List<HashedFile> hashed = files.Length == 0 ? []
+            : await new FileHasher(HashFunction.Sha512, files.Length, i => inputs.Files[files[i]].Open())
+                .Start(cancellation).ReadAllAsync(cancellation).ToListAsync(cancellation);
+        return hashed.Where(file => file.Error is null).Select(file => file with { Index = files[file.Index] })
+            .OrderBy(file => file.Index);
+    }
+
+    private async Task<string> ReadCallerAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            return (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation)).Name;
+        }
+        catch (CliException failure) when (failure.IsUnsupported)
+        {
+            return "";
+        }
+    }
+}
