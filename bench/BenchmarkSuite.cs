@@ -9,6 +9,7 @@ internal static class BenchmarkSuite
     /// <summary>In page order. Benchmarks that take a minute or more per round default to fewer rounds.</summary>
     private static readonly Benchmark[] Benchmarks =
     [
+        new("folder", "A folder of files, compared with a hashlib script and sha512sum", 5, FolderRace.RunAsync),
         new("whole", "End-to-end throughput, compared with Python and Flask", 5, EndToEndJobs.RunAsync),
         new("order", "Mean completion time, compared with the optimal order", 3, ResultOrder.RunAsync),
         new("multibuffer", "Hashing on one core, compared with ipsec-mb and OpenSSL", 5, MultiBuffer.RunAsync),
