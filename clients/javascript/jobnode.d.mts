@@ -13,6 +13,12 @@ export interface Result {
   deliveries?: number;
 }
 
+/** A result as `batchResults` lists it. */
+export type BatchResult = Required<Pick<Result, "id" | "name" | "result" | "iterations" | "hash">>;
+
+/** Returns the line that sha512sum or sha256sum would print, with its newline. Bytes, as file names need not be text. */
+export function sumLine(result: Pick<Result, "id" | "name" | "result">): Uint8Array;
+
 export interface Job {
   id: string;
   state: "pending" | "running" | "completed" | "pulled" | "cancelled";
@@ -38,10 +44,21 @@ export interface Job {
   paused?: boolean;
 }
 
+/** A client that has more jobs to send to a batch. */
+export interface Sender {
+  client: string;
+  /** What it is sending, such as the path of a folder. */
+  source: string;
+  /** How many jobs it sends in all; 0 if unknown. */
+  files: number;
+  /** If true, the batch is incomplete. */
+  stopped: boolean;
+}
+
 /** A batch, or one client's part of it. */
 export interface Batch {
   name: string;
-  state: "running" | "paused" | "done" | "cancelled";
+  state: "running" | "paused" | "sending" | "incomplete" | "done" | "cancelled";
   owners: string[];
   total: number;
   /** All unfinished jobs, including the paused ones. */
@@ -55,6 +72,7 @@ export interface Batch {
   /** From 0 to 1. */
   progress: number;
   etaSeconds: number | null;
+  senders: Sender[];
 }
 
 /** Without either, a caller that has jobs selects only its own. */
@@ -105,11 +123,21 @@ export class Refused extends Error {
   readonly kind: string;
 }
 
-/** `enqueueMany` failed partway; `cause` is the underlying error. */
+/** `enqueueMany` or `enqueueFiles` could not enqueue everything; `cause` is the underlying error. */
 export class EnqueueError extends Error {
   /** One entry per job read so far: its ID, or null if the cluster has not acknowledged it. */
   readonly ids: (string | null)[];
+  /** An error for each path that `enqueueFiles` could not read. */
+  readonly unreadable: (Error & { path: string; code: string })[];
   readonly cause: Error;
+}
+
+/** A batch lacks jobs or results; the message says which. */
+export class IncompleteBatch extends Error {
+  /** From `batchResults`: the results that exist. */
+  readonly results: BatchResult[];
+  /** From `batchResults`: the IDs of the listed jobs that have no result. */
+  readonly missing: string[];
 }
 
 /** For data of any size, pass a file: URL, a FileHandle, a Blob, or a stream. */
@@ -130,6 +158,15 @@ export class Cluster {
     iterations: number | string,
     options?: { batch?: string | null; priority?: number; key?: string; proof?: boolean; hash?: Hash },
   ): Promise<string[]>;
+  /**
+   * Enqueues files, and directories recursively, as `jobnode enqueue` does. Needs Node.js. A file that cannot be read does not
+   * stop the others, but then an EnqueueError is thrown.
+   */
+  enqueueFiles(
+    paths: string | URL | Uint8Array | Iterable<string | URL | Uint8Array>,
+    iterations: number | string,
+    options?: { batch?: string | null; priority?: number; proof?: boolean; hash?: Hash },
+  ): Promise<string[]>;
   /** `lease` and `wait` are in seconds. */
   pull(
     top?: number,
@@ -144,8 +181,12 @@ export class Cluster {
   jobs(filters?: JobFilter): AsyncGenerator<Job>;
   batches(owner?: OwnerFilter): Promise<Batch[]>;
   batch(name: string, owner?: OwnerFilter): Promise<Batch>;
-  /** Warns if the batch is paused. Throws a DOMException named TimeoutError after `timeout` seconds. */
+  /** Throws IncompleteBatch if a sender has stopped, and a DOMException named TimeoutError after `timeout` seconds. */
   waitBatch(name: string, options?: WaitBatchOptions): Promise<Batch>;
+  /** Returns every result in the order sent, or throws IncompleteBatch. `pull` also takes them out of the queue. */
+  batchResults(name: string, options?: OwnerFilter & { pull?: boolean }): Promise<BatchResult[]>;
+  /** Accepts an incomplete batch as it is. */
+  dismissSenders(batch: string): Promise<void>;
   cancel(job: string): Promise<void>;
   cancelJobs(selection: Selection): Promise<Change>;
   pauseJobs(selection: Selection): Promise<Change>;

@@ -19,34 +19,78 @@ export class Refused extends Error {
 }
 
 /**
- * `enqueueMany` failed partway; `cause` is the underlying error. `ids` has one entry per job read so far: its ID, or null if
- * the cluster has not acknowledged it.
+ * `enqueueMany` or `enqueueFiles` could not enqueue everything; `cause` is the underlying error. `ids` has one entry per job read
+ * so far: its ID, or null if the cluster has not acknowledged it. `unreadable` has an error for each path that `enqueueFiles`
+ * could not read.
  */
 export class EnqueueError extends Error {
-  /** @param {Error} cause @param {(string | null)[]} ids */
-  constructor(cause, ids) {
-    super(`Stopped after ${ids.filter(id => id).length} jobs: ${cause.message}`, { cause });
+  /** @param {Error} cause @param {(string | null)[]} ids @param {Error[]} unreadable */
+  constructor(cause, ids, unreadable = []) {
+    const accepted = ids.filter(id => id).length;
+    const reasons = () => enumerate(unreadable.map(error => `${error.path} (${error.code})`));
+    super(unreadable.includes(cause) ? `Could not read ${reasons()}. Enqueued ${count(accepted, "other file")}.`
+      : `Stopped after ${count(accepted, "job")}: ${cause.message}`, { cause });
     this.name = "EnqueueError";
     this.ids = ids;
+    this.unreadable = unreadable;
   }
+}
+
+/**
+ * A batch lacks jobs or results; the message says which. From `batchResults`, `results` are those that exist, and `missing` the
+ * IDs of the listed jobs that have none.
+ */
+export class IncompleteBatch extends Error {
+  /** @param {string} message @param {import("./jobnode.mjs").BatchResult[]} results @param {string[]} missing */
+  constructor(message, results = [], missing = []) {
+    super(message);
+    this.name = "IncompleteBatch";
+    this.results = results;
+    this.missing = missing;
+  }
+}
+
+/**
+ * Returns the line that sha512sum or sha256sum would print, with its newline. Bytes, as file names need not be text.
+ * @param {{ id: string, name: string | null, result: string }} result @returns {Uint8Array}
+ */
+export function sumLine({ id, name, result }) {
+  const raw = binary(utf8(name || id)).replace(/\xe2\x90\x9b([0-9A-F]{2})/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+  const quoted = raw.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll("\r", "\\r");
+  return Uint8Array.from(`${quoted === raw ? "" : "\\"}${result}  ${raw === "-" ? "./-" : quoted}\n`, byte => byte.charCodeAt(0));
 }
 
 /** @param {number} status @param {{ type?: string, detail?: string }} [problem] */
 const toRefused = (status, problem) =>
   new Refused(status, problem?.type?.split("/").at(-1) ?? "unknown", problem?.detail ?? `The node returned HTTP ${status}.`);
 
-// `enqueueMany` packs jobs of up to SMALL_BYTES into a multipart form, and sends it on reaching FORM_BYTES or FORM_JOBS.
-// The jobs' idempotency keys depend on these limits: changing them makes a repeated call create duplicates.
+/** Up to this size, `enqueue` sends text and bytes as they are. */
+const TINY_BYTES = 16 << 10;
+
+/** Up to this size, a job is read into memory. Idempotency keys depend on this limit: see `jobKeys`. */
 const SMALL_BYTES = 1 << 20;
-const FORM_BYTES = 8 << 20;
-const FORM_JOBS = 500;
+
+/** WebCrypto cannot hash a stream, so a browser uploads larger data. */
+const MAX_WEB_CRYPTO_BYTES = 256 << 20;
+
+// A request is sent on reaching either limit. The second one bounds the content that is kept in case it must be uploaded.
+const CHUNK_JOBS = 1000;
+const CHUNK_BYTES = 16 << 20;
+
+/** How many slow files are hashed at once, while later ones overtake them. */
+const MAX_SLOW_FILES = 4;
+
+const MAX_NAME_BYTES = 255;
+const SHORTENED = "␛…";
 
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
 
-/** The default function is left out, because nodes before 0.13 reject the parameter. @param {string | null} [hash] */
-const hashQuery = hash => (hash ?? "sha512") === "sha512" ? {} : { hash };
+/** The default function is left out, because nodes before 0.13 reject the parameter. */
+const settingsOf = (iterations, { batch, priority = 0, proof, hash }) =>
+  ({ iterations, batch: batch ?? "", priority, ...proof && { proof }, ...(hash ?? "sha512") !== "sha512" && { hash } });
 
+const JOB_SETTINGS = ["batch", "priority", "proof", "hash"];
 const OWNER_FILTERS = ["client", "allClients"];
 const JOB_FILTERS = [...OWNER_FILTERS, "batch", "search", "state"];
 const SELECTION = [...JOB_FILTERS, "ids", "dryRun", "dryRunId"];
@@ -113,7 +157,39 @@ function toBatch(found) {
   const { pending, completed, pulled, cancelled, paused = 0, expired = 0, client } = found;
   const total = pending + completed + pulled + cancelled + expired;
   const state = pending > 0 ? (paused === pending ? "paused" : "running") : cancelled === total ? "cancelled" : "done";
-  return { ...found, paused, expired, total, state: found.state ?? state, owners: found.owners ?? (client ? [client] : []) };
+  const owners = found.owners ?? (client ? [client] : []);
+  return { ...found, paused, expired, total, state: found.state ?? state, owners, senders: found.senders ?? [] };
+}
+
+/** @param {number} number @param {string} noun */
+const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+/** @param {string[]} names */
+const enumerate = names => names.slice(0, 10).join(", ") + (names.length > 10 ? ` and ${names.length - 10} more` : "");
+
+/** @param {import("./jobnode.mjs").Sender} sender */
+function describeSender({ client, source, stopped }) {
+  if (!stopped) return `${client} is still sending ${source}.`;
+  const remedy = source.includes(" without a key (") ? "Enqueue what is missing, then call dismissSenders."
+    : "Repeat the same call or command to finish it, or accept the batch as it is with dismissSenders.";
+  return `${client} stopped sending ${source}. ${remedy}`;
+}
+
+/** @param {import("./jobnode.mjs").Batch} batch */
+const describeIncomplete = ({ name, senders }) =>
+  [`Batch ${name} is incomplete.`, ...senders.filter(sender => sender.stopped).map(describeSender)].join(" ");
+
+/** @param {import("./jobnode.mjs").BatchResult[]} results */
+function warnOfNames(results) {
+  const last = new Map(results.map(({ name, result }) => [name, result]));
+  const changed = [...new Set(results.filter(({ name, result }) => name && last.get(name) !== result).map(({ name }) => name))];
+  if (changed.length > 0) {
+    console.warn(`jobnode: different results have the same name, as if a file had changed: ${enumerate(changed)}.`);
+  }
+  const shortened = [...last.keys()].filter(name => name?.startsWith(SHORTENED));
+  if (shortened.length > 0) {
+    console.warn(`jobnode: ${count(shortened.length, "name")} had to be shortened: ${enumerate(shortened)}.`);
+  }
 }
 
 /** @param {string} subject */
@@ -137,12 +213,21 @@ const sleep = ms => new Promise(done => setTimeout(done, ms));
 const time = seconds => `${Math.round(1000 * seconds)}ms`;
 
 /** @param {string} text */
-const utf8 = text => new TextEncoder().encode(text);
+const utf8 = text => encoder.encode(text);
+const encoder = new TextEncoder();
+
+/** Returns a string with one character per byte. @param {Uint8Array} bytes */
+function binary(bytes) {
+  let text = "";
+  for (let start = 0; start < bytes.length; start += 8192) text += String.fromCharCode(...bytes.subarray(start, start + 8192));
+  return text;
+}
 
 const isNode = Boolean(globalThis.process?.versions?.node);
 
 /** Imports a Node.js built-in lazily, and hides the import from bundlers: browsers have no such modules. */
-const load = name => import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${name}`);
+const load = name => (modules[name] ??= import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${name}`));
+const modules = {};
 
 const newKey = async () => {
   // Node.js 18 has no global `crypto`.
@@ -159,14 +244,14 @@ const retryDelayMs = retryAfter => {
   return Math.min(60000, Math.max(0, isNaN(wait) ? 1000 : wait));
 };
 
-// A worker thread that renews the lease while the consumer blocks the event loop. Each message resets its timer.
+// A worker thread that renews a lease while the program blocks the event loop. Each message resets its timer.
 const RENEWER_SOURCE = `
   let timer;
-  require("node:worker_threads").parentPort.on("message", ({ urls, headers, everyMs }) => {
+  require("node:worker_threads").parentPort.on("message", ({ method, urls, headers, everyMs }) => {
     clearInterval(timer);
     timer = setInterval(async () => {
       for (const url of urls) {
-        const call = fetch(url, { method: "POST", headers, signal: AbortSignal.timeout(everyMs) });
+        const call = fetch(url, { method, headers, signal: AbortSignal.timeout(everyMs) });
         if (await call.then(answer => answer.ok, () => false)) break;
       }
     }, everyMs);
@@ -236,9 +321,12 @@ async function send(url, timeoutMs, { blocks, isText, ...options }) {
   }
 }
 
+/** Stands in for a file: URL, which cannot hold a name that is not UTF-8. @param {Uint8Array} rawPath */
+const fileAt = rawPath => ({ protocol: "file:", rawPath });
+
 /** Returns the path behind a file: URL or an unread fs.ReadStream. In the latter case, closes the stream. */
 function pathOf(data) {
-  if (data.protocol === "file:") return data;
+  if (data.protocol === "file:") return data.rawPath ?? data;
   // Suppress the unhandled 'error' event; the error surfaces when the data is read.
   data.on?.("error", () => {});
   const isWhole = data.path && data.bytesRead === 0 && !data.start && data.end === Infinity;
@@ -264,7 +352,7 @@ async function openFile(path, stream) {
 
 async function* readFile(file) {
   for (let position = 0; ;) {
-    const { buffer, bytesRead } = await file.read(new Uint8Array(1 << 16), 0, 1 << 16, position);
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(1 << 18), 0, 1 << 18, position);
     if (bytesRead === 0) return;
     yield buffer.subarray(0, bytesRead);
     position += bytesRead;
@@ -272,7 +360,7 @@ async function* readFile(file) {
 }
 
 /**
- * Returns a job's bytes if it fits into a form; undefined if it is too large, or a stream of unknown size.
+ * Returns a job's bytes if it is small; undefined if it is large, or a stream of unknown size.
  * @param {import("./jobnode.mjs").Data} data
  * @returns {Promise<Uint8Array | undefined>}
  */
@@ -280,8 +368,8 @@ async function readSmall(data) {
   if (isNode && data?.protocol === "file:") {
     const { readFileSync, statSync } = await load("fs");
     // For small files, the overhead of async I/O exceeds the read itself.
-    const stats = statSync(data);
-    return stats.isFile() && stats.size <= SMALL_BYTES ? readFileSync(data) : undefined;
+    const path = pathOf(data), stats = statSync(path);
+    return stats.isFile() && stats.size <= SMALL_BYTES ? readFileSync(path) : undefined;
   }
   if (data instanceof Blob) return data.size <= SMALL_BYTES ? new Uint8Array(await data.arrayBuffer()) : undefined;
   const bytes = typeof data === "string" ? utf8(data)
@@ -295,25 +383,454 @@ async function readSmall(data) {
 const nameOf = data => data?.protocol === "file:" ? decodeURIComponent(data.pathname.split("/").at(-1)) : data?.name ?? "";
 
 /**
- * Encodes jobs as multipart/form-data. FormData is slower, and drops a job that has neither name nor data.
- * @param {{ name: string, content: Uint8Array }[]} jobs
- * @param {string} boundary
+ * Calls `use` with the data as a request body that can be read repeatedly. `slots` limits the number of open files.
+ * @param {import("./jobnode.mjs").Data} data @param {Semaphore} [slots]
  */
-function formOf(jobs, boundary) {
-  const parts = jobs.flatMap(({ name, content }, index) => {
-    // RFC 8187.
-    const encoded = Array.from(utf8(name), byte => `%${byte.toString(16).padStart(2, "0")}`).join("");
-    const header = `Content-Disposition: form-data; name="data"${name ? `; filename*=UTF-8''${encoded}` : ""}`;
-    return [utf8(`${index > 0 ? "\r\n" : ""}--${boundary}\r\n${header}\r\n\r\n`), content];
-  }).concat(utf8(`\r\n--${boundary}--\r\n`));
-  if (!isNode) {
-    const body = new Blob(parts);
-    return { size: body.size, body };
+async function withBody(data, use, slots) {
+  let type = "application/octet-stream";
+  if (data instanceof FormData) {
+    const form = new Response(data);
+    type = form.headers.get("Content-Type");
+    data = form.body;
   }
-  // Large chunks are faster than many small writes. Each chunk resets the timeout.
-  const size = 1 << 22, bytes = Buffer.concat(parts);
-  const blocks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
-  return { size, blocks: () => blocks };
+  const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
+  if (isNode && (isStream || data?.createReadStream)) {
+    const path = isStream && pathOf(data);
+    const useFile = async () => {
+      const file = isStream ? await openFile(path, data) : data;
+      try {
+        return await use({ type, size: 1 << 22, blocks: () => readFile(file) });
+      } finally {
+        if (isStream) await file.close();
+      }
+    };
+    return slots ? slots.run(useFile) : useFile();
+  }
+  if (data == null || Array.isArray(data) || (typeof data === "object" && /^\[object (Obj|Prom|Resp)/.test(data))) {
+    throw new TypeError("The data of a job must be text, bytes, a Blob, a file, a stream or a form. For JSON, use "
+      + "JSON.stringify; for a promise, await.");
+  }
+  const blob = data instanceof Blob ? data : await new Response(data).blob();
+  const isLarge = isNode && blob.size > 1 << 22;
+  return use(isLarge ? { type, size: 1 << 22, blocks: () => blob.stream() } : { type, size: blob.size, body: blob });
+}
+
+/**
+ * Hashes bytes, or a body from `withBody`. Returns undefined if only a node can: for a form, and in some browsers.
+ * @param {string} hash @param {AbortSignal} [signal] @returns {Promise<string | undefined>}
+ */
+async function digestOf(content, hash, signal) {
+  // The node validates the function's name.
+  const bits = `${hash}`.includes("256") ? 256 : 512;
+  const isBytes = content instanceof Uint8Array;
+  if (!isBytes && content.type.startsWith("multipart/")) return undefined;
+  if (isNode) {
+    const state = (await load("crypto")).createHash(`sha${bits}`);
+    if (isBytes) return state.update(content).digest("hex");
+    for await (const block of content.blocks?.() ?? content.body.stream()) {
+      signal?.throwIfAborted();
+      state.update(block);
+    }
+    return state.digest("hex");
+  }
+  if (!globalThis.crypto?.subtle || content.size > MAX_WEB_CRYPTO_BYTES) return undefined;
+  const digest = await crypto.subtle.digest(`SHA-${bits}`, isBytes ? content : await content.body.arrayBuffer());
+  return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Without WebCrypto, FNV-1a stands in: the hash only has to tell senders apart. @param {string} text */
+async function shortHash(text) {
+  const digest = await digestOf(utf8(text), "sha256");
+  return digest?.slice(0, 12) ?? utf8(text).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619) >>> 0, 2166136261).toString(16);
+}
+
+/** A character of UTF-8 (RFC 3629), or else a single byte, in a string from `binary`. */
+const UTF8_UNIT = new RegExp("[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|\xed[\x80-\x9f]|[\xe1-\xec\xee\xef][\x80-\xbf]"
+  + "|(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf])[\x80-\xbf]|.", "gs");
+
+/**
+ * Replaces each byte that a name cannot hold with ␛ and two hexadecimal digits. `sumLine` reverses this.
+ * @param {string} raw The name's bytes, as from `binary`.
+ */
+function escapeName(raw) {
+  if (/^[!-~][ -~]*$/.test(raw)) return raw;
+  const hexOf = (bytes, mark) =>
+    Array.from(bytes, byte => mark + byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")).join("");
+  const text = raw.replace(UTF8_UNIT, unit => {
+    const character = unit.length > 1 || unit < "\x80" ? decodeURIComponent(hexOf(unit, "%")) : "␛";
+    return /[\p{Cc}␛]/u.test(character) ? hexOf(unit, "␛") : character;
+  });
+  return /^\p{White_Space}+$/u.test(text) ? hexOf(raw, "␛") : text;
+}
+
+/** Returns at most the last `size` bytes, without cutting a character or an escape. @param {string} escaped */
+function tailOf(escaped, size) {
+  const units = escaped.match(/␛..|./gsu);
+  let start = units.length;
+  while (start > 0 && (size -= utf8(units[start - 1]).length) >= 0) start--;
+  return units.slice(start).join("");
+}
+
+/** @param {string} raw The name's bytes, as from `binary`. */
+function toName(raw) {
+  const escaped = escapeName(raw);
+  if (3 * escaped.length <= MAX_NAME_BYTES || utf8(escaped).length <= MAX_NAME_BYTES) return escaped;
+  console.warn(`jobnode: a name has more than ${MAX_NAME_BYTES} bytes, so only its end is stored: ${escaped}`);
+  return SHORTENED + tailOf(escaped, MAX_NAME_BYTES - utf8(SHORTENED).length);
+}
+
+/**
+ * Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish what the other began.
+ * @param {string[]} roots
+ */
+async function toSource(roots) {
+  const paths = roots.map(escapeName);
+  if (paths.length < 2 && utf8(paths.join()).length <= MAX_NAME_BYTES) return paths.join();
+  const suffix = `${paths.length > 1 ? ` and ${paths.length - 1} more` : ""} (${await shortHash(paths.join("\n"))})`;
+  return tailOf(paths[0], MAX_NAME_BYTES - suffix.length) + suffix;
+}
+
+/** Names the file in an error of the file system. @param {Error} error @param {string} raw */
+const withPath = (error, raw) => Object.assign(error, { path: escapeName(raw) });
+
+/**
+ * Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it. Paths are
+ * strings with one character per byte, because file names need not be UTF-8.
+ * @param {(string | URL | Uint8Array)[]} paths
+ */
+async function listFiles(paths) {
+  const [{ readdir, realpath, stat }, { fstatSync }, { basename, dirname, resolve, sep }, { fileURLToPath }] =
+    await Promise.all(["fs/promises", "fs", "path", "url"].map(load));
+  const bytesOf = raw => Buffer.from(raw, "latin1");
+  const asPrefix = directory => directory.endsWith(sep) ? directory : directory + sep;
+  const resolved = path => realpath(bytesOf(path), "latin1").catch(() => resolve(binary(utf8(process.cwd())), path));
+  const output = fstatSync(1);
+  const isOutput = path => stat(bytesOf(path)).then(({ dev, ino }) => dev === output.dev && ino === output.ino, () => false);
+  const files = [], errors = [], links = [], roots = new Set();
+  async function walk(prefix, found) {
+    const entries = await readdir(bytesOf(prefix), { withFileTypes: true, encoding: "buffer" }).catch(error => {
+      errors.push(withPath(error, prefix));
+      return [];
+    });
+    for (const entry of entries) {
+      const path = prefix + entry.name.toString("latin1");
+      if (entry.isSymbolicLink()) links.push(path);
+      else if (entry.isDirectory()) await walk(path + sep, found);
+      else if (!entry.isFile()) errors.push(withPath(Object.assign(new Error("Not a regular file"), { code: "EINVAL" }), path));
+      else if (!output.isFile() || !await isOutput(path)) found.push(path);
+      else console.warn(`jobnode: skipped ${escapeName(path)}, which is this program's output.`);
+    }
+    return found;
+  }
+  for (const path of paths) {
+    const given = Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1");
+    const isDirectory = await stat(bytesOf(given)).then(stats => stats.isDirectory(), () => false);
+    const root = isDirectory ? await resolved(given) : asPrefix(await resolved(dirname(given))) + basename(given);
+    roots.add(root);
+    if (!isDirectory) {
+      files.push([given, root]);
+      continue;
+    }
+    const prefix = asPrefix(given);
+    for (const file of (await walk(prefix, [])).sort()) files.push([file, asPrefix(root) + file.slice(prefix.length)]);
+  }
+  if (links.length > 0) {
+    console.warn(`jobnode: skipped ${count(links.length, "symbolic link")}: ${enumerate(links.sort().map(escapeName))}.`);
+  }
+  return { files, errors, source: await toSource([...roots].sort()) };
+}
+
+/**
+ * The idempotency keys of an `enqueueMany` call. They equal those of 0.13, so that a run that it began can be resumed.
+ *
+ * That version sent large jobs and streams individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives
+ * the key of a form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as
+ * individual jobs.
+ * @param {Cluster} cluster @param {string} key
+ */
+function jobKeys(cluster, key) {
+  const prefix = `${key}`.replace(/^[ \t]+/, "");
+  let first, jobs = 0, bytes = 0, wasSplit;
+  return async (index, size) => {
+    const individual = `${prefix}-${index}`;
+    if (size === undefined) return individual;
+    if (jobs === 0 || jobs === 500 || bytes >= 8 << 20) {
+      [first, jobs, bytes] = [index, 0, 0];
+      wasSplit = await cluster.read(`key:${individual}`).catch(error => error instanceof Refused ? null : Promise.reject(error));
+    }
+    jobs++;
+    bytes += size;
+    return wasSplit ? individual : `${prefix}-form-${first}\0${jobs}`;
+  };
+}
+
+/**
+ * Hashes jobs, and submits their digests in chunks. Jobs have either idempotency keys, which `keys` derives from their index and
+ * size, or a `source`. The latter are files: the node derives their keys, a slow one may be overtaken, and an unreadable one does
+ * not stop the others.
+ */
+class Submission {
+  /** @type {(string | null)[]} */
+  ids = [];
+  /** @type {Error[]} */
+  unreadable = [];
+  #connection;
+  #settings;
+  #keys;
+  #source;
+  #slow = new Set();
+  #chunk = [];
+  #chunkBytes = 0;
+  #flushAt = performance.now() + 1000;
+  #closed = new AbortController();
+
+  constructor(connection, settings, { keys, source }) {
+    this.#connection = connection;
+    this.#settings = settings;
+    this.#keys = keys;
+    this.#source = source;
+  }
+
+  /**
+   * Unless `isStable` promises that the data outlives the call, it is not read after this method has returned. With `slots`, a
+   * file takes one of them and is streamed, so that any number of submissions can run at once.
+   */
+  async add(name, data, { isStable, path, slots }) {
+    const job = { index: this.ids.push(null) - 1, name, data, path };
+    try {
+      job.content = slots ? undefined : await readSmall(data);
+    } catch (error) {
+      return this.#fail(job, error);
+    }
+    const assignKey = async () => { job.key = await this.#keys?.(job.index, job.content?.length); };
+    const hash = async content => { job.digest = await digestOf(content, this.#settings.hash, this.#closed.signal); };
+    if (job.content) {
+      await assignKey();
+      await hash(job.content);
+    } else if (isStable && await isRereadable(data)) {
+      await assignKey();
+      job.hashing = withBody(data, hash).catch(error => { job.error = error; }).then(() => { job.hashing = null; });
+      if (!await this.#waitFor(job)) return;
+    } else {
+      // The body is gone afterwards, so the job cannot wait for others.
+      let isOpen = false;
+      return withBody(data, async body => {
+        await assignKey();
+        await hash(body);
+        isOpen = true;
+        await this.#append({ ...job, body });
+        await this.#flush();
+      }, slots).catch(error => isOpen ? Promise.reject(error) : this.#fail(job, error));
+    }
+    if (this.#slow.size > 0) await this.#collect(MAX_SLOW_FILES);
+    await this.#append(job);
+  }
+
+  /** Submits the remaining jobs. */
+  async finish() {
+    await this.#collect(0);
+    await this.#flush();
+  }
+
+  close() {
+    this.#closed.abort();
+  }
+
+  /** Waits for a job's digest, or returns false after setting a slow file aside. */
+  async #waitFor(job) {
+    let timer;
+    await Promise.race([job.hashing, new Promise(done => { timer = setTimeout(done, 1000); })]);
+    clearTimeout(timer);
+    if (job.hashing) await this.#flush();
+    if (job.hashing && this.#source) {
+      this.#slow.add(job);
+      await this.#collect(MAX_SLOW_FILES);
+      return false;
+    }
+    await job.hashing;
+    return true;
+  }
+
+  /** Moves slow files to the chunk as their digests are ready, and waits until at most `keep` are left. */
+  async #collect(keep) {
+    for (;;) {
+      for (const job of this.#slow) if (!job.hashing && this.#slow.delete(job)) await this.#append(job);
+      if (this.#slow.size <= keep) return;
+      await this.#flush();
+      await Promise.race(Array.from(this.#slow, job => job.hashing));
+    }
+  }
+
+  /** Records an unreadable file. Any other failure ends the submission, after the jobs that precede it. */
+  async #fail(job, error) {
+    if (this.#source && error.syscall) {
+      this.unreadable.push(withPath(error, binary(job.data.rawPath)));
+      return;
+    }
+    await this.#flush();
+    throw error;
+  }
+
+  async #append(job) {
+    if (job.error) return this.#fail(job, job.error);
+    this.#chunk.push(job);
+    this.#chunkBytes += job.content?.length ?? 0;
+    const isFull = this.#chunk.length === CHUNK_JOBS || this.#chunkBytes >= CHUNK_BYTES;
+    if (isFull || performance.now() > this.#flushAt) await this.#flush();
+  }
+
+  async #flush() {
+    const jobs = this.#chunk;
+    [this.#chunk, this.#chunkBytes] = [[], 0];
+    for (const run of runsOf(jobs, job => Boolean(job.digest))) {
+      if (run[0].digest && await this.#sendDigests(run)) continue;
+      if (!run[0].digest && !isNode) this.#connection.warnOfUploads("this browser cannot hash all of the data");
+      await this.#sendData(run);
+    }
+    this.#flushAt = performance.now() + 1000;
+  }
+
+  /** Returns false if the cluster is too old for that. It is asked again after a minute, as it may be upgraded. */
+  async #sendDigests(jobs) {
+    if (performance.now() < this.#connection.noDigestsUntil) return false;
+    try {
+      await this.#sendLines(jobs, false);
+      return true;
+    } catch (error) {
+      const isUnknown = error.kind === "parameter-invalid" && /"(digest|source)"/.test(error.message);
+      if (!isUnknown && !(this.#source && error.kind === "node-outdated")) throw error;
+    }
+    this.#connection.warnOfUploads("the cluster has a node older than 0.14");
+    this.#connection.noDigestsUntil = performance.now() + 60000;
+    return false;
+  }
+
+  async #sendData(jobs) {
+    if (this.#source) {
+      // Older nodes do not derive keys.
+      const scope = [(await this.#connection.call("GET", "/caller", {})).name, this.#settings];
+      for (const job of jobs) {
+        job.key = `file-${await digestOf(utf8(JSON.stringify([...scope, job.path, job.digest])), "sha256")}`;
+      }
+    }
+    for (const run of runsOf(jobs, job => Boolean(job.content))) {
+      if (run[0].content) await this.#sendLines(run, true);
+      else for (const job of run) await this.#upload(job);
+    }
+  }
+
+  async #upload(job) {
+    let data = job.content ?? job.data, key = job.key;
+    if (key.includes("\0")) {
+      // A header cannot hold this key, but a form can. Only small jobs have such keys.
+      data = new FormData();
+      data.set("idempotencyKey", key);
+      data.set("data", new Blob([job.content]));
+      key = undefined;
+    }
+    const put = async body => {
+      const query = { ...this.#settings, name: job.name };
+      this.ids[job.index] = (await this.#connection.call("PUT", "/enqueue", query, { key, ...body })).id;
+    };
+    await (job.body ? put(job.body) : withBody(data, put).catch(error => this.#fail(job, error)));
+  }
+
+  async #sendLines(jobs, withData) {
+    const body = JSON.stringify(jobs.map(({ content, digest, name, key, path }) => ({
+      ...withData ? { data: isNode ? Buffer.from(content).toString("base64") : btoa(binary(content)) } : { digest },
+      name,
+      ...key ? { idempotencyKey: key } : { path },
+    })));
+    // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
+    const findRejection = entries => {
+      for (const [line, { index }] of jobs.entries()) this.ids[index] = entries[line]?.id ?? this.ids[index];
+      const problem = entries.find(entry => !entry.id);
+      return problem && toRefused(problem.status, { ...problem, detail: problem.detail.replace(/^Line \d+: /, "") });
+    };
+    const query = jobs[0].key ? this.#settings : { ...this.#settings, source: this.#source };
+    try {
+      await this.#connection.call("POST", "/jobs", query, { type: "application/json", size: body.length, body, findRejection });
+    } catch (error) {
+      // A proxy may limit the request size.
+      if (error.status !== 413 || (jobs.length === 1 && !withData)) throw error;
+      if (jobs.length === 1) return this.#upload(jobs[0]);
+      await this.#sendLines(jobs.slice(0, jobs.length >> 1), withData);
+      await this.#sendLines(jobs.slice(jobs.length >> 1), withData);
+    }
+  }
+}
+
+/** Splits a list wherever the value of `kindOf` changes. */
+function runsOf(items, kindOf) {
+  const runs = [];
+  for (const item of items) {
+    if (runs.length > 0 && kindOf(runs.at(-1)[0]) === kindOf(item)) runs.at(-1).push(item);
+    else runs.push([item]);
+  }
+  return runs;
+}
+
+/** @param {import("./jobnode.mjs").Data} data */
+async function isRereadable(data) {
+  if (isNode && data?.protocol === "file:") return (await load("fs")).statSync(pathOf(data), { throwIfNoEntry: false })?.isFile();
+  return data instanceof Blob || typeof data === "string" || ArrayBuffer.isView(data);
+}
+
+/** Tells the cluster that a batch has more to come. Does nothing without a batch, or if the cluster has an older node. */
+class SenderLease {
+  #connection;
+  #query;
+  #isRegistered = false;
+  #timer;
+  #renewer;
+  #heartbeat;
+
+  constructor(connection, batch, source) {
+    this.#connection = connection;
+    this.#query = { batch, source };
+  }
+
+  /** `mayBlock` says that the program may keep the event loop busy, as a generator does while it computes the next job. */
+  async start(files, mayBlock) {
+    if (!this.#query.batch) return;
+    try {
+      await this.#send("POST", { lease: "10s", ...files && { files } });
+    } catch (error) {
+      if (["path-unknown", "node-outdated"].includes(error.kind)) return;
+      throw error;
+    }
+    this.#isRegistered = true;
+    this.#timer = setInterval(() => { this.#heartbeat = this.#trySend("PUT", { lease: "10s" }); }, 2500);
+    this.#timer.unref?.();
+    this.#renewer = mayBlock ? await startRenewer() : null;
+    const { nodes, headers } = this.#connection.getTarget();
+    const urls = nodes.map(node => `${node}/senders?${new URLSearchParams({ ...this.#query, lease: "10s" })}`);
+    this.#renewer?.postMessage({ method: "PUT", urls, headers, everyMs: 3000 });
+  }
+
+  /** Says that every job has been sent. */
+  async finish() {
+    if (this.#isRegistered) await this.#send("DELETE", {});
+    this.#isRegistered = false;
+  }
+
+  /** Leaves an unfinished batch incomplete at once, rather than when the lease expires. Best effort. */
+  async stop({ withdraw = false } = {}) {
+    clearInterval(this.#timer);
+    this.#renewer?.terminate();
+    if (!this.#isRegistered) return;
+    // A heartbeat in flight would revive the lease.
+    await this.#heartbeat;
+    await (withdraw ? this.#trySend("DELETE", {}) : this.#trySend("PUT", { lease: "0" }));
+  }
+
+  #trySend(method, query) {
+    return this.#send(method, query, performance.now() + 2000).catch(() => {});
+  }
+
+  #send(method, query, limit) {
+    return this.#connection.call(method, "/senders", { ...this.#query, ...query }, { limit });
+  }
 }
 
 export class Cluster {
@@ -329,6 +846,20 @@ export class Cluster {
   #hasWarned = false;
   /** Failed pulls that may have removed results. @type {{ batch: string, client?: string, key: string }[]} */
   #unresolvedPulls = [];
+  /** Failed `enqueueMany` calls without a key. @type {{ batch: string, source: string }[]} */
+  #stoppedSenders = [];
+  #hasWarnedOfUploads = false;
+  /** What the other classes of this module may use. */
+  #connection = {
+    call: (...request) => this.#call(...request),
+    getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers] }),
+    /** After an older node has rejected digests, data is uploaded until this time. */
+    noDigestsUntil: 0,
+    warnOfUploads: reason => {
+      if (!this.#hasWarnedOfUploads) console.warn(`jobnode: ${reason}, so the data is uploaded instead of its digests.`);
+      this.#hasWarnedOfUploads = true;
+    },
+  };
 
   /**
    * `nodes`: one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
@@ -346,109 +877,105 @@ export class Cluster {
   }
 
   /**
-   * Enqueues a job and returns its ID. For FormData, the file in the form is hashed. Repeating the call with the same `key`,
-   * even after a restart, creates no duplicate.
+   * Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
    *
-   * A file of any size can be sent as a file: URL, an open file or a stream. With `proof`, the cluster keeps the job's
-   * checkpoints, which the `proof` method returns. `hash` is sha512 (the default) or sha256.
+   * A file of any size can be passed as a file: URL, an open file or a stream. Only the digest is sent, except for short text and
+   * bytes, and for FormData, whose file the node hashes. With `proof`, the cluster keeps the job's checkpoints, which the `proof`
+   * method returns. `hash` is sha512 (the default) or sha256.
    */
   async enqueue(data, iterations, options = {}) {
-    const { name, batch, priority = 0, key = newKey(), proof, hash } =
-      checked("enqueue", options, ["name", "batch", "priority", "key", "proof", "hash"]);
-    let type = "application/octet-stream";
-    if (data instanceof FormData) {
-      const form = new Response(data);
-      type = form.headers.get("Content-Type");
-      data = form.body;
+    const { name, key } = checked("enqueue", options, ["name", "batch", "priority", "key", "proof", "hash"]);
+    const settings = settingsOf(iterations, options);
+    if ((typeof data === "string" ? data.length : data?.byteLength) <= TINY_BYTES) {
+      const query = { ...settings, name: name ?? "" };
+      return withBody(data, async body => (await this.#call("PUT", "/enqueue", query, { key: key || newKey(), ...body })).id);
     }
-    const call = async body => {
-      const query = { iterations, name: name ?? "", batch: batch ?? "", priority, ...proof && { proof }, ...hashQuery(hash) };
-      return (await this.#call("PUT", "/enqueue", query, { key, type, ...body })).id;
-    };
-    const isStream = data?.[Symbol.asyncIterator] || data?.next || data?.protocol === "file:";
-    if (isNode && (isStream || data?.createReadStream)) {
-      const path = isStream && pathOf(data);
-      return fileSlots.run(async () => {
-        const file = isStream ? await openFile(path, data) : data;
-        try {
-          return await call({ size: 1 << 22, blocks: () => readFile(file) });
-        } finally {
-          if (isStream) await file.close();
-        }
-      });
-    }
-    if (data == null || Array.isArray(data) || (typeof data === "object" && /^\[object (Obj|Prom|Resp)/.test(data))) {
-      throw new TypeError("The data of a job must be text, bytes, a Blob, a file, a stream or a form. For JSON, use "
-        + "JSON.stringify; for a promise, await.");
-    }
-    const blob = data instanceof Blob ? data : await new Response(data).blob();
-    const isLarge = isNode && blob.size > 1 << 22;
-    return call(isLarge ? { size: 1 << 22, blocks: () => blob.stream() } : { size: blob.size, body: blob });
+    // As a header, which is how uploads send it, the key loses surrounding white space.
+    const keys = async () => `${await key || await newKey()}`.replace(/^[ \t]+|[ \t]+$/g, "");
+    const submission = new Submission(this.#connection, settings, { keys });
+    await submission.add(`${name ?? ""}`, data, { slots: fileSlots });
+    await submission.finish();
+    return submission.ids[0];
   }
 
   /**
-   * Enqueues many jobs and returns their IDs in input order. Small jobs are packed into multipart forms, which a node hashes in
-   * SIMD lanes. This is much faster than calling `enqueue` in a loop, except for streams and open files.
+   * Enqueues many jobs and returns their IDs in input order. This is much faster than calling `enqueue` in a loop, except for
+   * streams and open files.
    *
    * Each job is data as for `enqueue`, or a [name, data] pair. For a File or file: URL, the name defaults to the file name.
    * The first failure throws an EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
+   *
+   * After a failure, the `batch` is incomplete until a call with the same `key` succeeds. Without a key, that is this client's
+   * next call for the batch.
    */
   async enqueueMany(jobs, iterations, options = {}) {
-    const { batch, priority = 0, key, proof, hash } =
-      checked("enqueueMany", options, ["batch", "priority", "key", "proof", "hash"]);
+    const { batch, key } = checked("enqueueMany", options, ["batch", "priority", "key", "proof", "hash"]);
     if (typeof jobs === "string" || ArrayBuffer.isView(jobs) || !(jobs?.[Symbol.iterator] ?? jobs?.[Symbol.asyncIterator])) {
       throw new TypeError("enqueueMany takes a collection of jobs, such as an array or a Map. For one, use enqueue.");
     }
-    // A request's content and idempotency key depend only on the jobs up to its last one, so a rerun replays identical requests
-    // before it gets any further.
-    const prefix = key || await newKey();
-    /** @type {(string | null)[]} */
-    const ids = [];
-    /** @type {{ index: number, name: string, content: Uint8Array }[]} */
-    let form = [];
-    let formBytes = 0;
-    const sendOne = async (index, name, data) => {
-      ids[index] = await this.enqueue(data, iterations, { name, batch, priority, proof, hash, key: `${prefix}-${index}` });
-    };
-    // The response has an ID or a problem for each job. A final problem may apply to all remaining jobs.
-    const findRejection = entries => {
-      for (const [part, { index }] of form.entries()) ids[index] = entries[part]?.id ?? ids[index];
-      const problem = entries.find(entry => !entry.id);
-      return problem && toRefused(problem.status, problem);
-    };
-    const flush = async () => {
-      const boundary = await newKey();
-      try {
-        const query = { iterations, batch: batch ?? "", priority, ...proof && { proof }, ...hashQuery(hash) };
-        await this.#call("POST", "/jobs", query, {
-          key: `${prefix}-form-${form[0].index}`, type: `multipart/form-data; boundary=${boundary}`, findRejection,
-          ...formOf(form, boundary),
-        });
-      } catch (error) {
-        if (error.status !== 413) throw error;
-        // A proxy may limit the request size. Fall back to one request per job.
-        for (const { index, name, content } of form) await sendOne(index, name, content);
-      }
-      [form, formBytes] = [[], 0];
-    };
+    const resumed = key ? -1 : this.#stoppedSenders.findIndex(sender => sender.batch === batch);
+    const [stopped] = resumed < 0 ? [] : this.#stoppedSenders.splice(resumed, 1);
+    const random = await newKey();
+    const source = stopped?.source
+      ?? (key ? `enqueueMany with key ${await shortHash(`${key}`)}` : `enqueueMany without a key (${await shortHash(random)})`);
+    const keys = key ? jobKeys(this, key) : index => `${random}-${index}`;
+    const submission = new Submission(this.#connection, settingsOf(iterations, options), { keys });
+    const sender = new SenderLease(this.#connection, batch, source);
+    // A generator may change a file or a buffer once it is resumed.
+    const size = jobs.length ?? jobs.size, isStable = size !== undefined;
+    let withdraw = false;
     try {
+      await sender.start(size, !isStable);
       for await (const job of jobs) {
-        const index = ids.push(null) - 1;
         const [name, data] = Array.isArray(job) ? job : [nameOf(job), job];
-        const content = await readSmall(data);
-        if (!content) {
-          await sendOne(index, name, data);
-          continue;
-        }
-        form.push({ index, name, content });
-        formBytes += content.length;
-        if (formBytes >= FORM_BYTES || form.length === FORM_JOBS) await flush();
+        await submission.add(toName(binary(utf8(name ?? ""))), data, { isStable });
       }
-      if (form.length > 0) await flush();
+      await submission.finish();
+      await sender.finish();
+      return submission.ids;
     } catch (error) {
-      throw new EnqueueError(error, ids);
+      // A call that cannot be resumed and has created nothing should leave no trace in the batch.
+      withdraw = !key && !stopped && !submission.ids.some(id => id);
+      if (batch && !key && !withdraw) this.#stoppedSenders.push({ batch, source });
+      throw new EnqueueError(error, submission.ids);
+    } finally {
+      await sender.stop({ withdraw });
     }
-    return ids;
+  }
+
+  /**
+   * Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order. Needs
+   * Node.js.
+   *
+   * A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed.
+   * Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but then
+   * an EnqueueError is thrown, and the `batch` is incomplete until a call with the same paths succeeds.
+   */
+  async enqueueFiles(paths, iterations, options = {}) {
+    const optionError = findOptionError("enqueueFiles", options, JOB_SETTINGS);
+    if (optionError) throw new TypeError(optionError);
+    if (!isNode) throw new TypeError("enqueueFiles needs Node.js. In a browser, pass File objects to enqueueMany.");
+    const isOne = typeof paths === "string" || paths instanceof URL || ArrayBuffer.isView(paths);
+    const { files, errors, source } = await listFiles(isOne ? [paths] : [...paths]);
+    if (!source) return [];
+    const submission = new Submission(this.#connection, settingsOf(iterations, options), { source });
+    submission.unreadable = errors;
+    const sender = new SenderLease(this.#connection, options.batch, source);
+    try {
+      await sender.start(files.length, false);
+      for (const [file, path] of files) {
+        await submission.add(toName(file), fileAt(Buffer.from(file, "latin1")), { isStable: true, path: escapeName(path) });
+      }
+      await submission.finish();
+      if (errors.length > 0) throw errors[0];
+      await sender.finish();
+      return submission.ids;
+    } catch (error) {
+      throw new EnqueueError(error, submission.ids, errors);
+    } finally {
+      submission.close();
+      await sender.stop();
+    }
   }
 
   /**
@@ -503,12 +1030,15 @@ export class Cluster {
    *
    * A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
    * before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
-   * result before a `break`. Warns if the `batch` is paused.
+   * result before a `break`.
+   *
+   * Warns if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none is left. The
+   * loop keeps waiting, because more jobs may be enqueued.
    */
   async * results(count, options = {}) {
     const { lease = 60 } = checked("results", options, ["batch", "client", "lease"]);
     const source = sourceOf(options);
-    const held = new LeasedResults(this, source, lease, () => ({ nodes: this.#nodes, headers: [...this.#headers] }));
+    const held = new LeasedResults(this, source, lease, this.#connection);
     try {
       for (; count > 0; count--) {
         const result = await held.next(count);
@@ -560,11 +1090,17 @@ export class Cluster {
    */
   async * jobs(filters = {}) {
     const query = { ...queryOf("jobs", filters, JOB_FILTERS), limit: 1000 };
+    for await (const page of this.#pages("/jobs", query, filters)) yield* page.jobs;
+  }
+
+  /** @param {string} path @param {Record<string, unknown>} query @param {import("./jobnode.mjs").OwnerFilter} owner */
+  async * #pages(path, query, { allClients }) {
+    let cursor;
     do {
-      const page = await this.#call("GET", "/jobs", query, { ownJobs: !filters.allClients });
-      yield* page.jobs;
-      query.cursor = page.nextCursor;
-    } while (query.cursor);
+      const page = await this.#call("GET", path, { ...query, ...cursor && { cursor } }, { ownJobs: !allClients });
+      yield page;
+      cursor = page.nextCursor;
+    } while (cursor);
   }
 
   /**
@@ -585,10 +1121,10 @@ export class Cluster {
   }
 
   /**
-   * Waits until `batch(name)` has no unfinished jobs, and returns it. Check `cancelled`: those jobs have no result.
+   * Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
    *
-   * Warns if the batch is paused, and throws a TimeoutError after `timeout` seconds. `onProgress` is called with the batch at
-   * least every two seconds; an error from it ends the wait.
+   * Throws IncompleteBatch if a sender has stopped, and a TimeoutError after `timeout` seconds. Warns if the batch is paused.
+   * `onProgress` is called with the batch at least every two seconds; an error from it ends the wait.
    * @param {string} name @param {import("./jobnode.mjs").WaitBatchOptions} options
    */
   async waitBatch(name, options = {}) {
@@ -598,13 +1134,67 @@ export class Cluster {
     for (let delayMs = 50, wasPaused = false; ; delayMs = Math.min(2000, 1.5 * delayMs)) {
       const found = await this.#batch(name, query, { ownJobs: !allClients, limit: end + 1000 });
       await onProgress?.(found);
-      if (found.pending === 0) return found;
+      if (found.state === "incomplete") throw new IncompleteBatch(describeIncomplete(found));
+      if (found.pending === 0 && found.senders.length === 0) return found;
       if (found.state === "paused" && !wasPaused) warnOfPause(`batch ${name}`);
       wasPaused = found.state === "paused";
       const left = end - performance.now();
       if (left <= 0) throw new DOMException(`Batch ${name} is still ${found.state} after ${timeout} s.`, "TimeoutError");
       await sleep(Math.min(delayMs, left));
     }
+  }
+
+  /**
+   * Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
+   *
+   * Throws IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Warns if a name has
+   * different results, or was shortened.
+   * @param {string} name @param {import("./jobnode.mjs").OwnerFilter & { pull?: boolean }} options
+   */
+  async batchResults(name, options = {}) {
+    const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
+    const { jobs, expired, senders } = await this.#listResults(required("name", name), query, options);
+    const results = jobs.filter(job => job.result)
+      .map(({ id, name, result, iterations, hash = "sha512" }) => ({ id, name, result, iterations, hash }));
+    warnOfNames(results);
+    const missing = jobs.filter(job => !job.result);
+    const gaps = senders.map(describeSender);
+    for (const state of ["unfinished", "cancelled"]) {
+      const names = missing.filter(job => (job.state === "cancelled") === (state === "cancelled")).map(job => job.name ?? job.id);
+      if (names.length > 0) gaps.push(`${count(names.length, `${state} job`)}: ${enumerate(names)}.`);
+    }
+    if (expired > 0) gaps.push(`${count(expired, "job")} expired: enqueue the data again, in a new batch.`);
+    if (gaps.length > 0) {
+      throw new IncompleteBatch(`Batch ${name} is incomplete. ${gaps.join(" ")}`, results, missing.map(job => job.id));
+    }
+    if (options.pull) await this.ack(jobs.filter(job => job.state === "completed").map(job => job.id));
+    return results;
+  }
+
+  /** Returns a batch's listed jobs, the number of those that are no longer retained, and its senders. */
+  async #listResults(batch, query, owner) {
+    const list = async (path, more) => {
+      const pages = [];
+      for await (const page of this.#pages(path, { batch, ...query, ...more }, owner)) pages.push(page);
+      return { ...pages.at(-1), jobs: pages.flatMap(page => page.jobs) };
+    };
+    try {
+      return await list("/results", { limit: 4096 });
+    } catch (error) {
+      if (error.kind !== "path-unknown") throw error;
+    }
+    // Nodes before 0.14 lack that route.
+    const { jobs } = await list("/jobs", { limit: 1000, order: "first-sent" });
+    const { total, senders } = await this.#batch(batch, query, { ownJobs: !owner.allClients });
+    return { jobs, expired: total - jobs.length, senders };
+  }
+
+  /**
+   * Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's.
+   * @param {string} batch
+   */
+  async dismissSenders(batch) {
+    await this.#call("DELETE", "/senders", { batch: required("batch", batch) });
   }
 
   /** @param {string} name @param {Record<string, string>} query @param {{ ownJobs: boolean, limit?: number }} settings */
@@ -784,11 +1374,11 @@ export class Cluster {
 class LeasedResults {
   #cluster;
   #source;
-  #wasPaused = false;
+  #warning;
   #lease;
   #timer;
   #renewer;
-  #getTarget;
+  #connection;
   #noLeasesUntil = 0;
   #finished = [];
   #acknowledgedAt = performance.now();
@@ -799,12 +1389,11 @@ class LeasedResults {
   #ready = [];
   #started = new Set();
 
-  /** `getTarget` returns the current nodes and headers, for the renewal thread. */
-  constructor(cluster, source, lease, getTarget) {
+  constructor(cluster, source, lease, connection) {
     this.#cluster = cluster;
     this.#source = source;
     this.#lease = lease;
-    this.#getTarget = getTarget;
+    this.#connection = connection;
     this.#timer = setInterval(() => this.#renew(), 1000 * lease / 3);
     // An abandoned loop must not keep the process alive. In browsers, the timer is a plain number.
     this.#timer.unref?.();
@@ -812,13 +1401,14 @@ class LeasedResults {
 
   /** Returns the next result. `count` is how many the loop still needs. */
   async next(count) {
-    for (let checkAt = performance.now() + 10000; this.#ready.length === 0;) {
-      if (this.#source.batch && performance.now() > checkAt) {
-        await this.#checkForPause();
-        checkAt = performance.now() + 10000;
+    // The first poll is short, so that an obstacle is reported early.
+    for (let checkAt = performance.now() + 1000, poll = 2; this.#ready.length === 0;) {
+      if (performance.now() > checkAt) {
+        await this.#warnIfStalled();
+        [checkAt, poll] = [performance.now() + 10000, 20];
       }
       await this.#acknowledge();
-      await this.#pull(count);
+      await this.#pull(count, poll);
     }
     const result = this.#ready.shift();
     this.#started.add(result.id);
@@ -839,19 +1429,35 @@ class LeasedResults {
     if (this.#key) await this.#cluster.pull(this.#top, { ...this.#source, lease: 1, key: this.#key });
   }
 
-  async #checkForPause() {
-    const { batch, client } = this.#source;
+  async #warnIfStalled() {
     // The batch may have no jobs yet.
-    const found = await this.#cluster.batch(batch, { ...client && { client }, allClients: true }).catch(() => null);
-    if (found?.state === "paused" && !this.#wasPaused) warnOfPause(`batch ${batch}`);
-    this.#wasPaused = found?.state === "paused";
+    const warning = await this.#findStall().catch(() => this.#warning);
+    if (warning && warning !== this.#warning) console.warn(`jobnode: ${warning}`);
+    this.#warning = warning;
+  }
+
+  /** Says why results may never come, or returns undefined. */
+  async #findStall() {
+    const { batch, client } = this.#source, owner = client ? { client } : {};
+    const batches = batch ? [await this.#cluster.batch(batch, { ...owner, allClients: true })]
+      : await this.#cluster.batches(owner);
+    if (batch && batches[0].state === "paused") return `batch ${batch} is paused. Waiting until it is resumed.`;
+    const incomplete = batches.find(({ state }) => state === "incomplete");
+    if (incomplete) return `${describeIncomplete(incomplete)} Still waiting for results.`;
+    const findJob = async filter => {
+      const query = { ...owner, ...batch && { batch }, ...filter, limit: 1 };
+      return (await this.#connection.call("GET", "/jobs", query, { ownJobs: !batch })).jobs[0];
+    };
+    const job = await findJob({ state: "pending" }) ? undefined : await findJob({ state: "cancelled", order: "newest" });
+    return job && `job ${job.name ?? job.id} was cancelled, and no job is unfinished. Waiting for new jobs.`;
   }
 
   #hold(key) {
     this.#key = key;
-    const { nodes, headers } = this.#getTarget();
+    const { nodes, headers } = this.#connection.getTarget();
     const query = new URLSearchParams({ top: this.#top, ...this.#source, lease: time(this.#lease) });
     this.#renewer?.postMessage({
+      method: "POST",
       urls: key ? nodes.map(node => `${node}/pullCompleted?${query}`) : [],
       headers: [...headers, ["Idempotency-Key", key]],
       everyMs: 500 * this.#lease,
@@ -870,7 +1476,7 @@ class LeasedResults {
     this.#acknowledgedAt = performance.now();
   }
 
-  async #pull(count) {
+  async #pull(count, wait) {
     const key = await newPullKey();
     let found = [];
     if (performance.now() < this.#noLeasesUntil) {
@@ -880,7 +1486,7 @@ class LeasedResults {
       const speed = 1000 * this.#started.size / Math.max(1, performance.now() - this.#pulledAt);
       this.#top = Math.min(count, 1000, Math.max(1, Math.floor(speed)));
       try {
-        found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait: 20, key });
+        found = await this.#cluster.pull(this.#top, { ...this.#source, lease: this.#lease, wait, key });
       } catch (error) {
         this.#suspendLeases(error);
       }

@@ -12,12 +12,16 @@ and no result is lost. `results` uses leases: whatever a crashed consumer left u
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import email.utils
+import errno
 import functools
+import hashlib
 import http.client
 import io
 import ipaddress
+import itertools
 import json
 import logging
 import math
@@ -34,20 +38,32 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+from concurrent import futures
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Union
 
-__all__ = ["Batch", "Change", "Cluster", "Data", "EnqueueError", "Job", "Refused", "Result"]
+__all__ = ["Batch", "Change", "Cluster", "Data", "EnqueueError", "IncompleteBatch", "Job", "Refused", "Result", "Sender"]
 
 Data = Union[bytes, bytearray, memoryview, str, os.PathLike[str], IO[Any], Iterator[bytes]]
+_AnyPath = Union[str, bytes, os.PathLike[str]]
 
-# `enqueue_many` packs jobs of up to _SMALL_BYTES into a multipart form, and sends it on reaching _FORM_BYTES or _FORM_JOBS.
-# The jobs' idempotency keys depend on these limits: changing them makes a repeated call create duplicates.
+# Up to this size, handing data to a thread costs more than hashing it, and `enqueue` sends text and bytes as they are.
+_TINY_BYTES = 16 << 10
+
+# Up to this size, a job is read into memory. Idempotency keys depend on this limit: see _JobKeys.
 _SMALL_BYTES = 1 << 20
-_FORM_BYTES = 8 << 20
-_FORM_JOBS = 500
+
+# A request is sent on reaching either limit. The second one bounds the content that is kept in case it must be uploaded.
+_CHUNK_JOBS = 1000
+_CHUNK_BYTES = 16 << 20
+
+_MAX_NAME_BYTES = 255
+_SHORTENED = "␛…"
+
+# Control characters, bytes that are not UTF-8 (as surrogates), and the escape character itself.
+_NEEDS_ESCAPE = re.compile(r"[\x00-\x1f\x7f-\x9f\udc80-\udcff␛]")
 
 # A request selects at most this many jobs by ID.
 _MAX_IDS = 100
@@ -82,22 +98,36 @@ class Refused(Exception):
 
 
 class EnqueueError(Exception):
-    """`enqueue_many` failed partway; `__cause__` is the underlying error.
+    """`enqueue_many` or `enqueue_files` could not enqueue everything; `__cause__` is the underlying error.
 
-    `ids` has one entry per job read so far: its ID, or None if the cluster has not acknowledged it.
+    `ids` has one entry per job read so far: its ID, or None if the cluster has not acknowledged it. `unreadable` has an error
+    for each path that `enqueue_files` could not read.
     """
 
-    def __init__(self, message: str, ids: list[str | None]) -> None:
+    def __init__(self, message: str, ids: list[str | None], unreadable: Iterable[OSError] = ()) -> None:
         super().__init__(message)
         self.ids = ids
+        self.unreadable = list(unreadable)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), (str(self), self.ids)
+        return type(self), (str(self), self.ids, self.unreadable)
+
+
+class IncompleteBatch(Exception):
+    """A batch lacks jobs or results; the message says which.
+
+    From `batch_results`, `results` are those that exist, and `missing` the IDs of the listed jobs that have none.
+    """
+
+    def __init__(self, message: str, results: Iterable[Result] = (), missing: Iterable[str] = ()) -> None:
+        super().__init__(message)
+        self.results = list(results)
+        self.missing = list(missing)
 
 
 @dataclass(frozen=True)
 class Result:
-    """A pulled result. `result` has 128 hexadecimal digits if `hash` is sha512, and 64 if it is sha256.
+    """A job's result. `result` has 128 hexadecimal digits if `hash` is sha512, and 64 if it is sha256.
 
     `deliveries` is the number of leased deliveries, including this one, or None if this pull had no lease.
     """
@@ -108,6 +138,12 @@ class Result:
     name: str | None
     deliveries: int | None = None
     hash: str = _DEFAULT_HASH
+
+    def sum_line(self) -> bytes:
+        """Returns the line that sha512sum or sha256sum would print, with its newline. Bytes, as file names need not be text."""
+        name = re.sub("␛([0-9A-F]{2})".encode(), lambda escape: bytes([int(escape[1], 16)]), (self.name or self.id).encode())
+        quoted = name.replace(b"\\", b"\\\\").replace(b"\n", b"\\n").replace(b"\r", b"\\r")
+        return b"%s%s  %s\n" % (b"" if quoted == name else b"\\", self.result.encode(), b"./-" if name == b"-" else quoted)
 
 
 @dataclass(frozen=True)
@@ -130,10 +166,21 @@ class Job:
 
 
 @dataclass(frozen=True)
+class Sender:
+    """A client that has more jobs to send to a batch: `files` in all, or 0 if unknown. If it has `stopped`, they are missing."""
+
+    client: str
+    source: str
+    files: int
+    stopped: bool
+
+
+@dataclass(frozen=True)
 class Batch:
-    """A batch, or one client's part of it. `state` is running, paused, done or cancelled. `progress` goes from 0 to 1.
+    """A batch, or one client's part of it. `state` is running, paused, sending, incomplete, done or cancelled.
 
     `pending` counts all unfinished jobs, including the `paused` ones. `expired` counts results that nobody pulled in time.
+    `progress` goes from 0 to 1.
     """
 
     name: str
@@ -148,6 +195,7 @@ class Batch:
     expired: int
     progress: float
     eta_seconds: float | None
+    senders: tuple[Sender, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -188,10 +236,15 @@ class Cluster:
         self._has_warned = False
         # Keys of failed pulls that may have removed results, by process ID, batch and client.
         self._unresolved_pulls: dict[tuple[int, str, str | None], list[str]] = {}
+        # Sources of failed `enqueue_many` calls without a key, by process ID and batch.
+        self._stopped_sources: dict[tuple[int, str | None], list[str]] = {}
+        # After an older node has rejected digests, data is uploaded until this time. Zero if that has never happened.
+        self._no_digests_until = 0.0
 
     def __getstate__(self) -> dict[str, Any]:
         """Drops per-process state when pickling: monotonic time is not comparable across machines."""
-        return {**vars(self), "_ask_for_others_at": 0.0, "_unresolved_pulls": {}}
+        times = {"_ask_for_others_at": 0.0, "_no_digests_until": 0.0}
+        return {**vars(self), **times, "_unresolved_pulls": {}, "_stopped_sources": {}}
 
     def enqueue(
         self, data: Data, iterations: int | str, *, name: str | None = "", batch: str | None = "", priority: int = 0,
@@ -200,12 +253,17 @@ class Cluster:
         """Enqueues a job and returns its ID. Repeating the call with the same `key`, even after a restart, creates no duplicate.
 
         `data` is text or bytes, or for data of any size, a `pathlib.Path`, an open file or a generator of bytes.
+        Only its digest is sent, except for short text and bytes.
         With `proof`, the cluster keeps the job's checkpoints, which the `proof` method returns. `hash` is sha512 or sha256.
         """
-        query = {**_to_settings(iterations, batch, priority, proof, hash), "name": name or ""}
-        with contextlib.ExitStack() as files:
-            response = self._call("PUT", "/enqueue", query, _stream(data, files), key or str(uuid.uuid4()))
-        return str(response["id"])
+        settings, key = _to_settings(iterations, batch, priority, proof, hash), key or str(uuid.uuid4())
+        if isinstance(data, (str, bytes, bytearray)) and len(data) <= _TINY_BYTES:
+            return self._upload(data, {**settings, "name": name or ""}, key)
+        # As a header, which is how uploads send it, the key loses surrounding white space.
+        trimmed = key.strip(" \t")
+        with _Submission(self, settings, lambda index, size: trimmed) as submission:
+            submission.add(name or "", data, is_stable=False)
+        return str(submission.ids[0])
 
     def enqueue_many(
         self, jobs: Iterable[Data | tuple[str, Data]] | Mapping[str, Data], iterations: int | str, *,
@@ -215,17 +273,73 @@ class Cluster:
 
         Each job is data as for `enqueue`, or a (name, data) pair. For a path, the name defaults to the file name.
         The first failure raises EnqueueError. Repeating the call with the same jobs and `key` creates only the missing ones.
+
+        After a failure, the `batch` is incomplete until a call with the same `key` succeeds. Without a key, that is this
+        client's next call for the batch.
         """
         if isinstance(jobs, (str, bytes, bytearray, memoryview, os.PathLike)):
             raise TypeError("enqueue_many takes a collection of jobs, such as a list or Path.iterdir(). For one, use enqueue.")
-        upload = _BulkUpload(self, _to_settings(iterations, batch, priority, proof, hash), key)
+        # A generator may change a file once it is resumed.
+        is_stable = isinstance(jobs, (list, tuple, set, dict))
+        run = uuid.uuid4().hex
+        keys = _JobKeys(self, key).next if key else lambda index, size: f"{run}-{index}"
+        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), keys)
+        source = f"enqueue_many with key {_short_hash(key)}" if key else f"enqueue_many without a key ({run[:12]})"
+        slot, is_new = (os.getpid(), batch), not key
+        if not key:
+            with contextlib.suppress(LookupError):
+                source, is_new = self._stopped_sources[slot].pop(), False
+        sender = _SenderLease(self, batch, source)
         try:
-            for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
-                upload.add(*(job if isinstance(job, tuple) else (_name_of(job), job)))
-            upload.flush()
+            sender.start(len(jobs) if isinstance(jobs, Sized) else 0)
+            with submission:
+                for job in jobs.items() if isinstance(jobs, Mapping) else jobs:
+                    name, data = job if isinstance(job, tuple) else (_name_of(job), job)
+                    submission.add(_to_name(name or ""), data, is_stable)
+            sender.finish()
+        except BaseException as error:
+            # A call that cannot be resumed and has created nothing should leave no trace in the batch.
+            is_void = is_new and not any(submission.ids)
+            sender.stop(withdraw=is_void)
+            if batch and not key and not is_void:
+                self._stopped_sources.setdefault(slot, []).append(source)
+            if isinstance(error, Exception):
+                raise submission.stopped_by(error) from error
+            raise
+        return [job for job in submission.ids if job]
+
+    def enqueue_files(
+        self, paths: _AnyPath | Iterable[_AnyPath], iterations: int | str, *, batch: str | None = "", priority: int = 0,
+        proof: bool = False, hash: str = _DEFAULT_HASH,
+    ) -> list[str]:
+        """Enqueues files, and directories recursively in sorted order, as `jobnode enqueue` does. Returns the IDs in that order.
+
+        A job is named after its path as given. Repeating the call creates jobs only for files that are new or have changed.
+        Symbolic links within directories are skipped with a warning. A file that cannot be read does not stop the others, but
+        then EnqueueError is raised, and the `batch` is incomplete until a call with the same paths succeeds.
+        """
+        inputs = _InputFiles([paths] if isinstance(paths, (str, bytes, os.PathLike)) else paths)
+        if not inputs.source:
+            return []
+        submission = _Submission(self, _to_settings(iterations, batch, priority, proof, hash), None, inputs.source)
+        submission.unreadable += inputs.errors
+        sender = _SenderLease(self, batch, inputs.source)
+        try:
+            sender.start(len(inputs.files))
+            with submission:
+                for file, path in inputs.files:
+                    submission.add(_to_name(file), _RawPath(file), is_stable=True, path=_escape(path))
+            if not submission.unreadable:
+                sender.finish()
+                return [job for job in submission.ids if job]
         except Exception as error:
-            raise EnqueueError(f"Stopped after {sum(map(bool, upload.ids))} jobs: {error}", upload.ids) from error
-        return [job for job in upload.ids if job]
+            raise submission.stopped_by(error) from error
+        finally:
+            sender.stop()
+        errors = submission.unreadable
+        reasons = _enumerate([f"{_escape(os.fsencode(error.filename))} ({error.strerror})" for error in errors])
+        message = f"Could not read {reasons}. Enqueued {_count(sum(map(bool, submission.ids)), 'other file')}."
+        raise EnqueueError(message, submission.ids, errors) from errors[0]
 
     def pull(
         self, top: int = 100, *, batch: str = "", lease: float | None = None, wait: float = 0, key: str | None = None,
@@ -272,7 +386,10 @@ class Cluster:
         return done
 
     def results(self, count: int, *, batch: str = "", lease: float = 60, client: str = _UNSET) -> Iterator[Result]:
-        """Waits for `count` results, and yields them as they complete. Logs a warning if the `batch` is paused.
+        """Waits for `count` results, and yields them as they complete.
+
+        Logs a warning if results may never come: the `batch` is paused, a sender has stopped, or jobs were cancelled and none
+        is left. The loop keeps waiting, because more jobs may be enqueued.
 
         A result is acknowledged when the loop asks for the next one, and the last one when the loop ends. If the process dies
         before that, the result is redelivered after `lease` seconds; if the loop exits early, after one second. So `ack` the
@@ -330,12 +447,8 @@ class Cluster:
     ) -> Iterator[Job]:
         """Lists the caller's jobs, or those of `client` or `all_clients`. The other filters are those of `cancel_jobs`."""
         query = _to_query(batch=batch, search=search, state=state, client=client, limit=1000)
-        while True:
-            page = self._call("GET", "/jobs", query, own_jobs=not all_clients)
+        for page in self._pages("/jobs", query, all_clients):
             yield from map(_to_job, page["jobs"])
-            if not page["nextCursor"]:
-                return
-            query["cursor"] = page["nextCursor"]
 
     def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
         """Lists the caller's batches, or those of `client` or `all_clients`."""
@@ -349,10 +462,10 @@ class Cluster:
         self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
         client: str = _UNSET, all_clients: bool = False,
     ) -> Batch:
-        """Waits until `batch(name)` has no unfinished jobs, and returns it. Check `cancelled`: those jobs have no result.
+        """Waits until `batch(name)` has no unfinished jobs and no senders. Check its `cancelled`: those jobs have no result.
 
-        Logs a warning if the batch is paused, and raises TimeoutError after `timeout` seconds. `on_progress` is called with the
-        batch at least every two seconds; an exception from it ends the wait.
+        Raises IncompleteBatch if a sender has stopped, and TimeoutError after `timeout` seconds. Logs a warning if the batch is
+        paused. `on_progress` is called with the batch at least every two seconds; an exception from it ends the wait.
         """
         end = time.monotonic() + (math.inf if timeout is None else timeout)
         delay, was_paused = 0.05, False
@@ -360,7 +473,9 @@ class Cluster:
             found = self._batch(name, client, all_clients, end + 1)
             if on_progress:
                 on_progress(found)
-            if found.pending == 0:
+            if found.state == "incomplete":
+                raise IncompleteBatch(_describe_incomplete(found))
+            if found.pending == 0 and not found.senders:
                 return found
             if found.state == "paused" and not was_paused:
                 _warn_of_pause(f"batch {name}")
@@ -369,6 +484,32 @@ class Cluster:
                 raise TimeoutError(f"Batch {name} is still {found.state} after {timeout} s. Wait for it again, or cancel it.")
             time.sleep(min(delay, left))
             delay, was_paused = min(2, 1.5 * delay), found.state == "paused"
+
+    def batch_results(self, name: str, *, pull: bool = False, client: str = _UNSET, all_clients: bool = False) -> list[Result]:
+        """Returns every result of `batch(name)` in the order sent, pulled or not. It does not wait, and can be repeated.
+
+        Raises IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Logs a warning
+        if a name has different results, or was shortened.
+        """
+        jobs, expired, senders = self._list_results(name, client, all_clients)
+        results = [_to_result(job) for job in jobs if job["result"]]
+        _warn_of_names(results)
+        missing = [job for job in jobs if not job["result"]]
+        gaps = [_describe_sender(sender) for sender in senders]
+        for is_cancelled, state in (False, "unfinished"), (True, "cancelled"):
+            if names := [job["name"] or job["id"] for job in missing if (job["state"] == "cancelled") == is_cancelled]:
+                gaps.append(f"{_count(len(names), state + ' job')}: {_enumerate(names)}.")
+        if expired:
+            gaps.append(f"{_count(expired, 'job')} expired: enqueue the data again, in a new batch.")
+        if gaps:
+            raise IncompleteBatch(f"Batch {name} is incomplete. {' '.join(gaps)}", results, (job["id"] for job in missing))
+        if pull:
+            self.ack(job["id"] for job in jobs if job["state"] == "completed")
+        return results
+
+    def dismiss_senders(self, batch: str) -> None:
+        """Accepts an incomplete batch as it is, by removing the caller's senders. An operator removes everybody's."""
+        self._call("DELETE", "/senders", _to_query(batch=batch))
 
     def cancel(self, job: str) -> None:
         """Cancels an unfinished job."""
@@ -401,6 +542,40 @@ class Cluster:
     def status(self) -> dict[str, Any]:
         """Returns the response of GET /status. Its `verdict` is a human-readable health summary."""
         return self._status(math.inf)
+
+    def _upload(self, data: Any, query: dict[str, Any], key: str) -> str:
+        with contextlib.ExitStack() as files:
+            body, media_type = _stream(data, files), "application/octet-stream"
+            if "\0" in key:
+                # A header cannot hold this key, but a form can. Only small jobs have such keys.
+                boundary = uuid.uuid4().hex
+                part = f'--{boundary}\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'.encode()
+                form = part % (b"idempotencyKey", key.encode()) + part % (b"data", body.read()) + f"--{boundary}--\r\n".encode()
+                body, media_type, key = io.BytesIO(form), f"multipart/form-data; boundary={boundary}", ""
+            response = self._call("PUT", "/enqueue", query, body, key, media_type=media_type)
+        return str(response["id"])
+
+    def _list_results(self, name: str, client: str, all_clients: bool) -> tuple[list[Any], int, tuple[Sender, ...]]:
+        """Returns a batch's listed jobs, the number of those that are no longer retained, and its senders."""
+        query = _to_query(batch=name, client=client)
+        try:
+            pages = list(self._pages("/results", {**query, "limit": "4096"}, all_clients))
+            return [job for page in pages for job in page["jobs"]], pages[-1]["expired"], _to_senders(pages[-1])
+        except Refused as rejection:
+            if rejection.kind != "path-unknown":
+                raise
+        # Nodes before 0.14 lack that route.
+        pages = list(self._pages("/jobs", {**query, "limit": "1000", "order": "first-sent"}, all_clients))
+        jobs = [job for page in pages for job in page["jobs"]]
+        batch = self._batch(name, client, all_clients, math.inf)
+        return jobs, max(0, batch.total - len(jobs)), batch.senders
+
+    def _pages(self, path: str, query: dict[str, str], all_clients: bool) -> Iterator[Any]:
+        page = self._call("GET", path, query, own_jobs=not all_clients)
+        yield page
+        while page["nextCursor"]:
+            page = self._call("GET", path, {**query, "cursor": page["nextCursor"]}, own_jobs=not all_clients)
+            yield page
 
     def _batch(self, name: str, client: str, all_clients: bool, limit: float) -> Batch:
         get = functools.partial(self._call, "GET", query=_to_query(client=client), limit=limit, own_jobs=not all_clients)
@@ -460,10 +635,7 @@ class Cluster:
             query["lease"] = f"{round(1000 * lease)}ms"
         if wait > 0:
             query["wait"] = f"{round(1000 * wait)}ms"
-        found = self._call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)
-        return [
-            Result(job["id"], job["result"], job["iterations"], job["name"], job.get("deliveries"), _hash_of(job))
-            for job in found]
+        return list(map(_to_result, self._call("POST", "/pullCompleted", query, io.BytesIO(), key, wait=wait)))
 
     def _status(self, limit: float) -> dict[str, Any]:
         found: dict[str, Any] = self._call("GET", "/status", {}, limit=limit)
@@ -551,70 +723,340 @@ class Cluster:
         self._nodes = list(dict.fromkeys([*balancers, *nodes])) if responded or failed not in balancers else nodes
 
 
-class _BulkUpload:
-    """Packs small jobs into multipart forms, which a node hashes in SIMD lanes, and sends large ones individually.
+@dataclass(eq=False)
+class _NewJob:
+    """A job on its way to the cluster. `data` can be read again, and `size` is None unless the job is small."""
 
-    A request's content and idempotency key depend only on the jobs up to its last one, so a rerun replays identical requests
-    before it gets any further.
+    index: int
+    name: str
+    path: str
+    data: Any
+    size: int | None
+    key: str
+    digest: futures.Future[str]
+    is_slow: bool = False
+
+
+class _Submission:
+    """Hashes jobs on all cores, and meanwhile submits their digests in chunks. Leaving the `with` block submits the rest.
+
+    Jobs have either idempotency keys, which `keys` derives from their index and size, or a `source`. The latter are files: the
+    node derives their keys, a slow one may be overtaken, and an unreadable one does not stop the others.
     """
 
-    def __init__(self, cluster: Cluster, settings: dict[str, Any], key: str | None) -> None:
+    def __init__(
+        self, cluster: Cluster, settings: dict[str, Any], keys: Callable[[int, int | None], str] | None, source: str = "",
+    ) -> None:
         self.ids: list[str | None] = []
+        self.unreadable: list[OSError] = []
         self._cluster = cluster
         self._settings = settings
-        self._key = key or str(uuid.uuid4())
-        # The index, name and data of each job in the next form.
-        self._form: list[tuple[int, str, bytes]] = []
-        self._form_bytes = 0
+        self._keys = keys
+        self._source = source
+        # The node validates the function's name.
+        self._new_hash = hashlib.sha256 if "256" in str(settings.get("hash")) else hashlib.sha512
+        cores = os.cpu_count() or 1
+        self._pool = futures.ThreadPoolExecutor(cores + 1, "jobnode hashing")
+        self._max_hashing = 32 + 2 * cores
+        self._hashing: list[_NewJob] = []
+        self._chunk: list[_NewJob] = []
+        self._chunk_bytes = 0
+        self._flush_at = time.monotonic() + 1
+        self._is_closed = False
 
-    def add(self, name: str, data: Data) -> None:
+    def __enter__(self) -> _Submission:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            if not error:
+                self._drain()
+        finally:
+            self._is_closed = True
+            self._pool.shutdown(wait=False, cancel_futures=True)
+
+    def add(self, name: str, data: Data, is_stable: bool, path: str = "") -> None:
+        """Unless `is_stable` promises that the data outlives the call, it is not read after this method has returned."""
         index = len(self.ids)
         self.ids.append(None)
         with contextlib.ExitStack() as files:
-            stream = _stream(data, files)
-            start = stream.tell()
-            content = stream.read(_SMALL_BYTES + 1)
-            if len(content) > _SMALL_BYTES:
-                stream.seek(start)
-                self._send_one(index, name, stream)
+            try:
+                stream = _stream(data, files)
+                start = stream.tell()
+                content = stream.read(_SMALL_BYTES + 1)
+            except Exception as error:
+                self._fail(data, error)
                 return
-        self._form.append((index, name, content))
-        self._form_bytes += len(content)
-        if self._form_bytes >= _FORM_BYTES or len(self._form) == _FORM_JOBS:
-            self.flush()
+            size = len(content) if len(content) <= _SMALL_BYTES else None
+            # Pipes were spooled, and the copy is gone after this block.
+            is_held = size is None and not (is_stable and _is_rereadable(data))
+            if is_held:
+                stream.seek(start)
+            data = stream if is_held else data if size is None else content
+            if is_held or len(content) <= _TINY_BYTES:
+                digest: futures.Future[str] = futures.Future()
+                digest.set_result(self._hash(data))
+            else:
+                digest = self._pool.submit(self._hash, data)
+            self._hashing.append(_NewJob(index, name, path, data, size, self._keys(index, size) if self._keys else "", digest))
+            if is_held:
+                stream.seek(start)
+                self._drain()
+        self._collect(self._max_hashing)
 
-    def flush(self) -> None:
-        if not self._form:
-            return
-        boundary = uuid.uuid4().hex
-        parts: list[bytes] = []
-        for _, name, content in self._form:
-            # RFC 8187. An empty file name would mean that no file was chosen.
-            file = f"; filename*=UTF-8''{urllib.parse.quote(name, safe='')}" if name else ""
-            parts += f'--{boundary}\r\nContent-Disposition: form-data; name="data"{file}\r\n\r\n'.encode(), content, b"\r\n"
-        body = io.BytesIO(b"".join([*parts, f"--{boundary}--\r\n".encode()]))
+    def stopped_by(self, error: Exception) -> EnqueueError:
+        return EnqueueError(f"Stopped after {_count(sum(map(bool, self.ids)), 'job')}: {error}", self.ids, self.unreadable)
+
+    def _hash(self, data: Any) -> str:
+        if isinstance(data, bytes):
+            return self._new_hash(data).hexdigest()
+        state = self._new_hash()
+        with contextlib.ExitStack() as files:
+            stream = _stream(data, files)
+            while block := stream.read(1 << 18):
+                if self._is_closed:
+                    raise futures.CancelledError
+                state.update(block)
+        return state.hexdigest()
+
+    def _fail(self, data: Any, error: BaseException) -> None:
+        """Records an unreadable file. Any other failure ends the submission, after the jobs that precede it."""
+        if not (self._source and isinstance(error, OSError)):
+            self._drain()
+            raise error
+        self.unreadable.append(OSError(error.errno, error.strerror, os.fsdecode(data)))
+
+    def _drain(self) -> None:
+        self._collect(0)
+        self._flush()
+
+    def _collect(self, keep: int) -> None:
+        """Moves jobs to the chunk as their digests are ready, and waits until at most `keep` are left."""
+        while self._hashing:
+            job = next((job for job in self._hashing if not job.is_slow or job.digest.done()), self._hashing[0])
+            if not job.digest.done():
+                if len(self._hashing) <= keep:
+                    return
+                if job.is_slow:
+                    self._flush()
+                if not futures.wait([job.digest], 1).done:
+                    self._flush()
+                    job.is_slow = bool(self._source) and job.digest.running()
+                continue
+            self._hashing.remove(job)
+            if error := job.digest.exception():
+                if not self._source:
+                    self._hashing.clear()
+                self._fail(job.data, error)
+                continue
+            self._chunk.append(job)
+            self._chunk_bytes += job.size or 0
+            if len(self._chunk) == _CHUNK_JOBS or self._chunk_bytes >= _CHUNK_BYTES or time.monotonic() > self._flush_at:
+                self._flush()
+
+    def _flush(self) -> None:
+        jobs, self._chunk, self._chunk_bytes = self._chunk, [], 0
+        if jobs and not self._send_digests(jobs):
+            self._send_data(jobs)
+        self._flush_at = time.monotonic() + 1
+
+    def _send_digests(self, jobs: list[_NewJob]) -> bool:
+        """Returns False if the cluster is too old for that. It is asked again after a minute, as it may be upgraded."""
+        cluster = self._cluster
+        if time.monotonic() < cluster._no_digests_until:
+            return False
         try:
-            self._cluster._call(
-                "POST", "/jobs", self._settings, body, f"{self._key}-form-{self._form[0][0]}",
-                media_type=f"multipart/form-data; boundary={boundary}", read=self._read_ids)
+            self._send_lines(jobs, with_data=False)
+            return True
         except Refused as rejection:
-            if rejection.status != 413:
+            is_unknown = rejection.kind == "parameter-invalid" and re.search('"(digest|source)"', str(rejection))
+            if not is_unknown and not (self._source and rejection.kind == "node-outdated"):
                 raise
-            # A proxy may limit the request size. Fall back to one request per job.
-            for job in self._form:
-                self._send_one(*job)
-        self._form, self._form_bytes = [], 0
+        if not cluster._no_digests_until:
+            _log.warning("jobnode: the cluster has a node older than 0.14, so the data is uploaded instead of its digests.")
+        cluster._no_digests_until = time.monotonic() + 60
+        return False
 
-    def _send_one(self, index: int, name: str, data: Data) -> None:
-        self.ids[index] = self._cluster.enqueue(data, name=name, key=f"{self._key}-{index}", **self._settings)
+    def _send_data(self, jobs: list[_NewJob]) -> None:
+        if self._source:
+            # Older nodes do not derive keys.
+            scope = self._cluster.client_name(), self._settings
+            for job in jobs:
+                job.key = "file-" + hashlib.sha256(json.dumps([*scope, job.path, job.digest.result()]).encode()).hexdigest()
+        for is_large, group in itertools.groupby(jobs, lambda job: job.size is None):
+            if not is_large:
+                self._send_lines(list(group), with_data=True)
+                continue
+            for job in group:
+                self._upload(job)
 
-    def _read_ids(self, entries: list[dict[str, Any]]) -> None:
-        """The response has an ID or a problem for each job. A final problem may apply to all remaining jobs."""
-        for (index, _, _), entry in zip(self._form, entries):
-            self.ids[index] = entry.get("id", self.ids[index])
-        for entry in entries:
-            if "id" not in entry:
-                raise _to_refused(entry["status"], entry)
+    def _upload(self, job: _NewJob) -> None:
+        with contextlib.ExitStack() as files:
+            try:
+                stream = _stream(job.data, files)
+            except OSError as error:
+                if not self._source:
+                    raise
+                self._fail(job.data, error)
+                return
+            self.ids[job.index] = self._cluster._upload(stream, {**self._settings, "name": job.name}, job.key)
+
+    def _send_lines(self, jobs: list[_NewJob], with_data: bool) -> None:
+        def to_line(job: _NewJob) -> dict[str, str]:
+            content = {"data": base64.b64encode(job.data).decode()} if with_data else {"digest": job.digest.result()}
+            return {**content, "name": job.name, **({"idempotencyKey": job.key} if job.key else {"path": job.path})}
+
+        def read_ids(entries: list[dict[str, Any]]) -> None:
+            """The response has an ID or a problem for each job. A final problem may apply to all remaining jobs."""
+            for job, entry in zip(jobs, entries):
+                self.ids[job.index] = entry.get("id", self.ids[job.index])
+            for entry in entries:
+                if "id" not in entry:
+                    raise _to_refused(entry["status"], {**entry, "detail": re.sub(r"^Line \d+: ", "", entry["detail"])})
+
+        query = self._settings if jobs[0].key else {**self._settings, "source": self._source}
+        body = io.BytesIO(json.dumps([to_line(job) for job in jobs], separators=(",", ":")).encode())
+        try:
+            self._cluster._call("POST", "/jobs", query, body, media_type="application/json", read=read_ids)
+        except Refused as rejection:
+            # A proxy may limit the request size.
+            if rejection.status != 413 or (len(jobs) == 1 and not with_data):
+                raise
+            if len(jobs) == 1:
+                self._upload(jobs[0])
+                return
+            self._send_lines(jobs[:len(jobs) // 2], with_data)
+            self._send_lines(jobs[len(jobs) // 2:], with_data)
+
+
+class _JobKeys:
+    """The idempotency keys of an `enqueue_many` call. They equal those of 0.13, so that a run that it began can be resumed.
+
+    That version sent large jobs individually, and packed small ones into forms of 500 jobs or 8 MiB. A node derives the key of a
+    form's job from the request's key, a NUL and the job's position. A form that a proxy rejected was sent as individual jobs.
+    """
+
+    def __init__(self, cluster: Cluster, key: str) -> None:
+        self._cluster = cluster
+        self._key = key.lstrip(" \t")
+        self._first = self._jobs = self._bytes = 0
+        self._was_split = False
+
+    def next(self, index: int, size: int | None) -> str:
+        individual = f"{self._key}-{index}"
+        if size is None:
+            return individual
+        if self._jobs in (0, 500) or self._bytes >= 8 << 20:
+            self._first, self._jobs, self._bytes, self._was_split = index, 0, 0, False
+            with contextlib.suppress(Refused):
+                self._was_split = bool(self._cluster._call("GET", f"/jobs/key:{urllib.parse.quote(individual, safe='')}", {}))
+        self._jobs += 1
+        self._bytes += size
+        return individual if self._was_split else f"{self._key}-form-{self._first}\0{self._jobs}"
+
+
+class _SenderLease:
+    """Tells the cluster that a batch has more to come. Does nothing without a batch, or if the cluster has an older node."""
+
+    def __init__(self, cluster: Cluster, batch: str | None, source: str) -> None:
+        self._cluster = cluster
+        self._query = {"batch": batch, "source": source}
+        self._is_registered = False
+        self._stopped = threading.Event()
+        self._heartbeat = threading.Thread(target=self._renew, name="jobnode sender", daemon=True)
+
+    def start(self, files: int) -> None:
+        if self._query["batch"]:
+            self._is_registered = self._send("POST", {"lease": "10s", **({"files": files} if files else {})})
+        if self._is_registered:
+            self._heartbeat.start()
+
+    def finish(self) -> None:
+        """Says that every job has been sent."""
+        self._stopped.set()
+        if self._is_registered:
+            self._send("DELETE", {})
+            self._is_registered = False
+
+    def stop(self, withdraw: bool = False) -> None:
+        """Leaves an unfinished batch incomplete at once, rather than when the lease expires. Best effort."""
+        self._stopped.set()
+        if self._is_registered:
+            # A heartbeat in flight would revive the lease.
+            self._heartbeat.join()
+            with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
+                self._send("DELETE" if withdraw else "PUT", {} if withdraw else {"lease": "0"}, time.monotonic() + 2)
+
+    def _renew(self) -> None:
+        while not self._stopped.wait(2):
+            with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
+                self._send("PUT", {"lease": "10s"}, time.monotonic() + 2)
+
+    def _send(self, method: str, query: dict[str, Any], limit: float = math.inf) -> bool:
+        try:
+            self._cluster._call(method, "/senders", {**self._query, **query}, io.BytesIO(), limit=limit)
+            return True
+        except Refused as rejection:
+            if method != "POST" or rejection.kind not in ("path-unknown", "node-outdated"):
+                raise
+            return False
+
+
+class _InputFiles:
+    """Expands paths as `jobnode enqueue` does. `files` holds each file's path as given, and the one that identifies it."""
+
+    def __init__(self, paths: Iterable[_AnyPath]) -> None:
+        self.files: list[tuple[bytes, bytes]] = []
+        self.errors: list[OSError] = []
+        self._links: list[bytes] = []
+        self._output: os.stat_result | None = None
+        with contextlib.suppress(OSError):
+            self._output = os.fstat(1)
+        roots = []
+        for given in map(os.fsencode, paths):
+            if os.path.isdir(given):
+                roots.append(os.path.realpath(given))
+                prefix, real = os.path.join(given, b""), os.path.join(roots[-1], b"")
+                self.files += [(file, real + file[len(prefix):]) for file in sorted(self._walk(prefix))]
+            else:
+                directory, name = os.path.split(given)
+                roots.append(os.path.join(os.path.realpath(directory), name))
+                self.files.append((given, roots[-1]))
+        self.source = _to_source(sorted(set(roots)))
+        if links := [_escape(link) for link in sorted(self._links)]:
+            _log.warning("jobnode: skipped %s: %s.", _count(len(links), "symbolic link"), _enumerate(links))
+
+    def _walk(self, root: bytes) -> Iterator[bytes]:
+        directories = [root]
+        while directories:
+            try:
+                with os.scandir(directories.pop()) as entries:
+                    for entry in entries:
+                        if entry.is_symlink():
+                            self._links.append(entry.path)
+                        elif entry.is_dir():
+                            directories.append(entry.path)
+                        elif not entry.is_file():
+                            self.errors.append(OSError(errno.EINVAL, "Not a regular file", os.fsdecode(entry.path)))
+                        elif self._is_output(entry):
+                            _log.warning("jobnode: skipped %s, which is this program's output.", _escape(entry.path))
+                        else:
+                            yield entry.path
+            except OSError as error:
+                self.errors.append(OSError(error.errno, error.strerror, os.fsdecode(error.filename or root)))
+
+    def _is_output(self, entry: os.DirEntry[bytes]) -> bool:
+        return self._output is not None and entry.inode() == self._output.st_ino and os.path.samestat(entry.stat(), self._output)
+
+
+@dataclass(frozen=True)
+class _RawPath:
+    """A path that is cheaper to create than a pathlib.Path."""
+
+    path: bytes
+
+    def __fspath__(self) -> str:
+        return os.fsdecode(self.path)
 
 
 class _LeasedResults:
@@ -627,7 +1069,7 @@ class _LeasedResults:
         self._cluster = cluster
         self._batch = batch
         self._client = client
-        self._was_paused = False
+        self._warning = ""
         self._lease = lease
         self._no_leases_until = 0.0
         self._finished: list[str] = []
@@ -643,17 +1085,18 @@ class _LeasedResults:
 
     def next(self, count: int) -> Result:
         """Returns the next result. `count` is how many the loop still needs."""
-        check_at = time.monotonic() + 10
+        # The first poll is short, so that an obstacle is reported early.
+        check_at, poll = time.monotonic() + 1, 2
         while True:
             with self._lock:
                 if self._ready:
                     self._started.add(self._ready[0].id)
                     return self._ready.pop(0)
-            if self._batch and time.monotonic() > check_at:
-                self._check_for_pause()
-                check_at = time.monotonic() + 10
+            if time.monotonic() > check_at:
+                self._warn_if_stalled()
+                check_at, poll = time.monotonic() + 10, 20
             self._acknowledge()
-            self._pull(count)
+            self._pull(count, poll)
 
     def finish(self, result: Result) -> None:
         with self._lock:
@@ -671,13 +1114,32 @@ class _LeasedResults:
         if self._key:
             self._cluster.pull(self._top, batch=self._batch, lease=1, key=self._key, client=self._client)
 
-    def _check_for_pause(self) -> None:
+    def _warn_if_stalled(self) -> None:
         # The batch may have no jobs yet.
         with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
-            is_paused = self._cluster.batch(self._batch, all_clients=True, client=self._client).state == "paused"
-            if is_paused and not self._was_paused:
-                _warn_of_pause(f"batch {self._batch}")
-            self._was_paused = is_paused
+            warning = self._find_stall(time.monotonic() + 5)
+            if warning and warning != self._warning:
+                _log.warning("jobnode: %s", warning)
+            self._warning = warning
+
+    def _find_stall(self, limit: float) -> str:
+        """Says why results may never come, or returns an empty string."""
+        query = _to_query(client=self._client)
+        get = functools.partial(self._cluster._call, "GET", limit=limit, own_jobs=not self._batch)
+        if self._batch:
+            batches = [self._cluster._batch(self._batch, self._client, True, limit)]
+            if batches[0].state == "paused":
+                return f"batch {self._batch} is paused. Waiting until it is resumed."
+            query["batch"] = self._batch
+        else:
+            batches = list(map(_to_batch, get("/batches", query)))
+        for batch in batches:
+            if batch.state == "incomplete":
+                return f"{_describe_incomplete(batch)} Still waiting for results."
+        if not get("/jobs", {**query, "state": "pending", "limit": 1})["jobs"]:
+            for job in get("/jobs", {**query, "state": "cancelled", "order": "newest", "limit": 1})["jobs"]:
+                return f"job {job['name'] or job['id']} was cancelled, and no job is unfinished. Waiting for new jobs."
+        return ""
 
     def _acknowledge(self) -> None:
         ids, self._finished = self._finished, []
@@ -689,7 +1151,7 @@ class _LeasedResults:
             _log.warning("jobnode: %d finished results may be delivered again. %s", len(ids), rejection)
         self._acknowledged_at = time.monotonic()
 
-    def _pull(self, count: int) -> None:
+    def _pull(self, count: int, wait: float) -> None:
         key = _new_pull_key()
         found: list[Result] = []
         if time.monotonic() < self._no_leases_until:
@@ -699,7 +1161,8 @@ class _LeasedResults:
             speed = len(self._started) / max(0.001, time.monotonic() - self._pulled_at)
             self._top = min(count, 1000, max(1, int(speed)))
             try:
-                found = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, wait=20, key=key, client=self._client)
+                found = self._cluster.pull(
+                    self._top, batch=self._batch, lease=self._lease, wait=wait, key=key, client=self._client)
             except Refused as rejection:
                 self._suspend_leases(rejection)
         with self._lock:
@@ -754,6 +1217,10 @@ def _hash_of(found: dict[str, Any]) -> str:
     return str(found.get("hash", _DEFAULT_HASH))
 
 
+def _to_result(found: dict[str, Any]) -> Result:
+    return Result(found["id"], found["result"], found["iterations"], found["name"], found.get("deliveries"), _hash_of(found))
+
+
 def _to_job(found: Any) -> Job:
     fields = ("id", "state", "progress", "result", "name", "batch", "etaSeconds", "startsInSeconds")
     return Job(*[*map(found.get, fields), found.get("paused", False), found.get("client"), _hash_of(found)])
@@ -766,7 +1233,40 @@ def _to_batch(found: dict[str, Any]) -> Batch:
     state = ("paused" if paused == pending else "running") if pending else "cancelled" if counts["cancelled"] == total else "done"
     return Batch(
         found["name"], found.get("state") or state, tuple(found.get("owners") or filter(None, [found.get("client")])), total,
-        paused=paused, progress=found["progress"], eta_seconds=found.get("etaSeconds"), **counts)
+        paused=paused, progress=found["progress"], eta_seconds=found.get("etaSeconds"), senders=_to_senders(found), **counts)
+
+
+def _to_senders(found: dict[str, Any]) -> tuple[Sender, ...]:
+    return tuple(Sender(each["client"], each["source"], each["files"], each["stopped"]) for each in found.get("senders") or ())
+
+
+def _describe_sender(sender: Sender) -> str:
+    if not sender.stopped:
+        return f"{sender.client} is still sending {sender.source}."
+    remedy = "Enqueue what is missing, then call dismiss_senders." if " without a key (" in sender.source else (
+        "Repeat the same call or command to finish it, or accept the batch as it is with dismiss_senders.")
+    return f"{sender.client} stopped sending {sender.source}. {remedy}"
+
+
+def _describe_incomplete(batch: Batch) -> str:
+    return " ".join([f"Batch {batch.name} is incomplete.", *(_describe_sender(each) for each in batch.senders if each.stopped)])
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def _enumerate(names: list[str]) -> str:
+    return ", ".join(names[:10]) + (f" and {len(names) - 10} more" if len(names) > 10 else "")
+
+
+def _warn_of_names(results: list[Result]) -> None:
+    first: dict[str, str] = {}
+    changed = {each.name: None for each in results if each.name and first.setdefault(each.name, each.result) != each.result}
+    if changed:
+        _log.warning("jobnode: different results have the same name, as if a file had changed: %s.", _enumerate(list(changed)))
+    if shortened := [name for name in first if name.startswith(_SHORTENED)]:
+        _log.warning("jobnode: %s had to be shortened: %s.", _count(len(shortened), "name"), _enumerate(shortened))
 
 
 def _warn_of_pause(subject: str) -> None:
@@ -842,9 +1342,49 @@ def _to_refused(status: int, problem: dict[str, Any]) -> Refused:
     return Refused(status, problem["type"].rsplit("/", 1)[-1], problem["detail"])
 
 
-def _name_of(data: Data) -> str:
-    """The file name of a path, which need not be valid UTF-8."""
-    return os.fsencode(Path(data).name).decode(errors="replace") if isinstance(data, os.PathLike) else ""
+def _short_hash(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:12]
+
+
+def _name_of(data: Data) -> bytes:
+    return os.fsencode(Path(data).name) if isinstance(data, os.PathLike) else b""
+
+
+def _escape(name: str | bytes) -> str:
+    """Replaces each byte that a name cannot hold with ␛ and two hexadecimal digits. `Result.sum_line` reverses this."""
+    def escape(text: str) -> str:
+        return "".join(f"␛{byte:02X}" for byte in text.encode(errors="surrogateescape"))
+
+    text = name.decode(errors="surrogateescape") if isinstance(name, bytes) else name
+    return escape(text) if re.fullmatch(r"[^\S\x1c-\x1f]+", text) else _NEEDS_ESCAPE.sub(lambda found: escape(found[0]), text)
+
+
+def _tail(escaped: str, size: int) -> str:
+    """Returns at most the last `size` bytes, without cutting a character or an escape."""
+    units = re.findall("␛..|.", escaped)[-size:]
+    sizes = itertools.accumulate(len(unit.encode()) for unit in reversed(units))
+    return "".join(units[len(units) - sum(total <= size for total in sizes):])
+
+
+def _to_name(name: str | bytes) -> str:
+    escaped = _escape(name)
+    if len(escaped.encode()) <= _MAX_NAME_BYTES:
+        return escaped
+    _log.warning("jobnode: a name has more than %d bytes, so only its end is stored: %s", _MAX_NAME_BYTES, escaped)
+    return _SHORTENED + _tail(escaped, _MAX_NAME_BYTES - len(_SHORTENED.encode()))
+
+
+def _to_source(roots: list[bytes]) -> str:
+    """Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish what the other began."""
+    paths = [_escape(root) for root in roots]
+    if len(paths) < 2 and len("".join(paths).encode()) <= _MAX_NAME_BYTES:
+        return "".join(paths)
+    suffix = f"{f' and {len(paths) - 1} more' if len(paths) > 1 else ''} ({_short_hash(chr(10).join(paths))})"
+    return _tail(paths[0], _MAX_NAME_BYTES - len(suffix)) + suffix
+
+
+def _is_rereadable(data: Data) -> bool:
+    return isinstance(data, (bytes, str)) or (isinstance(data, os.PathLike) and os.path.isfile(data))
 
 
 def _stream(data: Any, files: contextlib.ExitStack) -> IO[bytes]:

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Support;
@@ -47,23 +48,23 @@ public sealed class BulkEnqueueTests
     }
 
     [Theory]
-    [InlineData("python", 503, "a b", "POST POST")]
-    [InlineData("javascript", 503, "a b", "POST POST")]
-    [InlineData("python", 409, "a - 409", "POST")]
-    [InlineData("javascript", 409, "a - 409", "POST")]
-    [InlineData("python", 413, "single single", "POST PUT PUT")]
-    [InlineData("javascript", 413, "single single", "POST PUT PUT")]
-    public async Task A_problem_in_a_form_leads_to_a_retry_an_error_or_single_uploads(
-        string language, int status, string output, string methods)
+    [InlineData("python", 503, "a b", 2)]
+    [InlineData("javascript", 503, "a b", 2)]
+    [InlineData("python", 409, "a - 409", 1)]
+    [InlineData("javascript", 409, "a - 409", 1)]
+    [InlineData("python", 413, "a a", 3)]
+    [InlineData("javascript", 413, "a a", 3)]
+    public async Task A_problem_in_a_request_leads_to_a_retry_an_error_or_smaller_requests(
+        string language, int status, string output, int requests)
     {
-        int calls = 0;
+        List<string> bodies = [];
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
+            bodies.Add(new StreamReader(http.Request.Body).ReadToEnd());
             string problem = FakeNode.ProblemOf("problem", status);
-            http.Response.StatusCode = ++calls == 1 && status == 413 ? 413 : 200;
-            return http.Request.Method == "PUT" ? "{\"id\":\"single\"}"
-                : status == 413 ? problem
-                : $"[{{\"id\":\"a\"}},{(calls == 1 ? problem : "{\"id\":\"b\"}")}]";
+            http.Response.StatusCode = bodies.Count == 1 && status == 413 ? 413 : 200;
+            return http.Response.StatusCode == 413 ? problem
+                : $"[{{\"id\":\"a\"}},{(bodies.Count == 1 ? problem : "{\"id\":\"b\"}")}]";
         });
         string code = language == "python" ? """
             try: print(*cluster.enqueue_many(["x", "y"], 1))
@@ -73,8 +74,8 @@ public sealed class BulkEnqueueTests
             console.log((await cluster.enqueueMany(["x", "y"], 1).catch(describe)).join(" "));
             """;
         Assert.Equal($"{output}\n", await RunAsync(language, node.Address, code));
-        Assert.Equal(methods.Split(' '), node.Calls.Select(call => call.Split(' ')[0]));
-        Assert.Single(node.Calls.Where(call => call.StartsWith("POST", StringComparison.Ordinal)).Distinct());
+        Assert.Equal(requests, bodies.Count);
+        Assert.Equal(2, bodies.SelectMany(body => JsonNode.Parse(body)!.AsArray()).Select(line => $"{line}").Distinct().Count());
     }
 
     private static Task<string> RunAsync(string language, string node, string code) => Shell.RunAsync(language == "python"

@@ -141,7 +141,8 @@ public sealed class ClientTests
             export PIP_NO_BUILD_ISOLATION=0
             pip() { /usr/bin/python3 -m pip "$@"; }
             while read -r line; do
-                mkdir "$dir/project"
+                mkdir -p "$dir/project/photos"
+                echo pixels >"$dir/project/photos/a.jpg"
                 pushd "$dir/project" >"$dir/log"
                 case $line in
                     pip*)
@@ -156,6 +157,7 @@ public sealed class ClientTests
                         code javascript >program.mjs
                         node program.mjs ;;
                 esac
+                sha512sum -c photos.sha512
                 popd >"$dir/log"
                 rm -r "$dir/project"
             done < <(sed -n 's/^    \(pip\|npm\) install/\1 install/p' <<<"$readme") | tee "$dir/output"

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Security;
@@ -80,17 +81,30 @@ public sealed class ClientUseTests
         await open.close();
         fs.rmSync(directory, { recursive: true });
         """)]
-    public async Task Every_kind_of_data_source_is_resent_in_full_after_a_broken_connection(string program, string code)
+    public async Task Every_kind_of_data_source_is_hashed_or_resent_in_full_after_a_broken_connection(string program, string code)
     {
-        int calls = 0;
-        await using FakeNode node = await FakeNode.StartAsync(http =>
+        string expected = Convert.ToHexStringLower(SHA512.HashData("Grüße\n"u8));
+        foreach (bool knowsDigests in new[] { true, false })
         {
-            string hash = Convert.ToHexStringLower(SHA512.HashData(http.Request.Body));
-            return ++calls % 2 == 1 ? FakeNode.BreaksOff : $"{{\"id\":\"{hash}\"}}";
-        });
-        string[] ids = (await RunAsync(program, node.Address, code)).Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        Assert.Equal(calls / 2, ids.Length);
-        Assert.Equal([Convert.ToHexStringLower(SHA512.HashData("Grüße\n"u8))], ids.Distinct());
+            int calls = 0;
+            await using FakeNode node = await FakeNode.StartAsync(http =>
+            {
+                JsonNode? line = http.Request.Method == "POST" ? JsonNode.Parse(http.Request.Body)![0] : null;
+                if (line?["digest"] is not null && !knowsDigests)
+                {
+                    return UnknownDigest;
+                }
+
+                string hash = (string?)line?["digest"] ?? Convert.ToHexStringLower(line is null
+                    ? SHA512.HashData(http.Request.Body)
+                    : SHA512.HashData(Convert.FromBase64String($"{line["data"]}")));
+                string job = $"{{\"id\":\"{hash}\"}}";
+                return ++calls % 2 == 1 ? FakeNode.BreaksOff : line is null ? job : $"[{job}]";
+            });
+            string output = await RunAsync(program, node.Address, code);
+            Assert.Equal(knowsDigests ? 1 : 2, output.Split(UploadWarning).Length);
+            Assert.Equal(Enumerable.Repeat(expected, calls / 2), output.Replace(UploadWarning, "").Trim().Split('\n'));
+        }
     }
 
     [Theory]
@@ -109,7 +123,7 @@ public sealed class ClientUseTests
 
         string kilobytes = await RunAsync(program.TrimEnd() + $" {file}", server.Address, code);
         File.Delete(file);
-        Assert.InRange(int.Parse(kilobytes), 1000, 300_000);
+        Assert.InRange(int.Parse(kilobytes.Replace(UploadWarning, "")), 1000, 300_000);
     }
 
     [Theory]
@@ -236,10 +250,12 @@ public sealed class ClientUseTests
     public async Task The_clients_report_why_a_node_rejects_an_upload_midway(string program, string code)
     {
         await using var server = new EarlyResponseServer(bytes: 1 << 20, "400 Bad Request", FakeNode.ProblemOf("a", 400));
-        Assert.Equal("Detail.\n", await RunAsync(program, server.Address, code));
+        Assert.Equal($"{UploadWarning}Detail.\n", await RunAsync(program, server.Address, code));
     }
 
-    /// <summary>Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.</summary>
+    /// <summary>
+    /// Rejects digests. Reads the given number of bytes of an upload, responds, and closes the connection shortly afterward.
+    /// </summary>
     private sealed class EarlyResponseServer : IAsyncDisposable
     {
         private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
@@ -270,13 +286,14 @@ public sealed class ClientUseTests
                 using TcpClient client = await _listener.AcceptTcpClientAsync(_stop.Token);
                 NetworkStream stream = client.GetStream();
                 int read = await stream.ReadAsync(buffer, _stop.Token);
+                bool isUpload = buffer.AsSpan(0, read).StartsWith("PUT"u8);
                 bool isStatus = buffer.AsSpan(0, read).StartsWith("GET"u8);
-                for (int left = isStatus ? 0 : bytes - read; left > 0; left -= read)
+                for (int left = isUpload ? bytes - read : 0; left > 0; left -= read)
                 {
                     read = await stream.ReadAsync(buffer, _stop.Token);
                 }
 
-                (string line, string body) = isStatus ? ("200 OK", "{\"nodes\":[]}") : (status, json);
+                (string line, string body) = isUpload ? (status, json) : ("200 OK", isStatus ? "{\"nodes\":[]}" : UnknownDigest);
                 await stream.WriteAsync(Encoding.ASCII.GetBytes(
                     $"HTTP/1.1 {line}\r\nContent-Length: {body.Length}\r\nConnection: close\r\n\r\n{body}"));
 

@@ -14,6 +14,7 @@ public sealed class SlowConnectionTests
         await using WebApplication server = await LocalServer.StartAsync(node =>
         {
             node.MapGet("/status", () => Results.Text("{\"nodes\":[]}"));
+            node.MapPost("/jobs", () => Results.Text(ClientProgram.UnknownDigest));
             node.MapPut("/enqueue", async (HttpContext http) =>
             {
                 byte[] megabyte = new byte[1 << 20];
@@ -45,6 +46,7 @@ public sealed class SlowConnectionTests
             """);
 
         // A stall on this machine only causes a retry. With a timeout on the whole upload, no attempt could succeed.
-        Assert.Equal(["the job\n", "the job\n"], await Task.WhenAll(python, javaScript));
+        Assert.All(
+            await Task.WhenAll(python, javaScript), output => Assert.Equal($"{ClientProgram.UploadWarning}the job\n", output));
     }
 }

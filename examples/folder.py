@@ -1,0 +1,19 @@
+"""Like folder.sh, with the library. If it is interrupted, run it again.
+
+Usage: PYTHONPATH=clients/python python3 examples/folder.py FOLDER [NODE] >checksums; sha512sum -c checksums
+"""
+
+import sys
+
+from jobnode import Cluster, EnqueueError, IncompleteBatch
+
+if len(sys.argv) not in (2, 3):
+    sys.exit(__doc__)
+folder, cluster = sys.argv[1], Cluster(sys.argv[2:] or "127.0.0.1:5000")
+try:
+    jobs = set(cluster.enqueue_files(folder, iterations=1, batch=folder))
+    cluster.wait_batch(folder)
+    # The batch also holds the results of earlier runs, for files that have changed since.
+    sys.stdout.buffer.writelines(result.sum_line() for result in cluster.batch_results(folder, pull=True) if result.id in jobs)
+except (EnqueueError, IncompleteBatch) as error:
+    sys.exit(str(error))
