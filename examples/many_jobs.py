@@ -12,11 +12,12 @@ texts = [f"job {number}" for number in range(1000)]
 batch = f"many jobs {uuid.uuid4().hex[:8]}"
 try:
     jobs = cluster.enqueue_many(((text, text) for text in texts), iterations=2, batch=batch)
-    completed = cluster.wait_batch(batch).completed
+    cluster.wait_batch(batch)
 except KeyboardInterrupt:
     sys.exit(cluster.cancel_jobs(batch=batch).detail)
-expected = {job: hashlib.sha512(hashlib.sha512(text.encode()).digest()).hexdigest() for job, text in zip(jobs, texts)}
 
-for result in cluster.results(completed, batch=batch):
+results = cluster.batch_results(batch, pull=True)
+expected = {job: hashlib.sha512(hashlib.sha512(text.encode()).digest()).hexdigest() for job, text in zip(jobs, texts)}
+for result in results:
     assert expected.pop(result.id) == result.result, f"{result.name} is wrong"
-print(f"{len(jobs)} jobs, {completed} correct results")
+print(f"{len(jobs)} jobs, {len(results)} correct results")
