@@ -440,8 +440,9 @@ async function digestOf(content, hash, signal) {
 
 /** Without WebCrypto, FNV-1a stands in: the hash only has to tell senders apart. @param {string} text */
 async function shortHash(text) {
-  const digest = await digestOf(utf8(text), "sha256");
-  return digest?.slice(0, 12) ?? utf8(text).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619) >>> 0, 2166136261).toString(16);
+  const digest = await digestOf(utf8(text), "sha512");
+  return digest?.slice(24, 32)
+    ?? utf8(text).reduce((sum, byte) => Math.imul(sum ^ byte, 16777619) >>> 0, 2166136261).toString(16);
 }
 
 /** A character of UTF-8 (RFC 3629), or else a single byte, in a string from `binary`. */
@@ -463,20 +464,22 @@ function escapeName(raw) {
   return /^\p{White_Space}+$/u.test(text) ? hexOf(raw, "␛") : text;
 }
 
-/** Returns at most the last `size` bytes, without cutting a character or an escape. @param {string} escaped */
-function tailOf(escaped, size) {
+/** Cuts off the start of a name that is too long, but not within a character or an escape. @param {string} escaped */
+function shorten(escaped) {
+  if (3 * escaped.length <= MAX_NAME_BYTES || utf8(escaped).length <= MAX_NAME_BYTES) return escaped;
   const units = escaped.match(/␛..|./gsu);
-  let start = units.length;
-  while (start > 0 && (size -= utf8(units[start - 1]).length) >= 0) start--;
-  return units.slice(start).join("");
+  let start = units.length, room = MAX_NAME_BYTES - utf8(SHORTENED).length;
+  while ((room -= utf8(units[start - 1]).length) >= 0) start--;
+  return SHORTENED + units.slice(start).join("");
 }
 
 /** @param {string} raw The name's bytes, as from `binary`. */
 function toName(raw) {
-  const escaped = escapeName(raw);
-  if (3 * escaped.length <= MAX_NAME_BYTES || utf8(escaped).length <= MAX_NAME_BYTES) return escaped;
-  console.warn(`jobnode: a name has more than ${MAX_NAME_BYTES} bytes, so only its end is stored: ${escaped}`);
-  return SHORTENED + tailOf(escaped, MAX_NAME_BYTES - utf8(SHORTENED).length);
+  const escaped = escapeName(raw), stored = shorten(escaped);
+  if (stored !== escaped) {
+    console.warn(`jobnode: a name has more than ${MAX_NAME_BYTES} bytes, so only its end is stored: ${escaped}`);
+  }
+  return stored;
 }
 
 /**
@@ -484,10 +487,9 @@ function toName(raw) {
  * @param {string[]} roots
  */
 async function toSource(roots) {
-  const paths = roots.map(escapeName);
-  if (paths.length < 2 && utf8(paths.join()).length <= MAX_NAME_BYTES) return paths.join();
-  const suffix = `${paths.length > 1 ? ` and ${paths.length - 1} more` : ""} (${await shortHash(paths.join("\n"))})`;
-  return tailOf(paths[0], MAX_NAME_BYTES - suffix.length) + suffix;
+  const paths = roots.map(escapeName).sort(), text = paths.join("\0");
+  if (paths.length < 2 && shorten(text) === text) return text;
+  return shorten(`${paths[0]}${paths.length > 1 ? ` and ${paths.length - 1} more` : ""} (${await shortHash(text)})`);
 }
 
 /** Names the file in an error of the file system. @param {Error} error @param {string} raw */
@@ -504,9 +506,10 @@ async function listFiles(paths) {
   const bytesOf = raw => Buffer.from(raw, "latin1");
   const asPrefix = directory => directory.endsWith(sep) ? directory : directory + sep;
   const resolved = path => realpath(bytesOf(path), "latin1").catch(() => resolve(binary(utf8(process.cwd())), path));
-  const output = fstatSync(1);
-  const isOutput = path => stat(bytesOf(path)).then(({ dev, ino }) => dev === output.dev && ino === output.ino, () => false);
-  const files = [], errors = [], links = [], roots = new Set();
+  const outputs = [fstatSync(1), fstatSync(2)].filter(output => output.isFile());
+  const isOutput = path => stat(bytesOf(path))
+    .then(({ dev, ino }) => outputs.some(output => output.dev === dev && output.ino === ino), () => false);
+  const files = [], errors = [], links = [], roots = [];
   async function walk(prefix, found) {
     const entries = await readdir(bytesOf(prefix), { withFileTypes: true, encoding: "buffer" }).catch(error => {
       errors.push(withPath(error, prefix));
@@ -517,7 +520,7 @@ async function listFiles(paths) {
       if (entry.isSymbolicLink()) links.push(path);
       else if (entry.isDirectory()) await walk(path + sep, found);
       else if (!entry.isFile()) errors.push(withPath(Object.assign(new Error("Not a regular file"), { code: "EINVAL" }), path));
-      else if (!output.isFile() || !await isOutput(path)) found.push(path);
+      else if (outputs.length === 0 || !await isOutput(path)) found.push(path);
       else console.warn(`jobnode: skipped ${escapeName(path)}, which is this program's output.`);
     }
     return found;
@@ -526,7 +529,7 @@ async function listFiles(paths) {
     const given = Buffer.from(path.protocol ? fileURLToPath(path) : path).toString("latin1");
     const isDirectory = await stat(bytesOf(given)).then(stats => stats.isDirectory(), () => false);
     const root = isDirectory ? await resolved(given) : asPrefix(await resolved(dirname(given))) + basename(given);
-    roots.add(root);
+    roots.push(root);
     if (!isDirectory) {
       files.push([given, root]);
       continue;
@@ -537,7 +540,7 @@ async function listFiles(paths) {
   if (links.length > 0) {
     console.warn(`jobnode: skipped ${count(links.length, "symbolic link")}: ${enumerate(links.sort().map(escapeName))}.`);
   }
-  return { files, errors, source: await toSource([...roots].sort()) };
+  return { files, errors, source: await toSource(roots) };
 }
 
 /**

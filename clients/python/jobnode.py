@@ -1009,9 +1009,10 @@ class _InputFiles:
         self.files: list[tuple[bytes, bytes]] = []
         self.errors: list[OSError] = []
         self._links: list[bytes] = []
-        self._output: os.stat_result | None = None
-        with contextlib.suppress(OSError):
-            self._output = os.fstat(1)
+        self._outputs: list[os.stat_result] = []
+        for descriptor in 1, 2:
+            with contextlib.suppress(OSError):
+                self._outputs.append(os.fstat(descriptor))
         roots = []
         for given in map(os.fsencode, paths):
             if os.path.isdir(given):
@@ -1022,7 +1023,7 @@ class _InputFiles:
                 directory, name = os.path.split(given)
                 roots.append(os.path.join(os.path.realpath(directory), name))
                 self.files.append((given, roots[-1]))
-        self.source = _to_source(sorted(set(roots)))
+        self.source = _to_source(roots)
         if links := [_escape(link) for link in sorted(self._links)]:
             _log.warning("jobnode: skipped %s: %s.", _count(len(links), "symbolic link"), _enumerate(links))
 
@@ -1046,7 +1047,7 @@ class _InputFiles:
                 self.errors.append(OSError(error.errno, error.strerror, os.fsdecode(error.filename or root)))
 
     def _is_output(self, entry: os.DirEntry[bytes]) -> bool:
-        return self._output is not None and entry.inode() == self._output.st_ino and os.path.samestat(entry.stat(), self._output)
+        return any(entry.inode() == output.st_ino and os.path.samestat(entry.stat(), output) for output in self._outputs)
 
 
 @dataclass(frozen=True)
@@ -1343,7 +1344,7 @@ def _to_refused(status: int, problem: dict[str, Any]) -> Refused:
 
 
 def _short_hash(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:12]
+    return hashlib.sha512(text.encode()).hexdigest()[24:32]
 
 
 def _name_of(data: Data) -> bytes:
@@ -1359,28 +1360,29 @@ def _escape(name: str | bytes) -> str:
     return escape(text) if re.fullmatch(r"[^\S\x1c-\x1f]+", text) else _NEEDS_ESCAPE.sub(lambda found: escape(found[0]), text)
 
 
-def _tail(escaped: str, size: int) -> str:
-    """Returns at most the last `size` bytes, without cutting a character or an escape."""
-    units = re.findall("␛..|.", escaped)[-size:]
+def _shorten(escaped: str) -> str:
+    """Cuts off the start of a name that is too long, but not within a character or an escape, and marks the cut."""
+    if len(escaped.encode()) <= _MAX_NAME_BYTES:
+        return escaped
+    units, room = re.findall("␛..|.", escaped), _MAX_NAME_BYTES - len(_SHORTENED.encode())
     sizes = itertools.accumulate(len(unit.encode()) for unit in reversed(units))
-    return "".join(units[len(units) - sum(total <= size for total in sizes):])
+    return _SHORTENED + "".join(units[-sum(size <= room for size in sizes):])
 
 
 def _to_name(name: str | bytes) -> str:
     escaped = _escape(name)
-    if len(escaped.encode()) <= _MAX_NAME_BYTES:
-        return escaped
-    _log.warning("jobnode: a name has more than %d bytes, so only its end is stored: %s", _MAX_NAME_BYTES, escaped)
-    return _SHORTENED + _tail(escaped, _MAX_NAME_BYTES - len(_SHORTENED.encode()))
+    if (stored := _shorten(escaped)) != escaped:
+        _log.warning("jobnode: a name has more than %d bytes, so only its end is stored: %s", _MAX_NAME_BYTES, escaped)
+    return stored
 
 
 def _to_source(roots: list[bytes]) -> str:
     """Describes what is being sent. `jobnode enqueue` uses the same text, so either can finish what the other began."""
-    paths = [_escape(root) for root in roots]
-    if len(paths) < 2 and len("".join(paths).encode()) <= _MAX_NAME_BYTES:
-        return "".join(paths)
-    suffix = f"{f' and {len(paths) - 1} more' if len(paths) > 1 else ''} ({_short_hash(chr(10).join(paths))})"
-    return _tail(paths[0], _MAX_NAME_BYTES - len(suffix)) + suffix
+    paths = sorted(map(_escape, roots), key=lambda path: path.encode("utf-16-be"))
+    text = "\0".join(paths)
+    if len(paths) < 2 and _shorten(text) == text:
+        return text
+    return _shorten(f"{paths[0]}{f' and {len(paths) - 1} more' if len(paths) > 1 else ''} ({_short_hash(text)})")
 
 
 def _is_rereadable(data: Data) -> bool:
