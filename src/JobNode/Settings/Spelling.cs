@@ -1,8 +1,11 @@
 namespace JobNode.Settings;
 
-/// <summary>Fuzzy matching of field, parameter and variable names.</summary>
+/// <summary>Fuzzy matching of the names of fields, parameters, variables, batches and clients.</summary>
 internal static class Spelling
 {
+    /// <summary>More edits than this are not a typo.</summary>
+    private const int MaxDistance = 8;
+
     /// <summary>Normalizes a name by removing hyphens and underscores and lowercasing it.</summary>
     public static string Canonical(string name) =>
         name.Replace("-", "", StringComparison.Ordinal).Replace("_", "", StringComparison.Ordinal).ToLowerInvariant();
@@ -11,36 +14,52 @@ internal static class Spelling
     public static string? FindNearest(string input, IEnumerable<string> names)
     {
         string canonical = Canonical(input);
-        return names
-            .Select(name => (Name: name, Canonical: Canonical(name), MaxDistance: Math.Max(1, name.Length / 3)))
-
-            // The length difference is a lower bound on the distance. Checking it first avoids a huge matrix for long input.
-            .Where(name => Math.Abs(canonical.Length - name.Canonical.Length) <= name.MaxDistance)
-            .Select(name => (name.Name, name.MaxDistance, Distance: EditDistance(canonical, name.Canonical)))
-            .Where(name => name.Distance <= name.MaxDistance)
-            .OrderBy(name => name.Distance)
-            .Select(name => name.Name)
-            .FirstOrDefault();
-    }
-
-    /// <summary>Counts insertions, deletions, substitutions and adjacent transpositions (Damerau, 1964).</summary>
-    private static int EditDistance(string a, string b)
-    {
-        int[,] distance = new int[a.Length + 1, b.Length + 1];
-        for (int i = 0; i <= a.Length; i++)
+        (string? nearest, int best) = (null, MaxDistance + 1);
+        foreach (string name in names)
         {
-            for (int j = 0; j <= b.Length; j++)
+            int limit = Math.Min(best - 1, Math.Max(1, name.Length / 3));
+            if (EditDistance(canonical, Canonical(name), limit) is var distance && distance <= limit)
             {
-                distance[i, j] = i == 0 || j == 0 ? i + j : Math.Min(
-                    distance[i - 1, j - 1] + (a[i - 1] == b[j - 1] ? 0 : 1),
-                    1 + Math.Min(distance[i - 1, j], distance[i, j - 1]));
-                if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                {
-                    distance[i, j] = Math.Min(distance[i, j], distance[i - 2, j - 2] + 1);
-                }
+                (nearest, best) = (name, distance);
             }
         }
 
-        return distance[a.Length, b.Length];
+        return nearest;
+    }
+
+    /// <summary>
+    /// Counts insertions, deletions, substitutions and adjacent transpositions (Damerau, 1964), and returns limit + 1 if there
+    /// are more. Follows each diagonal as far as the edits so far allow (Ukkonen, 1985), so it takes about limit^2 steps however
+    /// long the names are.
+    /// </summary>
+    internal static int EditDistance(ReadOnlySpan<char> a, ReadOnlySpan<char> b, int limit)
+    {
+        const int Middle = MaxDistance + 1;
+        const int Unreached = int.MinValue / 2;
+        int goal = b.Length - a.Length;
+
+        // reach[Middle + k] is the largest i such that the edits so far turn a[..i] into b[..(i + k)].
+        Span<int> reach = stackalloc int[(2 * Middle) + 1];
+        reach.Fill(Unreached);
+        reach[Middle] = -1;
+        for (int edits = 0; edits <= limit && Math.Abs(goal) <= limit; edits++)
+        {
+            int left = Unreached;
+            for (int k = Math.Max(-edits, -a.Length); k <= Math.Min(edits, b.Length); k++)
+            {
+                int same = reach[Middle + k];
+                int end = Math.Min(a.Length, b.Length - k);
+                bool isSwap = same >= 0 && same + 2 <= end && a[same] == b[same + k + 1] && a[same + 1] == b[same + k];
+                int i = Math.Min(end, Math.Max(same + (isSwap ? 2 : 1), Math.Max(left, reach[Middle + k + 1] + 1)));
+                (left, reach[Middle + k]) = (same, i + a[i..].CommonPrefixLength(b[(i + k)..]));
+            }
+
+            if (reach[Middle + goal] == a.Length)
+            {
+                return edits;
+            }
+        }
+
+        return limit + 1;
     }
 }
