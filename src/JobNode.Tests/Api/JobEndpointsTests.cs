@@ -4,7 +4,10 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -198,6 +201,31 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
 
         List<BatchView> batches = (await node.Http.GetAsync("/batches")).Read(ApiJson.Default.ListBatchView);
         Assert.Equal(names, batches.Select(batch => batch.Name).Where(name => name.StartsWith("many", StringComparison.Ordinal)));
+        foreach (string name in names.Where((_, number) => number % 100 == 0))
+        {
+            await OneNode.AssertProblemAsync(await node.Http.GetAsync($"/batches/x{name}"), 404, "batch-unknown", $"\"{name}\"?");
+        }
+    }
+
+    [Fact]
+    public async Task A_part_of_a_batch_with_many_owners_names_only_its_own()
+    {
+        Command[] commands = [.. Enumerable.Range(0, 101).Select(client => new Command
+        {
+            Enqueue = new Job
+            {
+                Id = JobId.Create(DateTimeOffset.UtcNow).ToBytes(),
+                Digest = default(Digest512).ToBytes(),
+                Iterations = 2,
+                ClientName = $"student{client}",
+                Batch = "course",
+                BatchKey = Query.BatchKey("course").ToBytes(),
+            },
+        })];
+        await node.Cluster.Get<CommandRouter>(0).SendAsync(commands, default);
+        Assert.Equal(101, (await node.Http.GetAsync("/batches/course")).Read(ApiJson.Default.BatchView).Owners!.Count);
+        Assert.Equal(
+            ["student7"], (await node.Http.GetAsync("/batches/course?client=student7")).Read(ApiJson.Default.BatchView).Owners);
     }
 
     [Fact]

@@ -16,7 +16,7 @@ public sealed class ResultWaitersTests : IClassFixture<OneNode>, IDisposable
     private const int Night = 7;
 
     private readonly FakeTimeProvider _time = new();
-    private readonly ReplicatedJobs _jobs = new("", error => Assert.Fail(error.Message), int.MaxValue);
+    private readonly ReplicatedJobs _jobs = new("", error => Assert.Fail(error.Message), int.MaxValue, TimeProvider.System);
     private readonly LeaderDiscovery _discovery;
     private readonly ResultWaiters _waiters;
     private int _entries;

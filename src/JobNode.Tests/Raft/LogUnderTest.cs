@@ -20,7 +20,7 @@ internal sealed class LogUnderTest : IAsyncDisposable
     private LogUnderTest(string directory, long bytesPerFile, int entriesPerSnapshot)
     {
         (Folder, EntriesPerSnapshot) = (new DataDirectory(directory), entriesPerSnapshot);
-        Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot);
+        Jobs = new ReplicatedJobs(Folder.Snapshots, error => SnapshotFailure = error, entriesPerSnapshot, TimeProvider.System);
         Voters = new VoterSet(Folder);
         Log = new RaftLog(Folder, Voters, new ClusterIdentity(), bytesPerFile, TimeProvider.System);
         _applier = new LogApplier(Log, Jobs, new EntryClock(new DebouncedClock(TimeProvider.System)), TimeProvider.System);

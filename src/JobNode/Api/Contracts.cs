@@ -39,7 +39,8 @@ internal sealed record PulledJob(
 /// <param name="EtaSeconds">Estimated seconds until its last job finishes; null if unknown or if none is pending.</param>
 /// <param name="State">incomplete (a sender has stopped), running, paused (all unfinished jobs are), sending (none is
 /// unfinished, but more are coming), done, or cancelled (the last job to end was).</param>
-/// <param name="Owners">The clients that have enqueued jobs into it, sorted.</param>
+/// <param name="Owners">The clients that have enqueued jobs into it, sorted. If there are more than 100, a client's part names
+/// only that client.</param>
 /// <param name="Expired">Results that expired without being pulled.</param>
 /// <param name="EnqueuedAt">When its latest job was enqueued: ISO 8601, UTC, milliseconds.</param>
 /// <param name="Senders">Those that have more jobs for it.</param>

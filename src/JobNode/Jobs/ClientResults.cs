@@ -1,40 +1,57 @@
+using System.Runtime.InteropServices;
 using JobNode.Jobs.Collections;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
 
 /// <summary>
-/// One client's part of <see cref="JobTables.Completed"/>, in the same order, so that its pulls never scan another client's
-/// results. Costs 4 bytes per result, and is rebuilt rather than stored.
+/// One client's parts of the queues of finished jobs, and of each batch's results, so that its pulls and lists scan neither
+/// another client's jobs nor another batch's.
 /// </summary>
 internal sealed class ClientResults
 {
-    /// <summary>Where the last search ended. Results are mostly pulled in order, so the next one usually ends there.</summary>
-    private ulong _hint;
+    private readonly Subqueue[] _byState = [new(), new(), new()];
 
-    public SequenceQueue Queue { get; } = new();
+    /// <summary>The completed jobs again, by batch key. No queue is empty.</summary>
+    private readonly Dictionary<UInt128, Subqueue> _byBatch = [];
 
-    public void Remove(Table<JobRecord> jobs, int slot) => Queue.Remove(Find(jobs, slot), slot);
+    /// <summary>The results that have not been pulled, in completion order.</summary>
+    public SequenceQueue Queue => this[JobState.Completed].Queue;
 
-    public void MarkLeased(Table<JobRecord> jobs, int slot, bool isLeased) =>
-        Queue.SetState(Find(jobs, slot), isLeased ? SequenceQueue.Hidden : JobState.None);
+    /// <summary>The jobs that are completed, pulled or cancelled.</summary>
+    public Subqueue this[JobState state] => _byState[state - JobState.Completed];
 
-    /// <summary>A job has no room for a second sequence number, so this is a binary search by its first.</summary>
-    private ulong Find(Table<JobRecord> jobs, int slot)
+    /// <summary>The part of <see cref="Queue"/> that is in a batch, or null if that is empty.</summary>
+    public SequenceQueue? InBatch(UInt128 batch) => _byBatch.GetValueOrDefault(batch)?.Queue;
+
+    /// <param name="slot">A job that has just been appended to the shared queue of its state.</param>
+    /// <param name="state">Its state.</param>
+    /// <param name="batch">The key of a completed job's batch; otherwise zero.</param>
+    public void Append(int slot, JobState state, UInt128 batch)
     {
-        (ulong low, ulong high) = (Queue.First, Queue.Next);
-        for (ulong probe = Math.Clamp(_hint, low, high - 1); low < high; probe = low + ((high - low) / 2))
+        this[state].Queue.Append(slot);
+        if (batch != UInt128.Zero)
         {
-            bool isFound = Queue.TryNext(probe, out ulong sequence, out int found);
-            if (found == slot)
-            {
-                _hint = sequence + 1;
-                return sequence;
-            }
-
-            (low, high) = isFound && jobs[found].Sequence < jobs[slot].Sequence ? (sequence + 1, high) : (low, probe);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_byBatch, batch, out _) ??= new()).Queue.Append(slot);
         }
+    }
 
-        throw new InvariantException("a result is missing from its client's queue");
+    public void Remove(Table<JobRecord> jobs, int slot, UInt128 batch)
+    {
+        this[jobs[slot].State].Remove(jobs, slot);
+        if (_byBatch.TryGetValue(batch, out Subqueue? results))
+        {
+            results.Remove(jobs, slot);
+            if (results.Queue.Count == 0)
+            {
+                _byBatch.Remove(batch);
+            }
+        }
+    }
+
+    public void MarkLeased(Table<JobRecord> jobs, int slot, UInt128 batch, bool isLeased)
+    {
+        this[JobState.Completed].MarkLeased(jobs, slot, isLeased);
+        _byBatch.GetValueOrDefault(batch)?.MarkLeased(jobs, slot, isLeased);
     }
 }

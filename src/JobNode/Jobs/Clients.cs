@@ -25,11 +25,16 @@ internal sealed class Clients
 
     public IEnumerable<Client> All => _byNumber.OfType<Client>();
 
+    /// <summary>No client has this number or a higher one.</summary>
+    public int NumberLimit => _byNumber.Count;
+
     /// <summary>The sum of the named clients' hashes.</summary>
     public UInt128 Digest { get; private set; }
 
     /// <summary>The owner of an existing job.</summary>
     public Client this[int number] => _byNumber[number]!;
+
+    public Client? Find(int number) => _byNumber.ElementAtOrDefault(number);
 
     public Client? Find(string name) => _byName.GetValueOrDefault(name);
 

@@ -189,7 +189,7 @@ internal static class Deliveries
                 return existing;
             }
 
-            pull.Key = new StateHash(StateHash.ItemKind.Pull).Add(existing.Key).Add((ulong)existing.TimeMs).Finish().ToBytes();
+            pull.Key = (existing.Kind == PullKind.Ended ? tables.Pulls.SkipEndedLeases(existing) : existing).NextKey.ToBytes();
         }
 
         return null;

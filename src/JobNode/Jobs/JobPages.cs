@@ -17,6 +17,11 @@ internal static class JobPages
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobFilter filter, int limit, PageCursor from)
     {
+        if (filter.Clients is [])
+        {
+            return ([], null);
+        }
+
         if (filter.IsChronological && filter.Batches is null)
         {
             return tables.ReadByEnqueueTime(filter, limit, from);
@@ -37,22 +42,39 @@ internal static class JobPages
         ulong position = from.Queue < first ? filter.Start.Position : from.Position;
         for (int ordinal = Math.Max(first, from.Queue); ordinal <= last; ordinal++, position = filter.Start.Position)
         {
-            if (batches is null && ordinal < PendingQueue.QueueCount
-                && (ordinal >= tables.Pending.IndexLimit || !filter.MatchesClient(PendingQueue.ClientOf(ordinal))))
+            if (batches is null && ordinal < PendingQueue.QueueCount)
             {
-                // Skip the client's other queues, or those of all remaining clients.
-                ordinal = ordinal >= tables.Pending.IndexLimit ? PendingQueue.QueueCount - 1
-                    : PendingQueue.IndexOf(PendingQueue.ClientOf(ordinal), priority: 0);
-                continue;
+                if (tables.SkipOtherClients(filter, ordinal) is var next && next > ordinal)
+                {
+                    ordinal = next - 1;
+                    continue;
+                }
+
+                // Empty queues cost time too.
+                if (ordinal % PendingQueue.QueuesPerClient == 0 && --budget < 0)
+                {
+                    return (jobs, new PageCursor(ordinal, position));
+                }
             }
 
-            SequenceQueue? queue = batches is null ? tables.QueueAt(ordinal) : tables.Labels.FindBatch(batches[ordinal])?.Jobs;
+            Subqueue? own = batches is null && ordinal >= PendingQueue.QueueCount && filter.Clients is [int client]
+                ? tables.Clients.Find(client)?.Results[JobState.Completed + (ordinal - PendingQueue.QueueCount)]
+                : null;
+            SequenceQueue? queue = batches is null ? own?.Queue ?? tables.QueueAt(ordinal)
+                : tables.Labels.FindBatch(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
+                    ? batch.Jobs
+                : null;
             JobState state = batches is null ? JobState.None : filter.State;
+            position = own?.Seek(tables.Jobs, position) ?? position;
             while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
             {
                 if (jobs.Count == limit || budget-- == 0)
                 {
-                    return (jobs, new PageCursor(ordinal, filter.IsNewestFirst ? position + 1 : position - 1));
+                    // A subqueue's positions differ between nodes, so the cursor names that of the shared queue.
+                    ulong sequence = own is not null ? tables.Jobs[slot].Sequence
+                        : filter.IsNewestFirst ? position
+                        : position - 1;
+                    return (jobs, new PageCursor(ordinal, filter.IsNewestFirst ? sequence + 1 : sequence));
                 }
 
                 ref readonly JobRecord job = ref tables.Jobs[slot];
@@ -90,6 +112,19 @@ internal static class JobPages
         }
 
         return (jobs, null);
+    }
+
+    /// <summary>Returns the index of the first queue from this pending one on that may have a matching job.</summary>
+    private static int SkipOtherClients(this JobTables tables, JobFilter filter, int queue)
+    {
+        int client = filter.Clients is null ? 0 : Limits.MaxClients;
+        foreach (int number in filter.Clients ?? [])
+        {
+            client = number >= PendingQueue.ClientOf(queue) ? Math.Min(client, number) : client;
+        }
+
+        return queue >= tables.Pending.IndexLimit || tables.Pending.Count == 0 ? PendingQueue.QueueCount
+            : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
     }
 
     private static (List<JobRecord> Jobs, PageCursor? Next) ReadByEnqueueTime(

@@ -46,6 +46,17 @@ internal static class JobQueries
         : client is null ? [batch.Totals]
         : tables.Clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>();
 
+    /// <summary>Reads a page of the keys of the batches that have jobs or senders: a client's, or all if that is null.</summary>
+    public static (UInt128[] Keys, UInt128? Next) ReadBatchKeys(this JobTables tables, string? client, UInt128 first, int limit)
+    {
+        IEnumerable<UInt128>[] indexes = client is null
+            ? [tables.BatchIndex.From(first), tables.Senders.Batches.From(first)]
+            : [.. tables.Clients.NumbersOf(client).Select(number => tables.BatchIndex.From(first, number)),
+                tables.Senders.Batches.From(first, client)];
+        UInt128[] keys = [.. indexes.SelectMany(index => index.Take(limit + 1)).Distinct().Order()];
+        return keys.Length > limit ? (keys[..limit], keys[limit]) : (keys, null);
+    }
+
     public static string BatchNameOf(this JobTables tables, UInt128 key) =>
         tables.Labels.Batches.Find(key) is >= 0 and int slot
             ? tables.Labels.Batches[slot].Name.ToString(tables.Labels.Batches[slot].NameOverflow)
@@ -77,6 +88,22 @@ internal static class JobQueries
     /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
     public static string? ClientNameOf(this JobTables tables, Batch batch) =>
         batch.Jobs.TryPrevious(ulong.MaxValue, out _, out int slot) ? tables.ClientNameOf(tables.Jobs[slot]) : null;
+
+    /// <summary>When a client's oldest unfinished job was enqueued, or null if it has none.</summary>
+    public static long? OldestPendingMs(this JobTables tables, Client client)
+    {
+        // The first job of each queue is its oldest.
+        long? oldest = null;
+        for (int priority = 0; priority <= Limits.MaxPriority; priority++)
+        {
+            if (tables.Pending[PendingQueue.IndexOf(client.Number, priority)]?.TryNext(0, out _, out int slot) == true)
+            {
+                oldest = Math.Min(oldest ?? long.MaxValue, tables.Jobs[slot].EnqueuedMs);
+            }
+        }
+
+        return oldest;
+    }
 
     public static JobRecord? FindByKey(this JobTables tables, UInt128 key)
     {

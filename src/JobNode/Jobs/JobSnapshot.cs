@@ -237,6 +237,7 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Labels.Records.BuildIndex();
         tables.Labels.LongNames.BuildIndex();
+        tables.IndexRestoredClients();
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);

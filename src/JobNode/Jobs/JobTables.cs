@@ -35,6 +35,9 @@ internal sealed class JobTables
 
     public Labels Labels { get; } = new();
 
+    /// <summary>The batches that have jobs, by client number.</summary>
+    public BatchIndex<int> BatchIndex { get; } = new();
+
     public Leases Leases { get; } = new();
 
     public Proofs Proofs { get; } = new();
@@ -152,6 +155,10 @@ internal sealed class JobTables
 
         Labels.Add(slot, job, name, batchKey, batch, source);
         AddToQueue(slot, job);
+        if (Labels.FindBatch(batchKey)?.Parts[job.Client].Retained == 1)
+        {
+            BatchIndex.Add(job.Client, batchKey);
+        }
     }
 
     /// <summary>Restores a job from a snapshot. Returns false if its sequence number is invalid.</summary>
@@ -181,9 +188,25 @@ internal sealed class JobTables
     {
         Jobs.BuildIndex();
         Keys.BuildIndex();
-        for (ulong cursor = 0; Completed.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+    }
+
+    /// <summary>Builds each client's indexes once all jobs and labels have been restored, and before any lease is.</summary>
+    public void IndexRestoredClients()
+    {
+        foreach (SequenceQueue queue in (ReadOnlySpan<SequenceQueue>)[Completed, Pulled, Cancelled])
         {
-            Clients[Jobs[slot].Client].Results.Queue.Append(slot);
+            for (ulong cursor = 0; queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+            {
+                Clients[Jobs[slot].Client].Results.Append(slot, Jobs[slot].State, BatchOfResult(Jobs[slot]));
+            }
+        }
+
+        foreach ((UInt128 key, Batch batch) in Labels.BatchesByKey)
+        {
+            foreach (int client in batch.Parts.Keys)
+            {
+                BatchIndex.Add(client, key);
+            }
         }
     }
 
@@ -278,7 +301,13 @@ internal sealed class JobTables
             Keys.Remove(job.KeySlot - 1);
         }
 
+        UInt128 batch = Labels.BatchOf(job.Id);
         Labels.Remove(slot, job, isReplaced);
+        if (batch != UInt128.Zero && Labels.FindBatch(batch) is var left && left?.Parts.ContainsKey(job.Client) != true)
+        {
+            BatchIndex.Remove(job.Client, batch, isLast: left is null);
+        }
+
         ByEnqueueTime.Remove(slot);
         Jobs.Remove(slot);
         if (--Clients[job.Client].Jobs == 0 && Clients.AreNamed)
@@ -369,9 +398,9 @@ internal sealed class JobTables
         {
             Pending.OnAppended(job);
         }
-        else if (job.State == JobState.Completed)
+        else
         {
-            Clients[job.Client].Results.Queue.Append(slot);
+            Clients[job.Client].Results.Append(slot, job.State, BatchOfResult(job));
         }
 
         if (job.IsPaused)
@@ -392,13 +421,13 @@ internal sealed class JobTables
     {
         UpdateCounts(job, -1);
         QueueOf(job).Remove(job.Sequence, slot);
-        if (job.State != JobState.Completed)
+        if (job.State == JobState.Pending)
         {
             return;
         }
 
-        Clients[job.Client].Results.Remove(Jobs, slot);
-        ulong leaseSequence = Leases.Remove(slot, job.Id);
+        Clients[job.Client].Results.Remove(Jobs, slot, BatchOfResult(job));
+        ulong leaseSequence = job.State == JobState.Completed ? Leases.Remove(slot, job.Id) : 0;
         if (leaseSequence > 0 && Pulls.FindByLease(leaseSequence - 1) is var pull && !Leases.HasActive(Pulls.Records[pull]))
         {
             Pulls.EndLease(pull);
@@ -409,9 +438,11 @@ internal sealed class JobTables
     {
         JobRecord job = Jobs[slot];
         Completed.SetState(job.Sequence, isLeased ? SequenceQueue.Hidden : JobState.None);
-        Clients[job.Client].Results.MarkLeased(Jobs, slot, isLeased);
+        Clients[job.Client].Results.MarkLeased(Jobs, slot, BatchOfResult(job), isLeased);
         Labels.MarkLeased(job.Id, isLeased);
     }
+
+    private UInt128 BatchOfResult(in JobRecord job) => job.State == JobState.Completed ? Labels.BatchOf(job.Id) : UInt128.Zero;
 
     private void UpdateCounts(in JobRecord job, int delta)
     {

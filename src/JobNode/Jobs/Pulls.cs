@@ -31,6 +31,9 @@ internal readonly record struct PullRecord(
     /// <summary>The fencing ID of an empty pull, or 0 for any other record.</summary>
     public ulong EmptyPullId => JobCount == 0 && Kind == PullKind.Taken ? Sequence + 1 : 0;
 
+    /// <summary>The key under which a reusable key continues once this lease is over.</summary>
+    public UInt128 NextKey => new StateHash(StateHash.ItemKind.Pull).Add(Key).Add((ulong)TimeMs).Finish();
+
     public UInt128 Hash() => new StateHash(StateHash.ItemKind.Pull)
         .Add(Key)
         .Add((ulong)TimeMs)
@@ -45,6 +48,9 @@ internal sealed class Pulls
 {
     private readonly SortedSet<(long ExpiryMs, UInt128 Pull)> _leasesByExpiry = [];
     private readonly SortedSet<(ulong FirstJob, UInt128 Pull)> _leasesBySequence = [];
+
+    /// <summary>For <see cref="SkipEndedLeases"/>: from an ended lease to a later one of its chain. Only a local cache.</summary>
+    private readonly Dictionary<UInt128, UInt128> _shortcuts = [];
 
     public Table<PullRecord> Records { get; } = new();
 
@@ -61,6 +67,9 @@ internal sealed class Pulls
 
     /// <summary>The latest lease expiry in Unix ms, or 0 if there are no leases.</summary>
     public long LastExpiryMs => _leasesByExpiry.Max.ExpiryMs;
+
+    /// <summary>The total number of leases that <see cref="SkipEndedLeases"/> has visited. Used by tests.</summary>
+    public long ChainSteps { get; private set; }
 
     /// <summary>Records a pull. Only the most recent <see cref="Limits.MaxEmptyPulls"/> empty ones are kept.</summary>
     public void Add(PullRecord pull)
@@ -114,6 +123,29 @@ internal sealed class Pulls
         return null;
     }
 
+    /// <summary>
+    /// A key that is reused leaves a chain of ended leases (<see cref="PullRecord.NextKey"/>). Returns the last of those that
+    /// follow this one, in amortized constant time.
+    /// </summary>
+    public PullRecord SkipEndedLeases(in PullRecord first)
+    {
+        // Tombstones are dropped oldest first, so a shortcut over newer ones stays valid for as long as its start exists.
+        PullRecord last = _shortcuts.TryGetValue(first.Key, out UInt128 known) ? Records[Records.Find(known)] : first;
+        while (Records.Find(last.NextKey) is >= 0 and int slot
+            && Records[slot] is { Kind: PullKind.Ended } next && next.Sequence > last.Sequence)
+        {
+            ChainSteps++;
+            last = next;
+        }
+
+        if (last.Key != first.Key)
+        {
+            _shortcuts[first.Key] = last.Key;
+        }
+
+        return last;
+    }
+
     /// <summary>Sets a lease's expiry.</summary>
     public void Renew(int slot, long expiryMs)
     {
@@ -144,6 +176,7 @@ internal sealed class Pulls
         else
         {
             QueueOf(pull).Remove(pull.Sequence, slot);
+            _shortcuts.Remove(pull.Key);
         }
 
         Consumers.Release(pull.Client);
@@ -153,6 +186,7 @@ internal sealed class Pulls
     /// <summary>Clamps pull timestamps to a corrected time. Leases keep their remaining duration.</summary>
     public void RewindClock(long timeMs, long aheadMs)
     {
+        _shortcuts.Clear();
         for (int slot = 0; slot < Records.SlotCount; slot++)
         {
             if (Records[slot].Kind == PullKind.Leased)

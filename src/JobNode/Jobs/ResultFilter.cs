@@ -17,37 +17,36 @@ internal readonly record struct ResultFilter(UInt128 Batch, string? Client)
     /// <summary>Lazily enumerates the slots of the results. The caller may claim each before it takes the next.</summary>
     public IEnumerable<int> Find(JobTables tables, bool isNewestFirst)
     {
-        (SequenceQueue? queue, JobState state, bool hasOtherBatches) = QueueOf(tables);
+        (SequenceQueue? queue, JobState state) = QueueOf(tables);
         ulong cursor = queue is null ? 0 : isNewestFirst ? queue.End : queue.First;
         while (queue?.TryStep(isNewestFirst, ref cursor, out int slot, state, skipHidden: true) == true)
         {
-            if (!hasOtherBatches || tables.Labels.BatchOf(tables.Jobs[slot].Id) == Batch)
-            {
-                yield return slot;
-            }
+            yield return slot;
         }
     }
 
     public bool HasResults(JobTables tables)
     {
-        (SequenceQueue? queue, JobState state, bool hasOtherBatches) = QueueOf(tables);
-        return hasOtherBatches ? Find(tables, isNewestFirst: false).Any()
-            : queue?.TryNext(0, out _, out _, state, skipHidden: true) == true;
+        (SequenceQueue? queue, JobState state) = QueueOf(tables);
+        return queue?.TryNext(queue.First, out _, out _, state, skipHidden: true) == true;
     }
 
-    /// <summary>Picks a queue without results of other clients, and the state to scan it for.</summary>
-    private (SequenceQueue? Queue, JobState State, bool HasOtherBatches) QueueOf(JobTables tables)
+    /// <summary>
+    /// Picks a queue without other results, and the state to scan it for. The choice is a rule of the state machine, because a
+    /// batch's queue is in enqueue order and the others are in completion order.
+    /// </summary>
+    private (SequenceQueue? Queue, JobState State) QueueOf(JobTables tables)
     {
         Client? client = Client is null ? null : tables.Clients.Find(Client);
         if (Batch == UInt128.Zero)
         {
-            return (Client is null ? tables.Completed : client?.Results.Queue, JobState.None, false);
+            return (Client is null ? tables.Completed : client?.Results.Queue, JobState.None);
         }
 
         Batch? batch = tables.Labels.FindBatch(Batch);
-        int own = client is null ? 0 : batch?.Parts.GetValueOrDefault(client.Number)?[JobState.Completed] ?? 0;
-        return Client is null || own == batch?.Totals[JobState.Completed] ? (batch?.Jobs, JobState.Completed, false)
-            : own == 0 ? default
-            : (client!.Results.Queue, JobState.None, true);
+        SequenceQueue? own = client?.Results.InBatch(Batch);
+        return Client is null || (own is not null && own.Count == batch!.Totals[JobState.Completed])
+            ? (batch?.Jobs, JobState.Completed)
+            : (own, JobState.None);
     }
 }

@@ -50,10 +50,12 @@ internal static class Retention
     /// </summary>
     public static long ClampToLeases(this JobTables tables, long beforeMs, long nowMs)
     {
+        // One command cannot reach a lease that is further back.
+        int budget = Limits.MaxJobsPerCommand;
         for (ulong cursor = 0; tables.Completed.TryNext(cursor, out cursor, out int slot, SequenceQueue.Hidden); cursor++)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (job.FinishedMs >= beforeMs)
+            if (job.FinishedMs >= beforeMs || budget-- == 0)
             {
                 break;
             }

@@ -8,8 +8,8 @@ namespace JobNode.Jobs;
 /// </summary>
 internal sealed class Senders
 {
-    /// <summary>The messages are never modified, so a snapshot may share them.</summary>
-    private readonly Dictionary<UInt128, Dictionary<(string Client, string Source), Sender>> _byBatch = [];
+    /// <summary>By batch, client and source. The messages are never modified, so a snapshot may share them.</summary>
+    private readonly Dictionary<UInt128, Dictionary<string, Dictionary<string, Sender>>> _byBatch = [];
     private readonly Dictionary<string, int> _countByClient = [];
 
     public int Count { get; private set; }
@@ -17,14 +17,18 @@ internal sealed class Senders
     /// <summary>The sum of the senders' hashes.</summary>
     public UInt128 Digest { get; private set; }
 
-    /// <summary>The keys of the batches that have a sender.</summary>
-    public IEnumerable<UInt128> Batches => _byBatch.Keys;
+    /// <summary>The batches that have a sender, by client name.</summary>
+    public BatchIndex<string> Batches { get; } = new();
 
-    public IEnumerable<Sender> All => _byBatch.Values.SelectMany(senders => senders.Values);
+    public IEnumerable<Sender> All => _byBatch.Keys.SelectMany(batch => Of(batch, client: null));
 
     /// <summary>Returns a batch's senders in no particular order: those of one client, or all if that is null.</summary>
-    public IEnumerable<Sender> Of(UInt128 batch, string? client) =>
-        _byBatch.GetValueOrDefault(batch)?.Values.Where(sender => client is null || sender.Client == client) ?? [];
+    public IEnumerable<Sender> Of(UInt128 batch, string? client) => _byBatch.GetValueOrDefault(batch) is not { } clients ? []
+        : client is null ? clients.Values.SelectMany(sources => sources.Values)
+        : clients.GetValueOrDefault(client)?.Values ?? Enumerable.Empty<Sender>();
+
+    public Sender? Find(UInt128 batch, string client, string source) =>
+        _byBatch.GetValueOrDefault(batch)?.GetValueOrDefault(client)?.GetValueOrDefault(source);
 
     /// <summary>Whether a client is a sender of a batch or, if its key is zero, of any.</summary>
     public bool Has(string client, UInt128 batch) =>
@@ -41,7 +45,9 @@ internal sealed class Senders
 
         UInt128 batch = sender.BatchKey.ToUInt128();
         _byBatch.TryAdd(batch, []);
-        _byBatch[batch].Add((sender.Client, sender.Source), sender);
+        _byBatch[batch].TryAdd(sender.Client, []);
+        _byBatch[batch][sender.Client].Add(sender.Source, sender);
+        Batches.Add(sender.Client, batch);
         _countByClient[sender.Client] = _countByClient.GetValueOrDefault(sender.Client) + 1;
         Count++;
         Digest += Hash(sender);
@@ -52,13 +58,20 @@ internal sealed class Senders
     public Code Remove(Sender sender)
     {
         UInt128 batch = sender.BatchKey.ToUInt128();
-        if (_byBatch.GetValueOrDefault(batch) is not { } senders
-            || !senders.Remove((sender.Client, sender.Source), out Sender? removed))
+        if (_byBatch.GetValueOrDefault(batch) is not { } clients
+            || clients.GetValueOrDefault(sender.Client) is not { } sources
+            || !sources.Remove(sender.Source, out Sender? removed))
         {
             return Code.Duplicate;
         }
 
-        if (senders.Count == 0)
+        if (sources.Count == 0)
+        {
+            clients.Remove(sender.Client);
+            Batches.Remove(sender.Client, batch, isLast: clients.Count == 0);
+        }
+
+        if (clients.Count == 0)
         {
             _byBatch.Remove(batch);
         }

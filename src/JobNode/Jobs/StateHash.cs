@@ -71,8 +71,19 @@ internal readonly struct StateHash
         return hash;
     }
 
-    public StateHash AddText(string text) =>
-        Encoding.UTF8.GetBytes(text).Aggregate(this, (hash, value) => hash.Add((ulong)value));
+    public StateHash AddText(string text)
+    {
+        const int StackBytes = 256;
+        Span<byte> buffer = Encoding.UTF8.GetMaxByteCount(text.Length) is > StackBytes and int size ? new byte[size]
+            : stackalloc byte[StackBytes];
+        StateHash hash = this;
+        foreach (byte value in buffer[..Encoding.UTF8.GetBytes(text, buffer)])
+        {
+            hash = hash.Add((ulong)value);
+        }
+
+        return hash;
+    }
 
     public UInt128 Finish()
     {

@@ -24,7 +24,8 @@ internal static class RaftServices
                 directory.Snapshots,
                 error => provider.GetRequiredService<NodeLifetime>().Restart(
                     $"{NodeLifetime.SnapshotFailed}: {error.Message}", archiveLog: false),
-                options.EntriesPerSnapshot))
+                options.EntriesPerSnapshot,
+                provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<EntryClock>()
             .AddSingleton<LogApplier>()
             .AddSingleton<Proposer>()

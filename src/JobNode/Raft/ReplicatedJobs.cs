@@ -13,23 +13,30 @@ namespace JobNode.Raft;
 /// <param name="directory">The directory for snapshots.</param>
 /// <param name="onSnapshotFailed">Called if a snapshot cannot be written, since the log would then grow without bound.</param>
 /// <param name="entriesPerSnapshot">A snapshot is due after this many entries, regardless of their size.</param>
-internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnapshotFailed, int entriesPerSnapshot)
+/// <param name="time">Measures how long the lock is held.</param>
+internal sealed class ReplicatedJobs(
+    string directory, Action<Exception> onSnapshotFailed, int entriesPerSnapshot, TimeProvider time)
 {
     /// <summary>A snapshot is due after max(this, size of the last snapshot) bytes of entries.</summary>
     private const long MinSnapshotBytes = 64 << 20;
 
     private const int MaxRecentDigests = 8;
 
+    private const int ClientsPerRead = 1_000;
+
     /// <summary>Freeing a state with fewer jobs is not worth a GC pause.</summary>
     private const int MinJobsForCollection = 10_000;
 
     /// <summary>Guards the state machine, <see cref="AppliedIndex"/> and the digests. Queries run under it.</summary>
-    private readonly Lock _lock = new();
+    private readonly StateLock _lock = new(time);
     private readonly JobStateMachine _machine = new();
 
     /// <summary>The state digest after the first entry of each recent second. Entries carry the leader's timestamps, so all
     /// voters sample the same indexes.</summary>
     private readonly Queue<(long Index, UInt128 Digest)> _recentDigests = new();
+
+    /// <summary>The digest at <see cref="AppliedIndex"/>, once somebody has asked. Computing it hashes every pause.</summary>
+    private UInt128? _digest;
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
     private Task _writing = Task.CompletedTask;
@@ -48,6 +55,8 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// <summary>Where a snapshot from the leader is staged until it is verified.</summary>
     private string IncomingPath => Path.Combine(directory, "received");
 
+    private UInt128 Digest => _digest ??= _machine.Tables.Digest;
+
     /// <summary>Loads the newest snapshot, if there is one.</summary>
     /// <exception cref="InvalidDataException">The snapshot is corrupt.</exception>
     public void Load()
@@ -65,18 +74,47 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// <summary>Runs a query under the lock. The result must not reference mutable state.</summary>
     public T Read<T>(Func<JobTables, T> query)
     {
-        lock (_lock)
+        using (_lock.Enter())
         {
             return query(_machine.Tables);
         }
     }
 
+    /// <summary>
+    /// Lazily reads something that grows, a bounded page per hold of the lock. The state may change between two pages.
+    /// </summary>
+    /// <param name="readPage">Gets the default cursor first. Its items are enumerated under the lock.</param>
+    public IEnumerable<T> ReadPages<T, TCursor>(Func<JobTables, TCursor, (IEnumerable<T> Items, TCursor? Next)> readPage)
+        where TCursor : struct
+    {
+        for (TCursor? cursor = default(TCursor); cursor is not null;)
+        {
+            T[] page;
+            _lock.Yield();
+            using (_lock.Enter())
+            {
+                (IEnumerable<T> items, cursor) = readPage(_machine.Tables, cursor.Value);
+                page = [.. items];
+            }
+
+            foreach (T item in page)
+            {
+                yield return item;
+            }
+        }
+    }
+
+    /// <summary>Lazily runs a query for each client, in pages.</summary>
+    public IEnumerable<T> ReadClients<T>(Func<JobTables, Client, T> query) => ReadPages<T, int>((tables, first) => (
+        Enumerable.Range(first, ClientsPerRead).Select(tables.Clients.Find).OfType<Client>().Select(each => query(tables, each)),
+        first + ClientsPerRead < tables.Clients.NumberLimit ? first + ClientsPerRead : null));
+
     /// <summary>Invariant: any two voters with the same applied index have the same digest.</summary>
     public (long Index, UInt128 Digest) Fingerprint()
     {
-        lock (_lock)
+        using (_lock.Enter())
         {
-            return (AppliedIndex, _machine.Tables.Digest);
+            return (AppliedIndex, Digest);
         }
     }
 
@@ -84,9 +122,9 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// cluster is idle.</summary>
     public Dictionary<long, ByteString> RecentDigests()
     {
-        lock (_lock)
+        using (_lock.Enter())
         {
-            return _recentDigests.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, _machine.Tables.Digest))
+            return _recentDigests.Where(recent => recent.Index < AppliedIndex).Append((AppliedIndex, Digest))
                 .ToDictionary(recent => recent.Item1, recent => recent.Item2.ToBytes());
         }
     }
@@ -94,7 +132,7 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
     /// <summary>Returns a frozen copy of the state, which the caller can serialize without the lock, and disposes.</summary>
     public (JobSnapshot State, long Index) Freeze()
     {
-        lock (_lock)
+        using (_lock.Enter())
         {
             return (new JobSnapshot(_machine.Tables), AppliedIndex);
         }
@@ -105,15 +143,15 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
         Entry commands = entry.Commands;
         ApplyResult applied;
         int jobs;
-        lock (_lock)
+        using (_lock.Enter())
         {
             long secondBefore = _machine.Tables.LastTimeMs / 1_000;
             applied = _machine.Apply(commands);
-            AppliedIndex = entry.Index;
+            (AppliedIndex, _digest) = (entry.Index, null);
             jobs = _machine.Tables.Jobs.Count;
             if (_machine.Tables.LastTimeMs / 1_000 != secondBefore)
             {
-                _recentDigests.Enqueue((AppliedIndex, _machine.Tables.Digest));
+                _recentDigests.Enqueue((AppliedIndex, Digest));
                 if (_recentDigests.Count > MaxRecentDigests)
                 {
                     _recentDigests.Dequeue();
@@ -253,9 +291,9 @@ internal sealed class ReplicatedJobs(string directory, Action<Exception> onSnaps
 
     private void Replace(JobTables tables, long index)
     {
-        lock (_lock)
+        using (_lock.Enter())
         {
-            (_machine.Tables, AppliedIndex) = (tables, index);
+            (_machine.Tables, AppliedIndex, _digest) = (tables, index, null);
             _recentDigests.Clear();
         }
     }

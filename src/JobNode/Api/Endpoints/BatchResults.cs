@@ -36,27 +36,27 @@ internal static class BatchResults
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
 
         // One read, so that the last page cannot miss the jobs of a sender that has just finished.
-        return jobs.Read<IResult>(tables =>
+        (List<(JobRecord Job, string Name)> page, PageCursor? next, long[] expired, Sender[] senders) = jobs.Read(tables =>
         {
-            BatchTotals[] totals = [.. keys.SelectMany(key => tables.TotalsOf(key, selection.Client))];
-            List<SenderView> senders = leases.ToViews(tables.Senders.Of(Query.BatchKey(name), selection.Client));
-            if (totals.Length + senders.Count == 0)
-            {
-                return Problems.BatchUnknown(BatchViews.DescribeUnknown(tables, name, selection.Client));
-            }
-
-            (List<JobRecord> page, PageCursor? next) = reader.Read(tables, count, from ?? reader.Start);
-            return new JsonResponse(new ResultPage(
-                page.ConvertAll(job => ToView(tables, job)), next?.ToString(), totals.Sum(part => part.EvictedCount), senders));
+            (List<JobRecord> found, PageCursor? rest) = reader.Read(tables, count, from ?? reader.Start);
+            return (
+                found.ConvertAll(job => (job, tables.FindLabel(job.Id).Name)),
+                rest,
+                keys.SelectMany(key => tables.TotalsOf(key, selection.Client)).Select(part => part.EvictedCount).ToArray(),
+                tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
         });
+        return expired.Length + senders.Length == 0
+            ? Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client))
+            : new JsonResponse(new ResultPage(
+                page.ConvertAll(each => ToView(each.Job, each.Name)), next?.ToString(), expired.Sum(), leases.ToViews(senders)));
     }
 
-    private static ListedResult ToView(JobTables tables, in JobRecord job)
+    private static ListedResult ToView(in JobRecord job, string name)
     {
         var function = HashFunction.Of(job.Function);
         return new ListedResult(
             new JobId(job.Id).ToString(),
-            tables.FindLabel(job.Id).Name is { Length: > 0 } name ? name : null,
+            name.Length > 0 ? name : null,
             job.State.ToString().ToLowerInvariant(),
             job.State is JobState.Completed or JobState.Pulled ? function.Format(job.Digest) : null,
             job.Iterations,

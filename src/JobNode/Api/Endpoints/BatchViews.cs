@@ -3,9 +3,10 @@ using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
-using JobNode.Settings;
+using Unsaved = System.Linq.ILookup<System.UInt128, (int Client, double Iterations)>;
 
 namespace JobNode.Api.Endpoints;
 
@@ -18,52 +19,55 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     /// <summary>Keeps the progress below 100% while a sender may add jobs.</summary>
     private const double MaxProgressWhileSending = 0.99;
 
-    /// <summary>Says that a batch does not exist, and suggests the nearest one, among a client's if that is given.</summary>
-    public static string DescribeUnknown(JobTables tables, string name, string? client)
-    {
-        IEnumerable<string> names = tables.Labels.BatchesByKey.Keys
-            .Where(key => client is null || tables.HasJobsOf(client, key))
-            .Select(tables.BatchNameOf);
-        return $"There is no batch named \"{Query.Excerpt(name)}\""
-            + (Spelling.FindNearest(name, names) is { } nearest ? $"; did you mean \"{nearest}\"?" : ".");
-    }
+    /// <summary>A client's part names the batch's other owners only up to this many, since each of them may poll it.</summary>
+    private const int MaxOwnersOfPart = 100;
+
+    /// <summary>A read ends early after this many owners and senders.</summary>
+    private const int OwnersPerRead = 10_000;
 
     public async Task<IResult> ListAsync(HttpContext http, string? client)
     {
         string? owner = new Selection { Client = client }.WithOwner(http, jobs).Client;
-        UInt128[] keys = jobs.Read(tables => tables.Labels.BatchesByKey.Keys.Union(tables.Senders.Batches).ToArray());
-        return new JsonResponse(await ReadAsync(http, keys, owner));
+        IEnumerable<UInt128> keys =
+            jobs.ReadPages<UInt128, UInt128>((tables, first) => tables.ReadBatchKeys(owner, first, BatchesPerRead));
+        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        return await RespondAsync(keys.Skip(BatchesPerRead).Any(), () => ReadBatches(http, [.. keys], owner, unsaved));
     }
 
     public async Task<IResult> GetAsync(HttpContext http, string? client)
     {
         Selection selection = new Selection { Client = client, Batch = Query.LastPathSegment(http) }.WithOwner(http, jobs);
-        return await ReadAsync(http, selection.ParseBatch() ?? [], selection.Client) is [var batch, ..]
+        Unsaved unsaved = await ReadUnsavedAsync(http.RequestAborted);
+        return ReadBatches(http, selection.ParseBatch() ?? [], selection.Client, unsaved) is [var batch, ..]
             ? new JsonResponse(batch)
-            : Problems.BatchUnknown(jobs.Read(tables => DescribeUnknown(tables, selection.Batch!, selection.Client)));
+            : Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client));
     }
 
-    public IResult ListClients(HttpContext http)
+    public Task<IResult> ListClientsAsync(HttpContext http)
     {
         string? owner = new Selection().WithOwner(http, jobs).Client;
-        return new JsonResponse(jobs.Read(tables =>
-            (owner is null ? tables.Clients.All : tables.Clients.NumbersOf(owner).Select(number => tables.Clients[number]))
-            .Where(client => client.Outstanding > 0)
-            .Select(client => new ClientView(
-                tables.Clients.NameOf(client.Number),
-                client.Pending,
-                client.Results.Queue.Count,
-                client.Pending == 0 ? null : eta.OfClient(client.Number),
-                client.Paused))
-            .ToList()));
+        IEnumerable<(int Number, ClientView View)> clients = owner is null
+            ? jobs.ReadClients(Read)
+            : jobs.Read(tables => Array.ConvertAll(tables.Clients.NumbersOf(owner), own => Read(tables, tables.Clients[own])));
+        return RespondAsync(owner is null && jobs.Read(tables => tables.Clients.Count) > BatchesPerRead, () => clients
+            .Where(client => client.View.Pending + client.View.Completed > 0)
+            .Select(client => client.View with { EtaSeconds = client.View.Pending == 0 ? null : eta.OfClient(client.Number) })
+            .ToList());
+
+        static (int, ClientView) Read(JobTables tables, Client client) => (client.Number, new ClientView(
+            tables.Clients.NameOf(client.Number), client.Pending, client.Results.Queue.Count, EtaSeconds: null, client.Paused));
     }
 
+    /// <summary>Builds and serializes a long list off the thread pool, which has only one thread per core.</summary>
+    private static async Task<IResult> RespondAsync(bool isLong, Func<object> build) =>
+        isLong ? new LongResponse(new JsonResponse(await DedicatedThread.RunAsync(build))) : new JsonResponse(build());
+
     /// <summary>Merges the parts of a batch whose name or client older versions stored in several ways.</summary>
-    private static BatchView Merge(string name, Part[] parts)
+    private BatchView Merge(string name, Part[] parts)
     {
         (int pending, int paused) = (parts.Sum(part => part.View.Pending), parts.Sum(part => part.View.Paused));
         long lastCancelledMs = parts.Max(part => part.LastCancelledMs);
-        SenderView[] senders = [.. parts.SelectMany(part => part.View.Senders ?? [])];
+        List<SenderView> senders = leases.ToViews(parts.SelectMany(part => part.Senders));
         var batch = new BatchView(
             name,
             pending,
@@ -73,42 +77,52 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             pending == 0 ? 1 : parts.Sum(part => part.Done) / parts.Sum(part => part.Iterations),
             paused,
             parts.Select(part => part.View.Client).LastOrDefault(client => client is not null),
-            parts.Max(part => part.View.EtaSeconds),
-            Array.Exists(senders, sender => sender.Stopped) ? "incomplete"
+            parts.Max(part => part.View.Pending == 0 ? null : eta.OfBatch(part.Key, part.Client)),
+            senders.Exists(sender => sender.Stopped) ? "incomplete"
                 : pending > paused ? "running"
                 : pending > 0 ? "paused"
-                : senders.Length > 0 ? "sending"
+                : senders.Count > 0 ? "sending"
                 : lastCancelledMs > 0 && lastCancelledMs >= parts.Max(part => part.LastCompletedMs) ? "cancelled"
                 : "done",
             [.. parts.SelectMany(part => part.View.Owners!).Distinct().Order(StringComparer.Ordinal)],
             parts.Sum(part => part.View.Expired),
-            parts.Select(part => part.View.EnqueuedAt).Max(StringComparer.Ordinal),
+            parts.Max(part => part.LastEnqueuedMs) is { } enqueuedMs ? Query.ToIso(enqueuedMs) : null,
             senders);
         long expected = Math.Max(1, Math.Max(batch.Total, senders.Sum(sender => sender.Files)));
         double progress = batch.Progress * (batch.Total - batch.Cancelled) / expected;
-        return batch with { Progress = senders.Length > 0 ? Math.Min(progress, MaxProgressWhileSending) : progress };
+        return batch with { Progress = senders.Count > 0 ? Math.Min(progress, MaxProgressWhileSending) : progress };
     }
 
-    private async Task<List<BatchView>> ReadAsync(HttpContext http, UInt128[] keys, string? owner)
+    /// <summary>Reads by batch what the running jobs have computed since their checkpoints.</summary>
+    private async Task<Unsaved> ReadUnsavedAsync(CancellationToken token)
     {
         IReadOnlyCollection<(JobId, double)> running =
-            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), http.RequestAborted) ?? [];
-        ILookup<UInt128, (int Client, double Iterations)> unsaved = jobs.Read(tables => tables.GroupByBatch(running));
-        bool isConfined = Caller.Of(http).IsConfined;
-        var parts = new List<Part>();
-        foreach (UInt128[] chunk in keys.Chunk(BatchesPerRead))
-        {
-            await http.YieldLockAsync(isFirst: chunk[0] == keys[0]);
-            parts.AddRange(jobs.Read(tables =>
-            {
-                int?[] clients = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
-                return chunk.SelectMany(key => clients.Select(client => ReadPart(tables, key, client, unsaved[key], isConfined)))
-                    .Concat(chunk.Select(key => ReadSenders(tables, key, owner)))
-                    .OfType<Part>()
-                    .ToList();
-            }));
-        }
+            await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), token) ?? [];
+        return jobs.Read(tables => tables.GroupByBatch(running));
+    }
 
+    private List<BatchView> ReadBatches(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)
+    {
+        bool isConfined = Caller.Of(http).IsConfined;
+        IEnumerable<Part> parts = jobs.ReadPages<Part, int>((tables, first) =>
+        {
+            http.RequestAborted.ThrowIfCancellationRequested();
+            int?[] clients = owner is null ? [null] : [.. tables.Clients.NumbersOf(owner).Select(number => (int?)number)];
+            var page = new List<Part>();
+            int next = first;
+            for (int owners = 0; next < Math.Min(keys.Length, first + BatchesPerRead) && owners < OwnersPerRead; next++)
+            {
+                UInt128 key = keys[next];
+                foreach (Part part in clients.Select(client => ReadPart(tables, key, client, unsaved[key], isConfined))
+                    .Append(ReadSenders(tables, key, owner)).OfType<Part>())
+                {
+                    page.Add(part);
+                    owners += part.View.Owners!.Count;
+                }
+            }
+
+            return (page, next < keys.Length ? next : null);
+        });
         return
         [
             .. parts.GroupBy(part => LegacySpellings.DisplayName(part.View.Name))
@@ -118,7 +132,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     }
 
     /// <summary>A batch's senders form a part without jobs, since they may not have sent any yet.</summary>
-    private Part? ReadSenders(JobTables tables, UInt128 key, string? owner)
+    private static Part? ReadSenders(JobTables tables, UInt128 key, string? owner)
     {
         if (tables.Senders.Of(key, owner).ToArray() is not [var first, ..] senders)
         {
@@ -126,11 +140,11 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         }
 
         string[] owners = Array.ConvertAll(senders, sender => sender.Client);
-        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners, Senders: leases.ToViews(senders)), 0, 0, 0, 0);
+        return new Part(new BatchView(first.Batch, 0, 0, 0, 0, 0, Owners: owners), 0, 0, 0, 0) { Senders = senders };
     }
 
     /// <returns>Null if the batch does not exist, or has no jobs of this client.</returns>
-    private Part? ReadPart(
+    private static Part? ReadPart(
         JobTables tables, UInt128 key, int? client, IEnumerable<(int Client, double Iterations)> unsaved, bool hideOthers)
     {
         if (tables.Labels.FindBatch(key) is not { } batch
@@ -139,7 +153,8 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             return null;
         }
 
-        IEnumerable<int> owners = batch.Parts.Keys.Where(owner => !hideOthers || owner == client);
+        IEnumerable<int> owners =
+            client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
         var view = new BatchView(
             tables.BatchNameOf(key),
             totals[JobState.Pending],
@@ -149,14 +164,33 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
             Progress: 1,
             totals.Paused,
             client is null ? tables.ClientNameOf(batch) : tables.Clients.NameOf(client.Value),
-            totals[JobState.Pending] == 0 ? null : eta.OfBatch(key, client),
             Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
-            Expired: totals.Evicted?.Unpulled ?? 0,
-            EnqueuedAt: Query.ToIso(totals.LastEnqueuedMs));
+            Expired: totals.Evicted?.Unpulled ?? 0);
         double done = totals.IterationsDone
             + unsaved.Where(job => (client ?? job.Client) == job.Client).Sum(job => job.Iterations);
-        return new Part(view, done, totals.Iterations, totals.LastCompletedMs, totals.LastCancelledMs);
+        return new Part(view, done, totals.Iterations, totals.LastCompletedMs, totals.LastCancelledMs)
+        {
+            Key = key,
+            Client = client,
+            LastEnqueuedMs = totals.LastEnqueuedMs,
+        };
     }
 
-    private sealed record Part(BatchView View, double Done, double Iterations, long LastCompletedMs, long LastCancelledMs);
+    private sealed class LongResponse(JsonResponse json) : IResult
+    {
+        public Task ExecuteAsync(HttpContext httpContext) =>
+            DedicatedThread.RunAsync(() => json.ExecuteAsync(httpContext)).Unwrap();
+    }
+
+    /// <summary>What is copied under the lock. Sorting, formatting and estimates wait for <see cref="Merge"/>.</summary>
+    private sealed record Part(BatchView View, double Done, double Iterations, long LastCompletedMs, long LastCancelledMs)
+    {
+        public UInt128 Key { get; init; }
+
+        public int? Client { get; init; }
+
+        public long? LastEnqueuedMs { get; init; }
+
+        public Sender[] Senders { get; init; } = [];
+    }
 }

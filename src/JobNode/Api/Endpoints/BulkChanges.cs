@@ -58,7 +58,7 @@ internal sealed class BulkChanges(
                 found.AddRange(page);
             }
 
-            string detail = jobs.Read(tables => plan.Summary.Describe(tables, found.Count, isDryRun: true));
+            string detail = plan.Summary.Describe(jobs, found.Count, isDryRun: true);
             string id = dryRuns.Add(new DryRun(request, selection, [.. found]));
             return new JsonResponse(new ChangedJobs(found.Count, detail, id));
         }
@@ -96,7 +96,7 @@ internal sealed class BulkChanges(
             }
         }
 
-        string detail = jobs.Read(tables => summary.Describe(tables, changed, isDryRun: false));
+        string detail = summary.Describe(jobs, changed, isDryRun: false);
         log.Add(http, summary.ToEvent(changed));
         return new JsonResponse(new ChangedJobs(changed, detail));
     }

@@ -1,5 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Settings;
 
 namespace JobNode.Api.Endpoints;
@@ -38,7 +39,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         : $"{Verb} {Subject(changed)}";
 
     /// <exception cref="ProblemException">The only jobs to resume were paused by an operator.</exception>
-    public string Describe(JobTables tables, long changed, bool isDryRun)
+    public string Describe(ReplicatedJobs jobs, long changed, bool isDryRun)
     {
         string held = $"An operator paused {HumanFormat.Count(_held, "job")}: resuming that needs a token with the admin scope.";
         if (changed == 0 && _held > 0)
@@ -49,7 +50,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         string?[] sentences =
         [
             $"{Subject(changed)}{(isDryRun ? " would be" : "")} {Verb}.",
-            changed == 0 && LeftAlone == 0 ? ExplainNoMatch(tables) : null,
+            changed == 0 && LeftAlone == 0 ? ExplainNoMatch(jobs) : null,
             _held > 0 ? held : null,
             LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request."
                 : null,
@@ -61,7 +62,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
 
     private string Subject(long count) => $"{HumanFormat.Count(count, "job")}{selection.Describe()}";
 
-    private string ExplainNoMatch(JobTables tables)
+    private string ExplainNoMatch(ReplicatedJobs jobs)
     {
         if (_matched > 0)
         {
@@ -69,18 +70,19 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         }
 
         UInt128[]? batches = selection.ParseBatch();
-        if (batches?.All(batch => tables.Labels.FindBatch(batch) is null) == true)
+        if (batches?.All(batch => jobs.Read(tables => tables.Labels.FindBatch(batch) is null)) == true)
         {
-            return BatchViews.DescribeUnknown(tables, selection.Batch!, selection.Client);
+            return NearestNames.DescribeUnknownBatch(jobs, selection.Batch!, selection.Client);
         }
 
-        if (selection.Client is not { } client || (batches ?? [0]).Any(batch => tables.HasJobsOf(client, batch)))
+        if (selection.Client is not { } client
+            || (batches ?? [0]).Any(batch => jobs.Read(tables => tables.HasJobsOf(client, batch))))
         {
             return "No unfinished job matches.";
         }
 
         return batches is not null ? "The batch has only jobs of other clients."
-            : Spelling.FindNearest(client, tables.Clients.All.Select(known => known.Name)) is { } nearest && change.ByOperator
+            : change.ByOperator && NearestNames.FindClient(jobs, client) is { } nearest
                 ? $"There is no such client; did you mean \"{nearest}\"?"
             : "That client has no jobs.";
     }

@@ -55,7 +55,7 @@ internal static class JobEndpoints
             .WithName("ReadBatch")
             .WithSummary("Get a batch")
             .Produces<BatchView>();
-        routes.MapGet("/clients", (HttpContext http, BatchViews views) => views.ListClients(http))
+        routes.MapGet("/clients", (HttpContext http, BatchViews views) => views.ListClientsAsync(http))
             .AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ListClients")
             .WithSummary("List clients with jobs")
@@ -178,7 +178,7 @@ internal static class JobEndpoints
 
         if (!exists)
         {
-            return Problems.BatchUnknown(jobs.Read(tables => BatchViews.DescribeUnknown(tables, name, client: null)));
+            return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, client: null));
         }
 
         string subject = $"{HumanFormat.Count(cancelled, "job")} of batch {name}";

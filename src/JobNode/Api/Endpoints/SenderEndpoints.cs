@@ -102,8 +102,9 @@ internal static class SenderEndpoints
         Caller caller = Caller.Of(http);
         UInt128 key = Query.BatchKey(Query.RequireBatch(batch));
         source = source is null ? null : Query.ParseSource(source);
-        Sender[] found = jobs.Read(tables => tables.Senders.Of(key, caller.IsOperator ? null : caller.Name)
-            .Where(sender => source is null || sender.Source == source).ToArray());
-        return source is not null && Array.Find(found, sender => sender.Client == caller.Name) is { } own ? [own] : found;
+        return jobs.Read<Sender[]>(tables =>
+            source is not null && tables.Senders.Find(key, caller.Name, source) is { } own ? [own]
+            : [.. tables.Senders.Of(key, caller.IsOperator ? null : caller.Name)
+                .Where(sender => source is null || sender.Source == source)]);
     }
 }

@@ -6,6 +6,7 @@ using JobNode.Api.Status;
 using JobNode.Hashing;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -169,13 +170,8 @@ internal sealed class NodeMetrics : IDisposable
         Gauges("iterations_remaining", "Number of iterations left to compute in the cluster", () =>
             view.Describe().IterationsRemaining is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
 
-        // The first job of each queue is its oldest.
         Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
-            jobs.Read(tables => tables.Pending.Used
-                .Select(queue => tables.Pending[queue]!.TryNext(0, out _, out int slot)
-                    ? tables.Jobs[slot].EnqueuedMs
-                    : (long?)null)
-                .Min()) is { } oldest
+            jobs.ReadClients(JobQueries.OldestPendingMs).Min() is { } oldest
             ? Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldest) / 1e3)
             : 0);
         _meter.CreateObservableCounter(

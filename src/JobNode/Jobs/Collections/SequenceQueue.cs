@@ -9,7 +9,8 @@ namespace JobNode.Jobs.Collections;
 /// </summary>
 /// <remarks>
 /// Uses 4 bytes per item, in chunks of 256. Empty chunks are released, but the chunk directory spans the oldest to the newest
-/// item, so a long-lived item costs another 16 bytes per 256 items appended after it.
+/// item, so a long-lived item costs another 16 bytes per 256 items appended after it. The first chunk starts small, because most
+/// batches and clients have only a few jobs.
 /// </remarks>
 internal sealed class SequenceQueue
 {
@@ -18,6 +19,7 @@ internal sealed class SequenceQueue
 
     private const int ChunkShift = 8;
     private const int ChunkSlots = 1 << ChunkShift;
+    private const int MinChunkSlots = 4;
     private const int MinDirectorySize = 4;
     private const int StateShift = 28;
     private const int CountBits = 10;
@@ -138,8 +140,7 @@ internal sealed class SequenceQueue
             return -1;
         }
 
-        int[]? slots = _chunks[(int)(chunk - _directoryBase)];
-        return slots is null ? -1 : SlotOf(slots[(int)sequence & (ChunkSlots - 1)]);
+        return SlotOf(ItemAt(_chunks[(int)(chunk - _directoryBase)], sequence));
     }
 
     /// <summary>
@@ -168,6 +169,9 @@ internal sealed class SequenceQueue
     /// far larger <see cref="Next"/>.
     /// </summary>
     private ulong DirectoryEnd => (_directoryBase + (ulong)_chunks.Length) << ChunkShift;
+
+    private static int ItemAt(int[]? slots, ulong sequence) =>
+        ((int)sequence & (ChunkSlots - 1)) is var index && index < slots?.Length ? slots[index] : 0;
 
     private static JobState StateOf(int item) => (JobState)(item >> StateShift);
 
@@ -202,7 +206,7 @@ internal sealed class SequenceQueue
             ScanSteps++;
             ulong current = isBackward ? end - 1 : first;
             int[]? slots = ChunkOf(current, mask);
-            if (slots?[(int)current & (ChunkSlots - 1)] is { } found && Matches(mask, found))
+            if (ItemAt(slots, current) is var found && Matches(mask, found))
             {
                 (sequence, slot) = (current, SlotOf(found));
             }
@@ -240,13 +244,19 @@ internal sealed class SequenceQueue
     private void Put(ulong sequence, int slot, bool mayDropFront)
     {
         int chunk = EnsureCapacity(sequence >> ChunkShift, mayDropFront);
-        if (_chunks[chunk] is null)
+        int index = (int)sequence & (ChunkSlots - 1);
+        ref int[]? slots = ref _chunks[chunk];
+        if (slots is null)
         {
-            _chunks[chunk] = _spare ?? new int[ChunkSlots];
-            _spare = null;
+            (slots, _spare) = (_spare ?? [], null);
         }
 
-        _chunks[chunk]![(int)sequence & (ChunkSlots - 1)] = slot + 1;
+        if (index >= slots.Length)
+        {
+            Array.Resize(ref slots, (int)Math.Clamp(2 * sequence, MinChunkSlots, ChunkSlots));
+        }
+
+        slots[index] = slot + 1;
         _counts[chunk] += CountUnit(JobState.None);
         Count++;
     }
