@@ -1,3 +1,4 @@
+using JobNode.Bench.Growth;
 using JobNode.Bench.Micro;
 using JobNode.Bench.Peers;
 
@@ -17,6 +18,7 @@ internal static class BenchmarkSuite
         new("enqueue", "Enqueue throughput, latency and CPU time", 5, run => new ClusterBenchmarks(run).EnqueueAsync()),
         new("jobs", "End-to-end latency and throughput of small jobs", 5, run => new ClusterBenchmarks(run).RunEndToEndAsync()),
         new("clients", "Five thousand clients, compared with one", 3, ManyClients.RunAsync),
+        new("growth", "Every route, at one and at ten times the state", 1, GrowthBenchmark.RunAsync),
         new("lanes", "Lane utilization", 3, run => new ClusterBenchmarks(run).FillLanesAsync()),
         new("failover", "Failover time", 5, run => new ClusterBenchmarks(run).KillLeadersAsync()),
         new("slowdisk", "Leader stability on slow disks", 1, run => new ClusterBenchmarks(run).CountElectionsAsync()),

@@ -77,7 +77,7 @@ internal sealed class Cluster
     public long ResidentBytesOf(int node) => _servers[node]!.ResidentBytes;
 
     /// <summary>Starts an additional compute-only node.</summary>
-    public void AddWorker()
+    public void AddWorker(params string[] flags)
     {
         int[] ports = ServerProcess.FindFreePorts(2);
         string directory = Path.Combine(_directory, $"worker{_workers.Count}");
@@ -87,7 +87,7 @@ internal sealed class Cluster
             [
                 _binary, "serve", "--data-dir", Path.Combine(directory, "data"), "--compute-only",
                 "--listen", $"127.0.0.1:{ports[0]}", "--cluster-listen", $"127.0.0.1:{ports[1]}",
-                "--peers", string.Join(',', ClusterAddresses),
+                "--peers", string.Join(',', ClusterAddresses), .. flags,
             ],
             _variables);
     }

@@ -1,11 +1,12 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 
 namespace JobNode.Bench;
 
 /// <summary>A child process that runs a server in its own directory.</summary>
-internal sealed class ServerProcess
+internal sealed partial class ServerProcess
 {
     private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1);
     private static readonly List<ServerProcess> Running = [];
@@ -43,7 +44,10 @@ internal sealed class ServerProcess
         }
     }
 
-    public TimeSpan CpuTime => _process.TotalProcessorTime;
+    /// <summary>Reads the CPU clock, because <see cref="Process.TotalProcessorTime"/> counts in steps of 10 ms.</summary>
+    public TimeSpan CpuTime => GetCpuClock(_process.Id, out int clock) == 0 && GetTime(clock, out Timespec time) == 0
+        ? TimeSpan.FromSeconds(time.Seconds + (time.Nanoseconds / 1e9))
+        : throw new InvalidOperationException($"The server has exited. See {_logPath}.");
 
     public long ResidentBytes
     {
@@ -102,4 +106,13 @@ internal sealed class ServerProcess
             }
         }
     }
+
+    [LibraryImport("libc", EntryPoint = "clock_getcpuclockid")]
+    private static partial int GetCpuClock(int pid, out int clock);
+
+    [LibraryImport("libc", EntryPoint = "clock_gettime")]
+    private static partial int GetTime(int clock, out Timespec time);
+
+    [StructLayout(LayoutKind.Sequential)]
+    private readonly record struct Timespec(long Seconds, long Nanoseconds);
 }
