@@ -1,8 +1,8 @@
 using System.Net;
-using JobNode.Api.Legacy;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Settings;
+using JobNode.Settings.Legacy;
 
 namespace JobNode.Api;
 

@@ -19,6 +19,7 @@ internal sealed class Proposer(
     ReplicatedJobs jobs,
     VoterSet voters,
     EntryClock clock,
+    Migrations migrations,
     TimeProvider time)
 {
     private const int MaxCommandsPerEntry = 4_096;
@@ -231,12 +232,7 @@ internal sealed class Proposer(
     private Entry CreateEntry(JobTables tables)
     {
         var entry = new Entry();
-        if (tables.Clients.Buckets is { } buckets
-            && (voters.Supports(LogProtocol.NamedClients) || voters is { IsSoleVoter: true, Learner: null }))
-        {
-            entry.Commands.Add(ClientNaming.CreateCommand(buckets));
-        }
-
+        migrations.AddDue(entry, tables);
         foreach (Proposal proposal in _inFlight)
         {
             for (int i = 0; i < proposal.Commands.Count; i++)

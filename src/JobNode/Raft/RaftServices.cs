@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using JobNode.Raft.DotNext;
+using JobNode.Raft.Legacy;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
@@ -28,6 +29,7 @@ internal static class RaftServices
                 provider.GetRequiredService<TimeProvider>()))
             .AddSingleton<EntryClock>()
             .AddSingleton<LogApplier>()
+            .AddSingleton<Migrations>()
             .AddSingleton<Proposer>()
             .AddSingleton<FollowerEndpoint>()
             .AddSingleton<IPeerHandler>(provider => provider.GetRequiredService<FollowerEndpoint>())

@@ -87,6 +87,8 @@ internal sealed partial class TokenFile
 
     public string First => _tokens.GetAt(0).Value.Secret;
 
+    public IEnumerable<Token> Tokens => _tokens.Values;
+
     public IEnumerable<string> All => _tokens.Values.Select(token => token.Secret);
 
     /// <summary>

@@ -5,9 +5,8 @@ using System.Net.Sockets;
 using System.Text;
 using JobNode.Hashing;
 using JobNode.Jobs.Legacy;
-using JobNode.Settings;
 
-namespace JobNode.Api.Legacy;
+namespace JobNode.Settings.Legacy;
 
 /// <summary>Hashes a caller into one of the <see cref="ClientBuckets"/>.</summary>
 internal static class LegacyBuckets

@@ -1,0 +1,66 @@
+// Needed for data of versions up to 0.11, even if 0.12 or 0.13 has migrated it.
+using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
+using JobNode.Protocol;
+using JobNode.Settings;
+using JobNode.Settings.Legacy;
+
+namespace JobNode.Raft.Legacy;
+
+/// <summary>
+/// A token without a name used to be "the token in line N", and is now named after its secret. Its jobs and pauses must follow.
+/// Lines move, so the token is found by its hash bucket.
+/// </summary>
+/// <param name="readTokens">Called only if the state has such a name.</param>
+internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readTokens)
+{
+    private const string Prefix = "the token in line ";
+
+    private readonly Lazy<ILookup<int, string>> _namesByBucket = new(() =>
+        readTokens().Where(token => token.Label.Length == 0).ToLookup(LegacyBuckets.Of, token => token.Name));
+
+    /// <summary>Returns the NameClients command, followed by the commands that rewrite the tokens' pauses.</summary>
+    public List<Command> NameClients(ClientBuckets buckets, IEnumerable<Pause> rules)
+    {
+        Command naming = ClientNaming.CreateCommand(buckets);
+        foreach (ClientName known in naming.NameClients.Names)
+        {
+            known.Name = Find(known.Name, (int)known.Client) is [var only] ? only : known.Name;
+        }
+
+        var named = new ClientBuckets(naming.NameClients.Names);
+        return
+        [
+            naming,
+            .. Move(
+                from rule in rules
+                let bucket = (int)rule.Client
+                where rule.HasClient && buckets.Of(bucket).Count > 0
+                select (new Pause(rule) { ClientName = named.Of(bucket)[^1] }, buckets.Of(bucket)[^1], bucket)),
+        ];
+    }
+
+    /// <summary>Rewrites the pauses that an earlier migration left under an old name. Its client's number is the bucket.</summary>
+    public List<Command> RepairPauses(JobTables tables) =>
+        Move(tables.Pauses.All.Select(rule => (rule, rule.ClientName, tables.Clients.Find(rule.ClientName)?.Number ?? -1)));
+
+    private string[] Find(string name, int bucket) =>
+        name.StartsWith(Prefix, StringComparison.Ordinal) ? [.. _namesByBucket.Value[bucket]] : [];
+
+    /// <summary>All resumes come first, because a resume also removes the narrower rules.</summary>
+    private List<Command> Move(IEnumerable<(Pause Rule, string OldName, int Bucket)> rules)
+    {
+        (List<Command> resumes, List<Command> pauses) = ([], []);
+        foreach ((Pause rule, string oldName, int bucket) in rules)
+        {
+            foreach (string name in Find(oldName, bucket))
+            {
+                string description = rule.Name.Replace(oldName, name, StringComparison.Ordinal);
+                resumes.Add(new Command { Resume = rule });
+                pauses.Add(new Command { Pause = new Pause(rule) { ClientName = name, Name = description } });
+            }
+        }
+
+        return [.. resumes, .. pauses];
+    }
+}
