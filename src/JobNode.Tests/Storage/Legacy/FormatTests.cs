@@ -34,6 +34,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8")]
     [InlineData("0.11")]
     [InlineData("0.12")]
+    [InlineData("0.13")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -47,6 +48,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8")]
     [InlineData("0.11")]
     [InlineData("0.12")]
+    [InlineData("0.13")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -82,6 +84,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.8")]
     [InlineData("0.11")]
     [InlineData("0.12")]
+    [InlineData("0.13")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -96,6 +99,18 @@ public sealed class FormatTests : IDisposable
         Assert.Equal(
             (await File.ReadAllLinesAsync(Sample($"{version}.jobs"))).Where(IsPending),
             cluster.JobsOf(0).Read(ListJobs).Where(IsPending));
+    }
+
+    [Fact]
+    public async Task The_functions_proofs_and_owners_of_version_0_13_are_kept()
+    {
+        Unpack("0.13");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        JobTables tables = ReadState();
+        List<JobRecord> jobs = JobStateMachineTests.ListAll(tables);
+        Assert.Equal((14, 4), (jobs.Count(job => job.Function == HashKind.Sha256), jobs.Count(job => job.HasProof)));
+        Assert.Equal((2, 2, 10), (tables.Leases.Active.Count, tables.Pauses.All.Count, tables.Pending.PausedCount));
+        Assert.Equal(3, tables.TotalsOf(Query.BatchKey("shared first"), "bob").Single().Retained);
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>
@@ -258,7 +273,7 @@ public sealed class FormatTests : IDisposable
                 job.Priority,
                 Query.ToIso(job.EnqueuedMs),
                 job.FinishedMs == 0 ? "" : Query.ToIso(job.FinishedMs),
-                job.State is JobState.Completed or JobState.Pulled ? job.Digest.ToString() : "",
+                job.State is JobState.Completed or JobState.Pulled ? HashFunction.Of(job.Function).Format(job.Digest) : "",
                 tables.FindLabel(job.Id).Name,
                 tables.FindLabel(job.Id).Batch).TrimEnd()));
         }
