@@ -290,7 +290,8 @@ public sealed class JobStateMachineTests
 
             UInt128 digest = machine.Tables.Digest;
             Assert.True(digest == machine.Tables.RecomputeDigest(), where);
-            bool isIncremental = command.KindCase is Command.KindOneofCase.Expire or Command.KindOneofCase.CancelBatch;
+            bool isIncremental = command.KindCase
+                is Command.KindOneofCase.Expire or Command.KindOneofCase.CancelBatch or Command.KindOneofCase.JumpMs;
             if (random.Next(3) == 0 && !isIncremental && outcome.Code != Code.DifferentResult)
             {
                 machine.Apply(command, timeMs);
@@ -360,7 +361,7 @@ public sealed class JobStateMachineTests
         BatchTotals? totals = tables.Labels.FindBatch((UInt128)batch)?.Totals;
         EvictedJobs evicted = totals?.Evicted ?? new();
         long total = (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled;
-        Assert.True(model.TotalOf(Number(batch)) == total, where);
+        Assert.True(model.HasResent || model.TotalOf(Number(batch)) == total, where);
         Assert.True(!tables.Clients.AreNamed || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
         int[]? clients = random.Next(2) == 0 ? null : [random.Next(3)];
         Job[] wanted = [.. (batch == 0 ? jobs : model.InBatch(Number(batch)))

@@ -14,6 +14,9 @@ internal sealed class RandomCommands(int seed)
     /// <summary>The most recent nonzero <see cref="Outcome.EmptyPull"/>.</summary>
     public ulong LastEmptyPull { get; set; }
 
+    /// <summary>Returns the key of the batch named "batchN".</summary>
+    public Func<int, ByteString> BatchKeyOf { get; init; } = Number;
+
     /// <summary>Returns a timestamp that occasionally goes backward, as it can after a leader change.</summary>
     public long NextTimeMs()
     {
@@ -59,16 +62,17 @@ internal sealed class RandomCommands(int seed)
             {
                 Key = Number(_random.Next(20, 40)),
                 Jobs = { Enumerable.Range(0, _random.Next(1, 5)).Select(_ => AnyId()) },
+                Client = new ClientName { Name = AnyClient() },
             },
         },
         < 88 => new Command { Cancel = AnyId() },
         < 89 => new Command
         {
-            CancelBatch = new CancelBatch { BatchKey = Number(_random.Next(1, 4)), Max = (uint)_random.Next(1, 5) },
+            CancelBatch = new CancelBatch { BatchKey = BatchKeyOf(_random.Next(1, 4)), Max = (uint)_random.Next(1, 5) },
         },
         < 91 => new Command { Quarantine = new Quarantine { Node = AnyNode(), Reason = $"reason {_random.Next(3)}" } },
         < 93 => new Command { Release = AnyNode() },
-        < 94 => new Command { TurnBack = true },
+        < 94 => _random.Next(2) == 0 ? new Command { TurnBack = true } : new Command { JumpMs = _random.Next(1, 50) },
         _ => new Command
         {
             Expire = new Expire
@@ -90,7 +94,9 @@ internal sealed class RandomCommands(int seed)
         return ByteString.CopyFrom(digest);
     }
 
-    private Job AnyJob() => new()
+    private Job AnyJob() => AnyJob(Math.Max(0, _random.Next(-4, 4)));
+
+    private Job AnyJob(int batch) => new()
     {
         Id = AnyId(),
         Digest = AnyDigest(),
@@ -101,18 +107,23 @@ internal sealed class RandomCommands(int seed)
         Overtakes = _random.Next(4) == 0,
         ClientJobsMax = (uint)_random.Next(4) * 4,
         Key = Number(Math.Max(0, _random.Next(-20, 10))),
-        BatchKey = AnyBatch(),
+        Name = new string('n', _random.Next(3) * 100),
+        Batch = batch == 0 ? "" : $"batch{batch}",
+        BatchKey = batch == 0 ? Number(0) : BatchKeyOf(batch),
     };
 
     /// <summary>Files with the same key have the same settings, so that they meet their cancelled jobs.</summary>
     private Job AnyFile() =>
         new(AnyJob()) { Key = Number(_random.Next(10, 13)), Digest = Digest(0), Iterations = 9, Priority = 0, SourceKey = 1 };
 
-    private Sender AnySender() => new()
+    private Sender AnySender() => AnySender(_random.Next(1, 4));
+
+    private Sender AnySender(int batch) => new()
     {
-        BatchKey = Number(_random.Next(1, 4)),
+        Batch = $"batch{batch}",
+        BatchKey = BatchKeyOf(batch),
         Client = AnyClient(),
-        SourceKey = 2,
+        SourceKey = (ulong)_random.Next(1, 3),
         Files = (ulong)_random.Next(3),
     };
 
@@ -122,6 +133,7 @@ internal sealed class RandomCommands(int seed)
         Top = (uint)_random.Next(1, 8),
         Newest = _random.Next(2) == 0,
         BatchKey = AnyBatch(),
+        Client = new ClientName { Name = AnyClient() },
         Again = _random.Next(2) == 0 ? LastEmptyPull : 0,
         Owner = _random.Next(2) == 0 ? null : new Owner { Name = AnyClient(), IsPreference = _random.Next(2) == 0 },
     };
@@ -137,7 +149,7 @@ internal sealed class RandomCommands(int seed)
 
     private Pause AnyPause()
     {
-        var pause = new Pause { BatchKey = AnyBatch(), ByOperator = _random.Next(2) == 0 };
+        var pause = new Pause { BatchKey = AnyBatch(), ByOperator = _random.Next(2) == 0, Name = $"rule {_random.Next(9)}" };
         if (_random.Next(2) == 0)
         {
             (pause.Client, pause.ClientName) = ((uint)_random.Next(3), AnyClient());
@@ -150,7 +162,7 @@ internal sealed class RandomCommands(int seed)
 
     private ByteString AnyId() => Number(1 + _random.Next(_ids));
 
-    private ByteString AnyBatch() => Number(Math.Max(0, _random.Next(-4, 4)));
+    private ByteString AnyBatch() => _random.Next(-4, 4) is > 0 and int batch ? BatchKeyOf(batch) : Number(0);
 
     private ByteString AnyDigest() => Digest(_random.Next(2));
 

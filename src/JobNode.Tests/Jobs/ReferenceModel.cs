@@ -24,6 +24,7 @@ internal sealed class ReferenceModel(int maxJobs)
 
     /// <summary>The name of each job's client.</summary>
     private readonly Dictionary<ByteString, string> _owners = [];
+    private readonly Dictionary<ByteString, string> _names = [];
     private readonly Dictionary<ByteString, int> _everInBatch = [];
     private readonly Dictionary<ByteString, uint> _deliveries = [];
     private ulong _lastEmptyPullId;
@@ -42,6 +43,9 @@ internal sealed class ReferenceModel(int maxJobs)
             .. _pulls.SelectMany(pull => pull.Jobs),
             .. _cancelled,
         ];
+
+    /// <summary>Whether a source may have been sent again, which <see cref="TotalOf"/> does not model.</summary>
+    public bool HasResent { get; private set; }
 
     /// <summary>Returns the jobs of a batch in enqueue order.</summary>
     public IEnumerable<Job> InBatch(ByteString batch) => _inBatches.Where(item => item.Batch == batch).Select(item => item.Job);
@@ -82,6 +86,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.Pause => Pause(command.Pause),
             Command.KindOneofCase.Resume => Resume(command.Resume),
             Command.KindOneofCase.TurnBack => TurnBack(timeMs),
+            Command.KindOneofCase.JumpMs => Jump(command.JumpMs),
             Command.KindOneofCase.Cancel when !IsVisible(command.Cancel, command) => new Outcome { Code = Code.UnknownJob },
             Command.KindOneofCase.Cancel => Change(command.Cancel, Cancel),
             Command.KindOneofCase.Complete => Change(command.Complete.Id, job => Complete(job, command.Complete)),
@@ -107,6 +112,7 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome AddSender(Sender sender)
     {
+        HasResent |= sender.SourceKey == 1;
         _senders.Add((sender.BatchKey, sender.Client));
         return new Outcome();
     }
@@ -171,6 +177,8 @@ internal sealed class ReferenceModel(int maxJobs)
         {
             Client = _areClientsNamed ? NumberOf(owner) : command.Client,
             ClientName = "",
+            Name = "",
+            Batch = "",
             HasProof = hasProof,
             Key = ByteString.Empty,
             BatchKey = ByteString.Empty,
@@ -182,7 +190,7 @@ internal sealed class ReferenceModel(int maxJobs)
             IsPaused = rules.Length > 0,
             IsHeld = rules.Contains(true),
         };
-        _owners[job.Id] = owner;
+        (_owners[job.Id], _names[job.Id]) = (owner, command.Name);
         _jobs.Add(job.Id, job);
         _pending.Add(job);
         if (!command.BatchKey.IsEmpty)
@@ -310,8 +318,11 @@ internal sealed class ReferenceModel(int maxJobs)
         return new Outcome { Code = ended > 0 ? Code.Ok : Code.Duplicate };
     }
 
-    private static Job ToResult(Job job) =>
-        new(job) { Digest = job.Hash == HashKind.Sha256 ? ByteString.CopyFrom(job.Digest.Span[..32]) : job.Digest };
+    private Job ToResult(Job job) => new(job)
+    {
+        Digest = job.Hash == HashKind.Sha256 ? ByteString.CopyFrom(job.Digest.Span[..32]) : job.Digest,
+        Name = _names[job.Id],
+    };
 
     private static int WeightOf(Job job) => job.HasProof ? 5 : 1;
 
@@ -486,6 +497,16 @@ internal sealed class ReferenceModel(int maxJobs)
 
         Quarantined.Add(new Quarantine(command) { SinceMs = _nowMs });
         return Code.Ok;
+    }
+
+    private Outcome Jump(long jumpMs)
+    {
+        foreach ((ByteString key, (long endMs, List<Job> held)) in _leases.ToArray())
+        {
+            _leases[key] = (endMs > _nowMs - jumpMs ? endMs + jumpMs : endMs, held);
+        }
+
+        return new Outcome();
     }
 
     private Outcome TurnBack(long timeMs)

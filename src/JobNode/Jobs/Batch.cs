@@ -82,10 +82,13 @@ internal sealed class Batch
     }
 
     /// <summary>Records the source of a job that is about to be added; zero if it has none.</summary>
-    public void AddSource(int client, ulong source)
+    /// <returns>Whether the part's source has changed.</returns>
+    public bool AddSource(int client, ulong source)
     {
         BatchTotals part = PartOf(client);
-        part.Source = part.Retained == 0 || part.Source == source ? source : 0;
+        ulong before = part.Source;
+        part.Source = part.Retained == 0 || before == source ? source : 0;
+        return part.Source != before;
     }
 
     /// <summary>
@@ -117,28 +120,16 @@ internal sealed class Batch
         }
     }
 
-    /// <summary>Copies what a snapshot cannot rebuild from the jobs.</summary>
-    public SnapshotBatch ToSnapshot()
-    {
-        var snapshot = new SnapshotBatch { First = Jobs.First };
-        snapshot.Evicted.Add(Totals.Evicted is null ? [] : [new EvictedJobs(Totals.Evicted)]);
-        foreach ((int client, BatchTotals part) in Parts)
-        {
-            snapshot.Evicted.Add(part.Evicted is null ? [] : [new EvictedJobs(part.Evicted) { Client = (uint)client }]);
-            if (part.Source != 0)
-            {
-                snapshot.Sources[(uint)client] = part.Source;
-            }
-        }
-
-        return snapshot;
-    }
-
     public void Restore(SnapshotBatch snapshot)
     {
         foreach (EvictedJobs evicted in snapshot.Evicted)
         {
             (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+        }
+
+        foreach (BatchTimes times in snapshot.Times)
+        {
+            (times.HasClient ? PartOf((int)times.Client) : Totals).Restore(times);
         }
 
         foreach ((uint client, ulong source) in snapshot.Sources)

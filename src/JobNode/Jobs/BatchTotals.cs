@@ -3,8 +3,8 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// The counts and progress of a batch, or of one client's part of it. What it remembers of evicted jobs is only displayed, so it
-/// is excluded from the state digest.
+/// The counts and progress of a batch, or of one client's part of it. Whatever it remembers beyond the retained jobs must be
+/// in <see cref="SavedTotals"/>.
 /// </summary>
 internal sealed class BatchTotals
 {
@@ -18,7 +18,7 @@ internal sealed class BatchTotals
     /// <summary>The number of pending jobs that are paused.</summary>
     public int Paused { get; private set; }
 
-    /// <summary>Null until a job is evicted. A snapshot must copy it.</summary>
+    /// <summary>Null until a job is evicted.</summary>
     public EvictedJobs? Evicted { get; set; }
 
     public long EvictedCount => Evicted is null ? 0 : Evicted.Pulled + Evicted.Unpulled + Evicted.Cancelled;
@@ -78,6 +78,9 @@ internal sealed class BatchTotals
         Cancelled = Evicted.Cancelled - jobs.Cancelled,
         Iterations = Evicted.Iterations - jobs.Iterations,
     };
+
+    public void Restore(BatchTimes times) =>
+        (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) = (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs);
 
     public void RewindClock(long timeMs) => (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) =
         (Math.Min(LastEnqueuedMs, timeMs), Math.Min(LastCompletedMs, timeMs), Math.Min(LastCancelledMs, timeMs));

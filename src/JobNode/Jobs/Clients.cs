@@ -31,8 +31,8 @@ internal sealed class Clients
     /// <summary>The sum of the named clients' hashes.</summary>
     public UInt128 Digest { get; private set; }
 
-    /// <summary>The owner of an existing job.</summary>
-    public Client this[int number] => _byNumber[number]!;
+    /// <summary>The owner of an existing job, or any bucket: a snapshot has the names of those without jobs too.</summary>
+    public Client this[int number] => AreNamed ? _byNumber[number]! : GetOrCreate(number);
 
     public Client? Find(int number) => _byNumber.ElementAtOrDefault(number);
 
@@ -94,6 +94,6 @@ internal sealed class Clients
             _byNumber[number] = new Client(number);
         }
 
-        return this[number];
+        return _byNumber[number]!;
     }
 }

@@ -55,8 +55,6 @@ internal sealed class JobSnapshot : IDisposable
 
         FrozenChunks<KeyRecord> keys = Freeze(tables.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
-        Dictionary<UInt128, SnapshotBatch> batches =
-            tables.Labels.BatchesByKey.ToDictionary(batch => batch.Key, batch => batch.Value.ToSnapshot());
         _sections =
         [
             ToMessages(Freeze(tables.Jobs), record =>
@@ -82,12 +80,7 @@ internal sealed class JobSnapshot : IDisposable
                 Kind = pull.Kind,
                 Client = pull.Client <= maxConsumers ? pull.Client : 0U,
             }),
-            ToMessages(Freeze(tables.Labels.Batches), batch => new SnapshotBatch(batches[batch.Key])
-            {
-                Key = batch.Key.ToBytes(),
-                Name = batch.Name.ToString(batch.NameOverflow),
-                Next = batch.NextSequence,
-            }),
+            ToMessages(Freeze(tables.Labels.Batches), Freeze(tables.Labels.Saved)),
             ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
             {
                 Job = label.Job.ToBytes(),
@@ -160,6 +153,31 @@ internal sealed class JobSnapshot : IDisposable
         }
     }
 
+    private static IEnumerable<IMessage> ToMessages(FrozenChunks<BatchRecord> batches, FrozenChunks<SavedTotals> saved)
+    {
+        ILookup<UInt128, int> slots = Enumerable.Range(0, saved.SlotCount).ToLookup(slot => saved[slot].Batch);
+        foreach (IMessage message in ToMessages(batches, ToMessage))
+        {
+            yield return message;
+        }
+
+        SnapshotBatch ToMessage(BatchRecord batch)
+        {
+            var message = new SnapshotBatch
+            {
+                Key = batch.Key.ToBytes(),
+                Name = batch.Name.ToString(batch.NameOverflow),
+                Next = batch.NextSequence,
+            };
+            foreach (int slot in slots[batch.Key])
+            {
+                saved[slot].AddTo(message);
+            }
+
+            return message;
+        }
+    }
+
     private static JobTables Read(MessageReader input)
     {
         var tables = new JobTables();
@@ -171,7 +189,8 @@ internal sealed class JobSnapshot : IDisposable
         tables.Quarantined.AddRange(header.Quarantined);
         foreach (Pause pause in header.Pauses)
         {
-            Require(tables.Pauses.Add(pause) == Code.Ok, "the pauses are invalid");
+            // Versions up to 0.11 store the fields of a newer leader's command, although they neither hash nor obey them.
+            Require(tables.Pauses.Add(Pauses.Normalize(pause, header.HasNamedClients)) == Code.Ok, "the pauses are invalid");
         }
 
         foreach (Sender sender in header.Senders)
@@ -215,7 +234,8 @@ internal sealed class JobSnapshot : IDisposable
         for (uint remaining = header.Batches; remaining > 0; remaining--)
         {
             SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
-            tables.Labels.AddBatch(batch.Key.ToUInt128(), batch.Name, batch.First, batch.Next).Restore(batch);
+            Require(batch.Times.All(times => IsTime(times.LastEnqueuedMs)), "the time of a batch is out of bounds");
+            tables.Labels.Restore(batch);
         }
 
         int jobSlot = -1;
@@ -323,7 +343,9 @@ internal sealed class JobSnapshot : IDisposable
 
     private static long RequireTime(long unixMs)
     {
-        Require(unixMs is >= 0 and <= Limits.MaxTimeMs, "a time is out of bounds");
+        Require(IsTime(unixMs), "a time is out of bounds");
         return unixMs;
     }
+
+    private static bool IsTime(long unixMs) => unixMs is >= 0 and <= Limits.MaxTimeMs;
 }

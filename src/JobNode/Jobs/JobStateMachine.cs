@@ -159,7 +159,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Code code = Tables.Senders.Add(sender);
         if (code == Code.Ok && Tables.Clients.Find(sender.Client) is { } client)
         {
-            Tables.Labels.FindBatch(sender.BatchKey.ToUInt128())?.Resend(client.Number, sender.SourceKey);
+            Tables.Labels.Resend(sender.BatchKey.ToUInt128(), client.Number, sender.SourceKey);
         }
 
         return code;

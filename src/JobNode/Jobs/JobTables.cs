@@ -364,11 +364,7 @@ internal sealed class JobTables
             }
         }
 
-        foreach (BatchTotals totals in Labels.BatchesByKey.Values.SelectMany(batch => batch.Parts.Values.Append(batch.Totals)))
-        {
-            totals.RewindClock(timeMs);
-        }
-
+        Labels.RewindClock(timeMs);
         for (int i = 0; i < Quarantined.Count; i++)
         {
             // Replace rather than mutate: a snapshot being written may still reference the old message.

@@ -16,6 +16,8 @@ internal sealed class Labels
 
     public Table<BatchRecord> Batches { get; } = new();
 
+    public Table<SavedTotals> Saved { get; } = new();
+
     public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest;
 
     public long FreeBytes => Records.FreeBytes + LongNames.FreeBytes;
@@ -57,7 +59,11 @@ internal sealed class Labels
 
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
         Batch? members = batchKey == UInt128.Zero ? null : ReserveInBatch(batchKey, batch);
-        members?.AddSource(job.Client, source);
+        if (members?.AddSource(job.Client, source) == true)
+        {
+            Save(batchKey, members, job.Client);
+        }
+
         Records.Add(new Label
         {
             Job = job.Id,
@@ -88,6 +94,8 @@ internal sealed class Labels
         if (FindBatch(key) is { } batch)
         {
             batch.Evict(job, sequence, jobSlot, isReplaced);
+            Save(key, batch, job.Client);
+            Save(key, batch, client: null);
             if (batch.Jobs.Count == 0)
             {
                 _batches.Remove(key);
@@ -105,6 +113,39 @@ internal sealed class Labels
         }
     }
 
+    /// <inheritdoc cref="Batch.Resend"/>
+    public void Resend(UInt128 key, int client, ulong source)
+    {
+        if (FindBatch(key) is { } batch)
+        {
+            batch.Resend(client, source);
+            Save(key, batch, client);
+            Save(key, batch, client: null);
+        }
+    }
+
+    /// <summary>Clamps the times of all batches.</summary>
+    public void RewindClock(long timeMs)
+    {
+        foreach ((UInt128 key, Batch batch) in _batches)
+        {
+            Rewind(key, batch, client: null, batch.Totals);
+            foreach ((int client, BatchTotals part) in batch.Parts)
+            {
+                Rewind(key, batch, client, part);
+            }
+        }
+
+        void Rewind(UInt128 key, Batch batch, int? client, BatchTotals totals)
+        {
+            totals.RewindClock(timeMs);
+            if (Saved.Find(SavedTotals.KeyOf(key, client)) >= 0)
+            {
+                Save(key, batch, client);
+            }
+        }
+    }
+
     /// <summary>Hides a leased result from pulls on its batch, or makes it visible again.</summary>
     public void MarkLeased(UInt128 job, bool isLeased)
     {
@@ -114,21 +155,21 @@ internal sealed class Labels
         }
     }
 
-    /// <summary>Adds an empty batch. When restoring a snapshot, [first, next) is its range of sequence numbers.</summary>
-    public Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
+    /// <summary>Restores a batch from a snapshot, before its labels.</summary>
+    public void Restore(SnapshotBatch snapshot)
     {
-        byte[] utf8 = Encoding.UTF8.GetBytes(name);
-        Batches.Add(new BatchRecord
+        UInt128 key = snapshot.Key.ToUInt128();
+        Batch batch = AddBatch(key, snapshot.Name, snapshot.First, snapshot.Next);
+        batch.Restore(snapshot);
+        foreach ((int client, BatchTotals part) in batch.Parts)
         {
-            Key = key,
-            Name = ShortText.From(utf8),
-            NameOverflow = TextOverflow.From(utf8),
-            NextSequence = next,
-        });
-        var batch = new Batch();
-        batch.Jobs.BeginRestore(first, next);
-        _batches.Add(key, batch);
-        return batch;
+            Saved.Add(new SavedTotals(key, client, part));
+        }
+
+        if (snapshot.First + (ulong)snapshot.Evicted.Count + (ulong)snapshot.Times.Count > 0)
+        {
+            Saved.Add(new SavedTotals(key, client: null, batch.Totals) { First = snapshot.First });
+        }
     }
 
     /// <summary>Restores a label from a snapshot. Returns false if its batch or sequence number is invalid.</summary>
@@ -144,6 +185,48 @@ internal sealed class Labels
         }
 
         return label.Batch == UInt128.Zero;
+    }
+
+    /// <summary>Adds an empty batch. When restoring a snapshot, [first, next) is its range of sequence numbers.</summary>
+    private Batch AddBatch(UInt128 key, string name, ulong first = 0, ulong next = 0)
+    {
+        byte[] utf8 = Encoding.UTF8.GetBytes(name);
+        Batches.Add(new BatchRecord
+        {
+            Key = key,
+            Name = ShortText.From(utf8),
+            NameOverflow = TextOverflow.From(utf8),
+            NextSequence = next,
+        });
+        var batch = new Batch();
+        batch.Jobs.BeginRestore(first, next);
+        _batches.Add(key, batch);
+        return batch;
+    }
+
+    /// <summary>Updates the saved copy of a part's totals, or of the whole batch's if the client is null.</summary>
+    private void Save(UInt128 key, Batch batch, int? client)
+    {
+        BatchTotals? totals = client is { } number ? batch.Parts.GetValueOrDefault(number)
+            : batch.Jobs.Count > 0 ? batch.Totals
+            : null;
+        int slot = Saved.Find(SavedTotals.KeyOf(key, client));
+        if (totals is not null)
+        {
+            var saved = new SavedTotals(key, client, totals) { First = client is null ? batch.Jobs.First : 0 };
+            if (slot < 0)
+            {
+                Saved.Add(saved);
+            }
+            else
+            {
+                Saved.Replace(slot, saved);
+            }
+        }
+        else if (slot >= 0)
+        {
+            Saved.Remove(slot);
+        }
     }
 
     private Batch ReserveInBatch(UInt128 key, string name)

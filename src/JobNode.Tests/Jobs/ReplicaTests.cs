@@ -1,0 +1,136 @@
+using System.Globalization;
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Raft;
+using static JobNode.Tests.Jobs.RandomCommands;
+
+namespace JobNode.Tests.Jobs;
+
+/// <summary>
+/// The digest covers only what later commands depend on, so these tests compare what the API reads. They try many short logs;
+/// <see cref="Api.RestoredAnswerTests"/> compares the responses themselves.
+/// </summary>
+public sealed class ReplicaTests
+{
+    [Fact]
+    public void Replay_snapshot_and_restore_give_the_same_answers()
+    {
+        var kinds = new HashSet<Command.KindOneofCase> { Command.KindOneofCase.None };
+        for (int seed = 0; seed < 100; seed++)
+        {
+            var commands = new RandomCommands(seed);
+            int maxJobs = seed % 3 == 0 ? 30 : 1_000;
+            (JobStateMachine replayed, JobStateMachine resumed) = (new(maxJobs), new(maxJobs));
+            for (int step = 1; step <= 240; step++)
+            {
+                (long timeMs, Command command) = (commands.NextTimeMs(), commands.Next());
+                kinds.Add(command.KindCase);
+                Assert.Equal(replayed.Apply(command, timeMs), resumed.Apply(command, timeMs));
+                if (step % 60 == 0)
+                {
+                    string[] expected = [.. Answers(replayed.Tables)];
+                    AssertSame(expected, resumed.Tables, $"seed {seed}, step {step}");
+
+                    // A snapshot of a restored state must lose nothing either.
+                    resumed.Tables = Restore(Restore(resumed.Tables));
+                    AssertSame(expected, resumed.Tables, $"seed {seed}, step {step}, restored");
+                }
+            }
+        }
+
+        Assert.Empty(Enum.GetValues<Command.KindOneofCase>().Except(kinds));
+    }
+
+    /// <summary>Written by 0.8.2, which stored the fields of a newer leader's Pause command without hashing them.</summary>
+    [Fact]
+    public void The_snapshot_of_an_older_voter_opens_after_a_newer_leader_has_paused_a_batch()
+    {
+        byte[] old = Convert.FromBase64String(
+            "XAj2uNKYqzQwAUIQFcqBlcBTVrvSZiMeNXalekoFCI8DGAFQAVgBag0IJxIJMTI3LjAuMC4xggEkEhAybbLJ8fOyIHciDiPSihGTGg5pbiBiYXRj"
+            + "aCBuaWdodCgBawoQAaKzFIFAdGG5bDKYhqMMvhJApKvURIxJVi2CgRXROh/M6pJ/UrTVRZKX+LQ+QtqJI4vBNibkPcs43bCCSIkn7JBPtCBXRDmD"
+            + "6IWFF51QVRr+YhgBIICglKWNHTgBQOKC0pirNGAnsAEBGwoQMm2yyfHzsiB3Ig4j0ooRkxIFbmlnaHQgASQKEAGisxSBQHRhuWwymIajDL4aEDJt"
+            + "ssnx87IgdyIOI9KKEZM=");
+        Assert.False(Assert.Single(JobSnapshot.Read(new MemoryStream(old)).Pauses.All).ByOperator);
+    }
+
+    [Fact]
+    public void Taking_a_snapshot_visits_no_batch()
+    {
+        var machine = new JobStateMachine();
+        machine.Apply(NameClients(), 1);
+        for (int id = 1; id <= 5_000; id++)
+        {
+            var job = new Job { Id = Number(id), Digest = Digest(0), Iterations = 1, BatchKey = Number(id), SourceKey = 1 };
+            machine.Apply(new Command { EnqueueFile = job }, 1);
+        }
+
+        new JobSnapshot(machine.Tables).Dispose();
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        using var snapshot = new JobSnapshot(machine.Tables);
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20_000);
+    }
+
+    private static void AssertSame(string[] expected, JobTables tables, string where)
+    {
+        string[] actual = [.. Answers(tables)];
+        if (!expected.SequenceEqual(actual))
+        {
+            Assert.Fail($"{where}:\n{expected.Zip(actual).FirstOrDefault(pair => pair.First != pair.Second)}");
+        }
+    }
+
+    private static JobTables Restore(JobTables tables) =>
+        JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(tables))));
+
+    private static IEnumerable<string> Answers(JobTables tables)
+    {
+        var report = new Report();
+        report.SetCounts(tables, running: 0);
+        yield return $"{report} {tables.Pending.IterationsLeft} {tables.Weight} {LogProtocol.RequiredBy(tables)} {tables.Digest}";
+        yield return Join(tables.Quarantined) + Join(tables.Pauses.All);
+        foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
+        {
+            yield return $"{Describe(job)} {tables.FindLabel(job.Id)} {tables.ClientNameOf(job)} {Join(tables.Proofs.Read(job))} "
+                + $"{tables.Leases.DeliveriesOf(job.Id)} "
+                + (job.State == JobState.Cancelled ? tables.Cancellations.CallerOf(job.Sequence) : "")
+                + (tables.FindPull(job) is { } pull ? $"{pull.TimeMs} {pull.Kind} {tables.ClientNameOf(pull)}" : "");
+        }
+
+        yield return Join(Enumerable.Range(1, 12).Select(key => tables.FindByKey((UInt128)key)?.Id));
+        string[] clients = [.. Enumerable.Range(0, 5).Select(number => $"client{number}")];
+        foreach (Client client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
+        {
+            yield return $"{PropertiesOf(client)} {client.Results.Queue.Count}";
+        }
+
+        for (UInt128 key = 0; key < 4; key++)
+        {
+            yield return tables.Labels.FindBatch(key) is { } batch
+                ? $"{tables.BatchNameOf(key)} {tables.ClientNameOf(batch)} {Join(batch.Parts.Keys.Order())}"
+                : "";
+            yield return Join(tables.Senders.Of(key, client: null).Select(sender => $"{sender}").Order(StringComparer.Ordinal));
+            var filter = new JobFilter(Batches: key == 0 ? null : [key], IsChronological: true);
+            yield return Join(JobStateMachineTests.ListAll(tables, filter).Select(job => job.Id));
+            yield return $"{tables.ReadPage(filter with { IsChronological = false }, 3, default).Next}";
+            foreach (string? client in clients.Append(null))
+            {
+                yield return Join(tables.TotalsOf(key, client).Select(Describe));
+                yield return $"{tables.HasResults([key], client is null ? null : new Owner { Name = client }, nowMs: 0)}";
+            }
+        }
+    }
+
+    private static string Describe(JobRecord job) => $"{job.Id} {job.Hash()}";
+
+    private static string Describe(BatchTotals totals) =>
+        $"{PropertiesOf(totals)} {totals.Evicted?.Pulled ?? 0} {totals.Evicted?.Cancelled ?? 0} "
+        + Join(Enum.GetValues<JobState>().Select(state => totals[state]));
+
+    /// <summary>By reflection, so that a new counter is compared too.</summary>
+    private static string PropertiesOf(object item) => Join(item.GetType().GetProperties()
+        .Where(property => property.PropertyType.IsPrimitive && property.GetIndexParameters().Length == 0)
+        .Select(property => string.Create(CultureInfo.InvariantCulture, $"{property.Name}={property.GetValue(item)}")));
+
+    private static string Join<T>(IEnumerable<T> items) => string.Join(' ', items);
+}
