@@ -199,6 +199,12 @@ public sealed class VerdictTests
         Assert.Contains(lines, line => line.Contains("########........  50.0%", StringComparison.Ordinal));
     }
 
+    [Fact]
+    public void A_limit_that_is_reached_replaces_all_is_well() => AssertVerdict(
+        StatusOf(Node("a", "leader")) with { Refusals = ["First.", "Second."] },
+        "concern",
+        "Some work is refused. No jobs to do. First. Second.");
+
     private static void AssertVerdict(ClusterStatus status, string health, string text)
     {
         Assert.Equal(text, status.Verdict.ToString());

@@ -27,7 +27,7 @@ public sealed class JobStateMachineTests
                 "Checkpoint Ok", "Checkpoint Stale", "Recall Ok", "Recall Stale", "Recall AlreadyFinished", "Cancel Ok",
                 "Cancel AlreadyFinished", "CancelBatch Ok", "CancelBatch UnknownBatch", "Quarantine Ok",
                 "Quarantine Duplicate", "Release Ok", "Release Duplicate", "Change Ok", "Pause Ok", "Pause Duplicate",
-                "Resume Ok", "Resume Duplicate", "NameClients Ok", "NameClients Duplicate",
+                "Resume Ok", "Resume Duplicate", "NameClients Ok", "NameClients Duplicate", "UseFairLimits Ok",
             },
             seen);
     }
@@ -271,7 +271,7 @@ public sealed class JobStateMachineTests
         const int Commands = 120;
         var random = new Random(seed);
         var commands = new RandomCommands(seed);
-        int maxJobs = seed % 3 == 0 ? 10 : 1_000;
+        int maxJobs = (seed % 3) switch { 0 => 10, 1 => 70, _ => 1_000 };
         var model = new ReferenceModel(maxJobs);
         var machine = new JobStateMachine(maxJobs);
         var unfinished = new HashSet<JobId>();

@@ -24,10 +24,15 @@ internal sealed class RandomCommands(int seed)
         return _random.Next(10) == 0 ? _timeMs - _random.Next(500) : _timeMs;
     }
 
-    /// <summary>Now and then names the clients, so that histories run under the old rules, the new ones, and both.</summary>
+    /// <summary>Now and then switches the rules, so that histories run under the old rules, the new ones, and both.</summary>
     public Command Next()
     {
-        Command command = _random.Next(60) == 0 ? NameClients() : NextKind();
+        Command command = _random.Next(60) switch
+        {
+            0 => NameClients(),
+            1 => new Command { UseFairLimits = true },
+            _ => NextKind(),
+        };
         (command.Caller, command.IsConfined) = (AnyClient(), _random.Next(4) == 0 && command.KindCase
             is Command.KindOneofCase.Cancel or Command.KindOneofCase.Acknowledgement);
         return command;

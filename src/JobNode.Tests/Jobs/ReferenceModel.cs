@@ -30,6 +30,7 @@ internal sealed class ReferenceModel(int maxJobs)
     private ulong _lastEmptyPullId;
     private long _nowMs;
     private bool _areClientsNamed;
+    private bool _hasFairLimits;
 
     public ulong DifferentResults { get; private set; }
 
@@ -71,6 +72,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Command.KindOneofCase.Lease => Lease(command.Lease),
             Command.KindOneofCase.Acknowledgement => Acknowledge(command.Acknowledgement, id => IsVisible(id, command)),
             Command.KindOneofCase.NameClients => NameClients(),
+            Command.KindOneofCase.UseFairLimits => UseFairLimits(),
             Command.KindOneofCase.Expire => Expire(command.Expire),
             Command.KindOneofCase.Quarantine => new Outcome { Code = Quarantine(command.Quarantine) },
             Command.KindOneofCase.Release => new Outcome
@@ -108,6 +110,28 @@ internal sealed class ReferenceModel(int maxJobs)
 
         _areClientsNamed = true;
         return new Outcome();
+    }
+
+    private Outcome UseFairLimits()
+    {
+        Code code = _hasFairLimits ? Code.Duplicate : _areClientsNamed ? Code.Ok : Code.Stale;
+        _hasFairLimits = _areClientsNamed;
+        return new Outcome { Code = code };
+    }
+
+    /// <summary>The capacity that one client uses, or all if it is null.</summary>
+    private int LoadOf(string? owner) => _jobs.Values.Where(job => (owner ?? _owners[job.Id]) == _owners[job.Id]).Sum(WeightOf)
+        + (Limits.BatchWeight * Parts().Count(part => (owner ?? part.Owner) == part.Owner));
+
+    private IEnumerable<(ByteString Batch, string Owner)> Parts() =>
+        _inBatches.Select(item => (item.Batch, _owners[item.Job.Id])).Distinct();
+
+    private bool Fits(Job command, string owner, int weight, int loadBefore)
+    {
+        bool isLarge = command.ClientJobsMax > 0 && LoadOf(owner) > Math.Max(maxJobs / 2, command.ClientJobsMax);
+        int part = command.BatchKey.IsEmpty || Parts().Contains((command.BatchKey, owner)) ? 0 : Limits.BatchWeight;
+        return _jobs.Values.Sum(WeightOf) + weight <= maxJobs
+            && (!_hasFairLimits || LoadOf(null) + weight + part <= Math.Max(loadBefore, maxJobs - (isLarge ? maxJobs / 10 : 0)));
     }
 
     private Outcome AddSender(Sender sender)
@@ -155,7 +179,7 @@ internal sealed class ReferenceModel(int maxJobs)
             Evict(_cancelled, _jobs[first.Id]);
         }
 
-        while (_jobs.Values.Sum(WeightOf) + WeightOf(new Job { HasProof = hasProof }) > maxJobs)
+        for (int load = LoadOf(null); !Fits(command, owner, WeightOf(new Job { HasProof = hasProof }), load);)
         {
             if (_cancelled.Count == 0)
             {

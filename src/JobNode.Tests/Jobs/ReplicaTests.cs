@@ -86,8 +86,8 @@ public sealed class ReplicaTests
     private static IEnumerable<string> Answers(JobTables tables)
     {
         var report = new Report();
-        report.SetCounts(tables, running: 0);
-        yield return $"{report} {tables.Pending.IterationsLeft} {tables.Weight} {LogProtocol.RequiredBy(tables)} {tables.Digest}";
+        report.SetCounts(tables, running: 0, quota: 9);
+        yield return $"{report} {tables.Pending.IterationsLeft} {tables.Load()} {LogProtocol.RequiredBy(tables)} {tables.Digest}";
         yield return Join(tables.Quarantined) + Join(tables.Pauses.All);
         foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
         {
@@ -101,7 +101,14 @@ public sealed class ReplicaTests
         string[] clients = [.. Enumerable.Range(0, 5).Select(number => $"client{number}")];
         foreach (Client client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
         {
-            yield return $"{PropertiesOf(client)} {client.Results.Queue.Count}";
+            yield return $"{PropertiesOf(client)} {client.Results.Queue.Count} {tables.Labels.CountParts(client.Number)}";
+        }
+
+        foreach (string? client in clients.Append(null))
+        {
+            var filter = new JobFilter(Clients: client is null ? null : tables.Clients.NumbersOf(client));
+            yield return Join(JobStateMachineTests.ListAll(tables, filter).Select(job => job.Id));
+            yield return Join(tables.ReadBatchKeys(client, first: 0, limit: 9).Keys);
         }
 
         for (UInt128 key = 0; key < 4; key++)

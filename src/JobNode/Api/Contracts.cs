@@ -163,6 +163,7 @@ internal sealed record JobPage(IReadOnlyList<JobView> Jobs, string? NextCursor);
 /// <param name="EtaSeconds">Estimated seconds until the queue is empty; null if unknown.</param>
 /// <param name="NodesWanted">Number of similar nodes needed to drain the queue within <c>--drain-target</c>. A job that takes
 /// longer than that counts as one lane, because more nodes cannot speed it up.</param>
+/// <param name="Refusals">The limits that are reached, each with a remedy; null if none is.</param>
 internal sealed record ClusterStatus(
     NodeStatus Node,
     string? Leader,
@@ -176,7 +177,8 @@ internal sealed record ClusterStatus(
     double IterationsPerSecondNow,
     double IterationsRemaining,
     double? EtaSeconds,
-    int NodesWanted)
+    int NodesWanted,
+    IReadOnlyList<string>? Refusals = null)
 {
     /// <summary>A human-readable health summary.</summary>
     public Verdict Verdict => Verdict.Of(this);

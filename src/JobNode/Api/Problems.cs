@@ -205,22 +205,24 @@ internal static class Problems
         "This node is shutting down and accepts no more requests: use another node.", 1);
 
     public static Problem QueueFull() => new("queue-full", 507, "Queue full",
-        "The queue is at capacity: pull results, then send the job again after ten minutes, when pulled jobs can be "
-        + "evicted.",
+        "The queue is at capacity, or its last tenth is reserved for other clients because you hold most of it: pull results, "
+        + "then send the job again after ten minutes, when pulled jobs can be evicted.",
         30);
 
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
-        $"The cluster has reached its limit of {Limits.MaxBatches} batches: pull the results of some, or group related jobs "
-        + "into one batch.",
+        $"Until every voter runs jobnode 0.14, the limit is {Limits.MaxLegacyBatches} batches, and a batch counts until all its "
+        + "jobs have expired (--retention): upgrade the voters, or send the job with an existing batch or none.",
         30);
 
     public static Problem TooManyClients() => new("too-many-clients", 507, "Too many clients",
-        $"The cluster has reached its limit of {Limits.MaxClients} clients with jobs: try again once some jobs have expired, or "
-        + "let programs share a token name.",
+        $"The cluster has reached its limit of {Limits.MaxClients} clients with jobs, and a client counts until its last job has "
+        + "expired (--retention): try again later, or share a token name with a client that has jobs.",
         30);
 
     public static Problem TooManyPauses() => new("too-many-pauses", 507, "Too many pauses",
-        $"The cluster has reached its limit of {Limits.MaxPauses} paused clients and batches: resume some of them first.", 30);
+        $"There are too many pauses: the limit is {Limits.MaxPausesPerClient} batches per client, and {Limits.MaxPausesPerKind} "
+        + "in all. Resume some with 'jobnode resume --batch NAME', or add state=pending to pause only existing jobs.",
+        30);
 
     public static Problem MemoryLow() => new("memory-low", 507, "Memory low",
         "A voter is short of memory, so the cluster accepts no new jobs: pull results, or try again later.",

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -8,7 +9,7 @@ namespace JobNode.Jobs;
 /// </summary>
 internal sealed class BatchTotals
 {
-    private readonly int[] _counts = new int[1 + (int)JobState.Cancelled];
+    private CountByState _counts;
     private Int128 _iterations;
     private Int128 _iterationsDone;
 
@@ -84,4 +85,10 @@ internal sealed class BatchTotals
 
     public void RewindClock(long timeMs) => (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) =
         (Math.Min(LastEnqueuedMs, timeMs), Math.Min(LastCompletedMs, timeMs), Math.Min(LastCancelledMs, timeMs));
+
+    [InlineArray(1 + (int)JobState.Cancelled)]
+    private struct CountByState
+    {
+        private int _first;
+    }
 }

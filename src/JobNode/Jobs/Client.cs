@@ -19,6 +19,9 @@ internal sealed class Client(int number)
     /// <summary>The total <see cref="JobRecord.Weight"/> of its pending jobs and unpulled results.</summary>
     public int Outstanding { get; private set; }
 
+    /// <summary>The total <see cref="JobRecord.Weight"/> of its jobs in any state.</summary>
+    public int Weight { get; private set; }
+
     public int Pending { get; private set; }
 
     public int Paused { get; private set; }
@@ -39,6 +42,7 @@ internal sealed class Client(int number)
     public void UpdateCounts(in JobRecord job, int delta)
     {
         Outstanding += job.State is JobState.Pending or JobState.Completed ? delta * job.Weight : 0;
+        Weight += delta * job.Weight;
         Pending += job.State == JobState.Pending ? delta : 0;
         Paused += job.IsPaused ? delta : 0;
     }

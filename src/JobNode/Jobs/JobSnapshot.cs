@@ -34,6 +34,7 @@ internal sealed class JobSnapshot : IDisposable
             Leases = (uint)tables.Leases.Records.Count,
             ProofPoints = (uint)tables.Proofs.Points.Count,
             HasNamedClients = tables.Clients.AreNamed,
+            HasFairLimits = tables.HasFairLimits,
             FirstPendingSequence = tables.Pending.FirstSequence,
         };
         _header.Quarantined.Add(tables.Quarantined);
@@ -190,7 +191,7 @@ internal sealed class JobSnapshot : IDisposable
         foreach (Pause pause in header.Pauses)
         {
             // Versions up to 0.11 store the fields of a newer leader's command, although they neither hash nor obey them.
-            Require(tables.Pauses.Add(Pauses.Normalize(pause, header.HasNamedClients)) == Code.Ok, "the pauses are invalid");
+            tables.Pauses.Restore(Pauses.Normalize(pause, header.HasNamedClients));
         }
 
         foreach (Sender sender in header.Senders)
@@ -284,6 +285,8 @@ internal sealed class JobSnapshot : IDisposable
     private static void RestoreClients(JobTables tables, SnapshotHeader header)
     {
         tables.Clients.Buckets = header.HasNamedClients ? null : new ClientBuckets(header.Clients);
+        tables.Pauses.Limit = header.HasNamedClients ? PauseLimit.Shared : PauseLimit.Buckets;
+        Require(!header.HasFairLimits || tables.UseFairLimits() == Code.Ok, "limits are fair although clients have no names");
         foreach (ClientName client in header.HasNamedClients ? header.Clients : [])
         {
             tables.Clients.Add((int)client.Client, client.Name);

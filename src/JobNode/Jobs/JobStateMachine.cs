@@ -52,8 +52,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Cancel => Result(Cancel(JobId.From(command.Cancel), command)),
             Command.KindOneofCase.CancelBatch => CancelBatch(command.CancelBatch, command),
             Command.KindOneofCase.Change => Change(command),
-            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(
-                Pauses.Normalize(command.Pause, isNamed), isNamed ? Limits.MaxPauses : Limits.MaxLegacyPauses)),
+            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(Pauses.Normalize(command.Pause, isNamed))),
             Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(Pauses.Normalize(command.Resume, isNamed))),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
             Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
@@ -61,6 +60,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.TurnBack => Tables.RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
             Command.KindOneofCase.NameClients => Result(Tables.NameClients(command.NameClients)),
+            Command.KindOneofCase.UseFairLimits => Result(Tables.UseFairLimits()),
             _ => throw new InvariantException($"unknown command {command.KindCase} from a newer jobnode; upgrade this node"),
         };
     }
@@ -129,7 +129,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return new Outcome { Code = Code.QueueFull, TooManyClients = true };
         }
 
-        if (batch != UInt128.Zero && Tables.Labels.Batches.Count >= Limits.MaxBatches && Tables.Labels.FindBatch(batch) is null)
+        if (!Tables.HasFairLimits && batch != UInt128.Zero
+            && Tables.Labels.Batches.Count >= Limits.MaxLegacyBatches && Tables.Labels.FindBatch(batch) is null)
         {
             return Result(Code.TooManyBatches);
         }
@@ -139,12 +140,9 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Tables.Evict(replaced, isReplaced: true);
         }
 
-        while (Tables.Weight + job.Weight > maxJobs)
+        if (!Tables.TryMakeRoom(command, job.Weight, maxJobs))
         {
-            if (!Tables.TryEvictEarly())
-            {
-                return Result(Code.QueueFull);
-            }
+            return Result(Code.QueueFull);
         }
 
         // Only now, because an eviction may have removed the client.
@@ -235,6 +233,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Invariant.That(pull.Top is >= 1 and <= Limits.MaxJobsPerCommand, "a pull is within its limit");
         Invariant.That(pull.Key.ToUInt128() != UInt128.Zero, "a pull has a key");
         Invariant.That(leaseMs is null or (>= 1 and <= Limits.MaxLeaseMs), "a lease is within its limit");
+        Tables.TrimEmptyPulls();
         if (Tables.ExpireLeases())
         {
             Emit(JobEventKind.Requeued, default);

@@ -71,6 +71,9 @@ internal sealed class JobTables
     /// </summary>
     public bool HasLegacyKeys { get; set; }
 
+    /// <summary>Whether <see cref="UseFairLimits"/> has been applied.</summary>
+    public bool HasFairLimits => Pauses.Limit == PauseLimit.Fair;
+
     /// <summary>The number of times a job was completed again with a conflicting result.</summary>
     public ulong DifferentResults { get; set; }
 
@@ -372,6 +375,21 @@ internal sealed class JobTables
         }
 
         return new Outcome();
+    }
+
+    /// <summary>
+    /// Replaces the limits that one client could use up for all: batches count against the <see cref="Capacity"/> instead,
+    /// pauses are limited per client, and recent empty pulls are kept.
+    /// </summary>
+    public Code UseFairLimits()
+    {
+        if (Pauses.Limit != PauseLimit.Shared)
+        {
+            return HasFairLimits ? Code.Duplicate : Code.Stale;
+        }
+
+        (Pauses.Limit, Pulls.MaxEmpty) = (PauseLimit.Fair, Limits.MaxRecentEmptyPulls);
+        return Code.Ok;
     }
 
     public void CheckCounts() => Invariant.That(

@@ -8,6 +8,7 @@ namespace JobNode.Jobs;
 internal sealed class Labels
 {
     private readonly Dictionary<UInt128, Batch> _batches = [];
+    private readonly Dictionary<int, int> _partsByClient = [];
 
     public Table<Label> Records { get; } = new();
 
@@ -17,6 +18,9 @@ internal sealed class Labels
     public Table<BatchRecord> Batches { get; } = new();
 
     public Table<SavedTotals> Saved { get; } = new();
+
+    /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
+    public int PartCount { get; private set; }
 
     public UInt128 Digest => Records.Digest + LongNames.Digest + Batches.Digest;
 
@@ -28,6 +32,9 @@ internal sealed class Labels
 
     /// <summary>Returns null if the batch has no jobs.</summary>
     public Batch? FindBatch(UInt128 key) => _batches.GetValueOrDefault(key);
+
+    /// <summary>Returns the number of batches in which a client has jobs.</summary>
+    public int CountParts(int client) => _partsByClient.GetValueOrDefault(client);
 
     /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>
     public UInt128 BatchOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].Batch : UInt128.Zero;
@@ -59,6 +66,11 @@ internal sealed class Labels
 
         byte[] utf8 = Encoding.UTF8.GetBytes(name);
         Batch? members = batchKey == UInt128.Zero ? null : ReserveInBatch(batchKey, batch);
+        if (members?.Parts.ContainsKey(job.Client) == false)
+        {
+            CountPart(job.Client, 1);
+        }
+
         if (members?.AddSource(job.Client, source) == true)
         {
             Save(batchKey, members, job.Client);
@@ -96,6 +108,11 @@ internal sealed class Labels
             batch.Evict(job, sequence, jobSlot, isReplaced);
             Save(key, batch, job.Client);
             Save(key, batch, client: null);
+            if (!batch.Parts.ContainsKey(job.Client))
+            {
+                CountPart(job.Client, -1);
+            }
+
             if (batch.Jobs.Count == 0)
             {
                 _batches.Remove(key);
@@ -181,6 +198,11 @@ internal sealed class Labels
         if (FindBatch(label.Batch) is { } batch && batch.Jobs.Restore(label.Sequence, jobSlot))
         {
             batch.UpdateCounts(job, label.Sequence, 1);
+            if (batch.Parts[job.Client].Retained == 1)
+            {
+                CountPart(job.Client, 1);
+            }
+
             return true;
         }
 
@@ -202,6 +224,12 @@ internal sealed class Labels
         batch.Jobs.BeginRestore(first, next);
         _batches.Add(key, batch);
         return batch;
+    }
+
+    private void CountPart(int client, int delta)
+    {
+        PartCount += delta;
+        _partsByClient[client] = CountParts(client) + delta;
     }
 
     /// <summary>Updates the saved copy of a part's totals, or of the whole batch's if the client is null.</summary>

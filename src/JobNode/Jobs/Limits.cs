@@ -23,7 +23,11 @@ internal static class Limits
     /// <summary>The end of the year 9999, the latest time that .NET can represent.</summary>
     public const long MaxTimeMs = 253_402_300_799_999;
 
-    public const int MaxBatches = 10_000;
+    /// <summary>What a client's part of a batch costs against <see cref="MaxJobs"/>: it takes about as much memory.</summary>
+    public const int BatchWeight = 16;
+
+    /// <summary>The number of batches until limits are fair.</summary>
+    public const int MaxLegacyBatches = 10_000;
 
     /// <summary>The number of unfinished <see cref="Senders"/>, alive or not.</summary>
     public const int MaxSenders = 20_000;
@@ -42,14 +46,23 @@ internal static class Limits
     /// <summary>The maximum number of jobs that one command may pull, change or evict.</summary>
     public const int MaxJobsPerCommand = 4096;
 
-    /// <summary>The number of empty pulls remembered. Retries arrive within seconds, so the most recent ones suffice.</summary>
+    /// <summary>The number of empty pulls remembered however old they are.</summary>
     public const int MaxEmptyPulls = 65_536;
 
-    /// <summary>The maximum number of pause rules for clients and batches.</summary>
-    public const int MaxPauses = 10_000;
+    /// <summary>
+    /// Under fair limits, this many are remembered for <see cref="MinPulledRetentionMs"/>, so that one busy poller does not push
+    /// out the fences of others within seconds.
+    /// </summary>
+    public const int MaxRecentEmptyPulls = 1 << 20;
 
-    /// <summary>The same limit before clients are named.</summary>
-    public const int MaxLegacyPauses = 100;
+    /// <summary>The number of its batches that a client may pause. Operators may pause as many again.</summary>
+    public const int MaxPausesPerClient = 10_000;
+
+    /// <summary>The number of pause rules of one kind: by clients or by operators, and with or without a batch.</summary>
+    public const int MaxPausesPerKind = MaxClients;
+
+    /// <summary>The number of pause rules before clients are named.</summary>
+    public const int MaxPausesOfBuckets = 100;
 
     /// <summary>The maximum number of quarantined nodes. Beyond this, the oldest entry is dropped.</summary>
     public const int MaxQuarantined = 1000;

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;
@@ -5,10 +6,29 @@ namespace JobNode.Jobs;
 /// <summary>Pause rules, oldest first. New jobs of a matching client or batch are enqueued in the paused state.</summary>
 internal sealed class Pauses
 {
-    private readonly List<Pause> _rules = [];
-    private readonly Dictionary<Target, Pause> _byTarget = [];
+    private readonly LinkedList<Pause> _rules = [];
+    private readonly Dictionary<Target, LinkedListNode<Pause>> _byTarget = [];
 
-    public IReadOnlyList<Pause> All => _rules;
+    /// <summary>For a client or a batch, the rules that name both. A resume visits only those.</summary>
+    private readonly Dictionary<Target, HashSet<Target>> _narrower = [];
+    private readonly Dictionary<Pool, int> _counts = [];
+    private int _fullPools;
+
+    /// <summary>Which limits apply. It follows the switches of <see cref="JobTables"/>.</summary>
+    public PauseLimit Limit { get; set; }
+
+    public IReadOnlyCollection<Pause> All => _rules;
+
+    /// <summary>The sum of the rules' hashes.</summary>
+    public UInt128 Digest { get; private set; }
+
+    /// <summary>Whether some new rule would be refused.</summary>
+    public bool IsFull => Limit switch
+    {
+        PauseLimit.Buckets => _rules.Count >= Limits.MaxPausesOfBuckets,
+        PauseLimit.Shared => _rules.Count >= Limits.MaxPausesPerClient,
+        _ => _fullPools > 0,
+    };
 
     /// <summary>A command names its client both ways. This keeps only the fields that the rules in force know.</summary>
     public static Pause Normalize(Pause rule, bool areClientsNamed)
@@ -42,52 +62,103 @@ internal sealed class Pauses
         foreach (Target target in (ReadOnlySpan<Target>)
             [client, client with { Batch = batch }, new(null, "", batch), new(null, "", 0)])
         {
-            hold = _byTarget.TryGetValue(target, out Pause? rule) && HoldOf(rule) > hold ? HoldOf(rule) : hold;
+            hold = _byTarget.GetValueOrDefault(target)?.Value is { } rule && HoldOf(rule) > hold ? HoldOf(rule) : hold;
         }
 
         return hold;
     }
 
-    /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target.</summary>
-    public Code Add(Pause rule, int maxRules = Limits.MaxPauses)
+    /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target, whatever the limits.</summary>
+    public Code Add(Pause rule)
     {
-        if (_byTarget.TryGetValue(Target.Of(rule), out Pause? existing))
+        if (_byTarget.TryGetValue(Target.Of(rule), out LinkedListNode<Pause>? existing))
         {
-            if (HoldOf(existing) >= HoldOf(rule))
+            if (HoldOf(existing.Value) >= HoldOf(rule))
             {
                 return Code.Duplicate;
             }
 
-            _rules.Remove(existing);
+            Unlink(existing);
         }
-        else if (_rules.Count >= maxRules)
+        else if (Limit == PauseLimit.Fair ? Pool.Of(rule).Any(pool => _counts.GetValueOrDefault(pool) >= pool.Size) : IsFull)
         {
             return Code.TooManyPauses;
         }
 
-        _rules.Add(_byTarget[Target.Of(rule)] = rule);
+        Restore(rule);
         return Code.Ok;
+    }
+
+    /// <summary>Adds a rule regardless of the limits.</summary>
+    public void Restore(Pause rule)
+    {
+        var target = Target.Of(rule);
+        Invariant.That(_byTarget.TryAdd(target, _rules.AddLast(rule)), "a target has one rule");
+        foreach (Target wider in target.Wider)
+        {
+            (CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _) ??= []).Add(target);
+        }
+
+        Count(rule, 1);
     }
 
     /// <summary>Removes a rule and all narrower rules that it contains. Only an operator removes an operator's rules.</summary>
     public Code Remove(Pause rule)
     {
         var outer = Target.Of(rule);
-        return _rules.RemoveAll(existing => outer.Contains(Target.Of(existing))
-            && HoldOf(existing) <= HoldOf(rule)
-            && _byTarget.Remove(Target.Of(existing))) > 0 ? Code.Ok : Code.Duplicate;
-    }
-
-    public StateHash AddToHash(StateHash hash)
-    {
-        foreach (Pause rule in _rules)
+        Target[] targets = outer == new Target(null, "", 0) ? [.. _byTarget.Keys]
+            : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
+        int before = _rules.Count;
+        foreach (Target target in targets)
         {
-            hash = hash.Add(rule.HasClient ? rule.Client + 1UL : 0).Add(rule.BatchKey.ToUInt128());
-            hash = hash.AddText(rule.Name).AddText(rule.ClientName);
-            hash = rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
+            if (_byTarget.TryGetValue(target, out LinkedListNode<Pause>? existing) && HoldOf(existing.Value) <= HoldOf(rule))
+            {
+                Unlink(existing);
+            }
         }
 
-        return hash;
+        return _rules.Count < before ? Code.Ok : Code.Duplicate;
+    }
+
+    /// <summary>Before fair limits, the rules are hashed one after the other, so the digest has to visit them all.</summary>
+    public StateHash AddToHash(StateHash hash) => Limit == PauseLimit.Fair ? hash.Add(Digest) : _rules.Aggregate(hash, Hash);
+
+    private static StateHash Hash(StateHash hash, Pause rule)
+    {
+        hash = hash.Add(rule.HasClient ? rule.Client + 1UL : 0).Add(rule.BatchKey.ToUInt128());
+        hash = hash.AddText(rule.Name).AddText(rule.ClientName);
+        return rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
+    }
+
+    private void Unlink(LinkedListNode<Pause> node)
+    {
+        var target = Target.Of(node.Value);
+        _byTarget.Remove(target);
+        _rules.Remove(node);
+        foreach (Target wider in target.Wider)
+        {
+            if (_narrower[wider].Remove(target) && _narrower[wider].Count == 0)
+            {
+                _narrower.Remove(wider);
+            }
+        }
+
+        Count(node.Value, -1);
+    }
+
+    private void Count(Pause rule, int delta)
+    {
+        UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
+        Digest = delta > 0 ? Digest + hash : Digest - hash;
+        foreach (Pool pool in Pool.Of(rule))
+        {
+            int before = _counts.GetValueOrDefault(pool);
+            _fullPools += (before + delta >= pool.Size ? 1 : 0) - (before >= pool.Size ? 1 : 0);
+            if ((_counts[pool] = before + delta) == 0)
+            {
+                _counts.Remove(pool);
+            }
+        }
     }
 
     private static Hold HoldOf(Pause rule) => rule.ByOperator ? Hold.Operator : Hold.Owner;
@@ -98,10 +169,35 @@ internal sealed class Pauses
         public static Target Of(Pause rule) =>
             new(rule.HasClient ? rule.Client : null, rule.ClientName, rule.BatchKey.ToUInt128());
 
-        public bool Contains(Target inner) => (Bucket is null || Bucket == inner.Bucket)
-            && (Client.Length == 0 || Client == inner.Client)
-            && (Batch == 0 || Batch == inner.Batch);
+        /// <summary>If this is a client's part of a batch: the client, and the batch.</summary>
+        public Target[] Wider =>
+            Batch != 0 && (Bucket is not null || Client.Length > 0) ? [this with { Batch = 0 }, new(null, "", Batch)] : [];
     }
+
+    /// <summary>
+    /// Rules that share a limit. Clients never use up the operators' rules, and rules for batches never those for whole clients.
+    /// </summary>
+    /// <param name="Rank">Who made the rules.</param>
+    /// <param name="HasBatch">Whether they name a batch.</param>
+    /// <param name="Client">The client that they name, or null to count those of all.</param>
+    private readonly record struct Pool(Hold Rank, bool HasBatch, string? Client)
+    {
+        public int Size => Client is null ? Limits.MaxPausesPerKind : Limits.MaxPausesPerClient;
+
+        public static Pool[] Of(Pause rule) =>
+            [new(HoldOf(rule), !rule.BatchKey.IsEmpty, null), new(HoldOf(rule), !rule.BatchKey.IsEmpty, rule.ClientName)];
+    }
+}
+
+internal enum PauseLimit
+{
+    /// <summary>Until clients are named.</summary>
+    Buckets,
+
+    /// <summary>Until limits are fair, all share what one client may have.</summary>
+    Shared,
+
+    Fair,
 }
 
 /// <summary>Who has paused a job. Only somebody of at least the same rank can resume it.</summary>

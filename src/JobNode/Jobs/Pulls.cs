@@ -56,6 +56,8 @@ internal sealed class Pulls
 
     public Consumers Consumers { get; } = new();
 
+    public int MaxEmpty { get; set; } = Limits.MaxEmptyPulls;
+
     /// <summary>Pulls and acknowledgements that dequeued results, oldest first.</summary>
     public SequenceQueue NonEmpty { get; } = new();
 
@@ -71,7 +73,7 @@ internal sealed class Pulls
     /// <summary>The total number of leases that <see cref="SkipEndedLeases"/> has visited. Used by tests.</summary>
     public long ChainSteps { get; private set; }
 
-    /// <summary>Records a pull. Only the most recent <see cref="Limits.MaxEmptyPulls"/> empty ones are kept.</summary>
+    /// <summary>Records a pull. Only the most recent <see cref="MaxEmpty"/> empty ones are kept.</summary>
     public void Add(PullRecord pull)
     {
         if (pull.Kind == PullKind.Leased)
@@ -82,7 +84,7 @@ internal sealed class Pulls
         }
         else
         {
-            if (Empty.Count == Limits.MaxEmptyPulls && Empty.TryNext(0, out _, out int oldest))
+            if (Empty.Count == MaxEmpty && Empty.TryNext(0, out _, out int oldest))
             {
                 Remove(oldest);
             }

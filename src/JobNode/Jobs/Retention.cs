@@ -85,6 +85,21 @@ internal static class Retention
         return tables.Jobs.Count < before;
     }
 
+    public static bool CanEvictEarly(this JobTables tables) => tables.Cancelled.Count > 0
+        || tables.HasExpired(new Expire { FinishedBeforeMs = tables.LastTimeMs - Limits.MinPulledRetentionMs });
+
+    /// <summary>Drops the oldest empty pulls that <see cref="Limits.MaxRecentEmptyPulls"/> no longer protects.</summary>
+    public static void TrimEmptyPulls(this JobTables tables)
+    {
+        Pulls pulls = tables.Pulls;
+        int excess = Math.Min(pulls.Empty.Count - Limits.MaxEmptyPulls, Limits.MaxJobsPerCommand);
+        for (; excess > 0 && pulls.Empty.TryNext(0, out _, out int slot)
+            && pulls.Records[slot].TimeMs < tables.LastTimeMs - Limits.MinPulledRetentionMs; excess--)
+        {
+            pulls.Remove(slot);
+        }
+    }
+
     private static int ExpireFront(this JobTables tables, SequenceQueue queue, long beforeMs, int budget)
     {
         for (; budget > 0 && queue.TryNext(0, out _, out int slot) && tables.Jobs[slot].FinishedMs < beforeMs; budget--)

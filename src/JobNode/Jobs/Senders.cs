@@ -14,6 +14,10 @@ internal sealed class Senders
 
     public int Count { get; private set; }
 
+    /// <summary>Whether some new sender would be refused.</summary>
+    public bool IsFull => Count >= Limits.MaxSenders
+        || (Count >= Limits.MaxSendersPerClient && _countByClient.ContainsValue(Limits.MaxSendersPerClient));
+
     /// <summary>The sum of the senders' hashes.</summary>
     public UInt128 Digest { get; private set; }
 

@@ -47,6 +47,7 @@ internal readonly struct StateHash
         ProofPoint = 11,
         Client = 12,
         Sender = 13,
+        Pause = 14,
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

@@ -5,6 +5,7 @@ using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
 using JobNode.Security;
+using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Transport;
 
@@ -25,6 +26,7 @@ internal sealed partial class ClusterMonitor(
     PeerAuthFailures authFailures,
     NodeAddress self,
     NodeLifetime lifetime,
+    NodeOptions options,
     TimeProvider time,
     ILogger<ClusterMonitor> logger) : ILeaderService
 {
@@ -122,7 +124,7 @@ internal sealed partial class ClusterMonitor(
             return null;
         }
 
-        Report report = jobs.Read(last.WithCurrentCounts);
+        Report report = jobs.Read(tables => last.WithCurrentCounts(tables, options.ClientQuota));
         _workload?.AddEstimates(report);
         return report;
     }
@@ -191,7 +193,7 @@ internal sealed partial class ClusterMonitor(
         var report = new Report { Members = { tracker.Describe() } };
         (Dictionary<string, string> quarantined, uint required) = jobs.Read(tables =>
         {
-            report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0));
+            report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0), options.ClientQuota);
             report.IterationsLeft = Math.Max(0, (double)tables.Pending.IterationsLeft - (work?.UnsavedIterations ?? 0));
             return (tables.Quarantined.ToDictionary(node => node.Node, node => node.Reason), LogProtocol.RequiredBy(tables));
         });

@@ -24,20 +24,21 @@ internal static class ReportExtensions
             Totals = report.Totals,
             Paused = report.Paused,
             PausedWork = report.PausedWork,
+            Refusals = { report.Refusals },
         };
         summary.Members.Add(report.Members.Where(member => member.IsVoter));
         return summary;
     }
 
     /// <summary>Returns a copy with current job counts.</summary>
-    public static Report WithCurrentCounts(this Report report, JobTables tables)
+    public static Report WithCurrentCounts(this Report report, JobTables tables, int quota)
     {
         Report copy = report.Clone();
-        copy.SetCounts(tables, report.Running);
+        copy.SetCounts(tables, report.Running, quota);
         return copy;
     }
 
-    public static void SetCounts(this Report report, JobTables tables, ulong running)
+    public static void SetCounts(this Report report, JobTables tables, ulong running, int quota)
     {
         ulong unfinished = (ulong)tables.Pending.Count;
         report.Running = Math.Min(running, unfinished);
@@ -46,6 +47,8 @@ internal static class ReportExtensions
         report.Pulled = (ulong)tables.Pulled.Count;
         report.Cancelled = (ulong)tables.Cancelled.Count;
         report.Paused = (ulong)tables.Pending.PausedCount;
+        report.Refusals.Clear();
+        report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))
             + (tables.Pauses.All.Count > MaxListedPauses ? $"; and {tables.Pauses.All.Count - MaxListedPauses} more" : "");
     }

@@ -38,6 +38,9 @@ internal static class LogProtocol
     /// <summary>Command.enqueue_file, add_sender and remove_sender.</summary>
     public const uint Files = 8;
 
+    /// <summary>Command.use_fair_limits.</summary>
+    public const uint FairLimits = 8;
+
     /// <summary>The protocol that this version supports (Member.protocol).</summary>
     public const uint Current = 8;
 
@@ -55,7 +58,8 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint RequiredBy(JobTables tables) => tables.Senders.Count > 0 ? Files
+    public static uint RequiredBy(JobTables tables) => tables.HasFairLimits ? FairLimits
+        : tables.Senders.Count > 0 ? Files
         : tables.UsesOtherFunctions ? HashFunctions
         : tables.Clients.AreNamed ? NamedClients
         : tables.UsesPauses ? BulkChanges

@@ -43,6 +43,7 @@ internal sealed record NodeOptions
     public int MaxJobs { get; init; } = Limits.MaxJobs;
     public int? MaxClientJobs { get; init; }
     public int? MaxConnections { get; init; }
+    public int ClientQuota => MaxClientJobs ?? Math.Max(1, MaxJobs / 2);
     public long? MaxMemoryBytes { get; init; }
     public long MaxBodyBytes { get; init; } = 1L << 40;
     public ulong MaxIterations { get; init; } = Limits.MaxIterations;

@@ -75,7 +75,7 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         job.Client = (uint)caller.Bucket;
         job.ClientName = caller.Name;
         job.Overtakes = caller.HasGlobalPriority && job.Priority > 0;
-        job.ClientJobsMax = (uint)(options.MaxClientJobs ?? Math.Max(1, options.MaxJobs / 2));
+        job.ClientJobsMax = (uint)options.ClientQuota;
 
         // A key of the client's own choice identifies the job instead of its path.
         if (source != 0 && job.Key.IsEmpty)

@@ -124,7 +124,8 @@ internal sealed class StatusView(
                 cluster.HasIterationsDue ? cluster.IterationsDue : cluster.IterationsLeft,
                 cluster.Pending + cluster.Running,
                 totals,
-                options.DrainTarget));
+                options.DrainTarget),
+            isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null);
     }
 
     /// <summary>

@@ -62,6 +62,11 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("concern", $"New jobs are refused. {work}", rejection, findings);
         }
 
+        if (status.Refusals is [_, ..] refusals)
+        {
+            return new("concern", $"Some work is refused. {work}", refusals[0], [.. refusals.Skip(1), .. findings]);
+        }
+
         if (findings.Length == 0 && status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
         {
             return new("concern", $"Starting. {work}", "Not all nodes have reported to the leader yet.", []);

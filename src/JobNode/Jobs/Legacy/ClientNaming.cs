@@ -27,7 +27,7 @@ internal static class ClientNaming
         }
 
         var buckets = new ClientBuckets(command.Names);
-        tables.Clients.Buckets = null;
+        (tables.Clients.Buckets, tables.Pauses.Limit) = (null, PauseLimit.Shared);
         for (int bucket = 0; bucket < ClientBuckets.Count; bucket++)
         {
             string name = buckets.Describe(bucket);

@@ -14,6 +14,12 @@ internal sealed class Migrations(VoterSet voters, NodeOptions options)
         {
             entry.Commands.Add(new UnnamedTokens(ReadTokens).NameClients(buckets, tables.Pauses.All));
         }
+
+        if (!tables.HasFairLimits && IsSupported(LogProtocol.FairLimits))
+        {
+            entry.Commands.Add(new Command { UseFairLimits = true });
+            entry.Commands.Add(new UnnamedTokens(ReadTokens).RepairPauses(tables));
+        }
     }
 
     private bool IsSupported(uint feature) => voters.Supports(feature) || voters is { IsSoleVoter: true, Learner: null };

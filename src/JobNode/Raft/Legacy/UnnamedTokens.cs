@@ -40,7 +40,7 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
         ];
     }
 
-    /// <summary>Rewrites the pauses that an earlier migration left under an old name. Its client's number is the bucket.</summary>
+    /// <summary>Rewrites the pauses that an earlier migration left under an old name, whose number is the bucket.</summary>
     public List<Command> RepairPauses(JobTables tables) =>
         Move(tables.Pauses.All.Select(rule => (rule, rule.ClientName, tables.Clients.Find(rule.ClientName)?.Number ?? -1)));
 
