@@ -133,11 +133,7 @@ const namesOf = jobs => jobs.map(job => job.name ?? job.id);
 /** Says what a batch's listing lacks. @param {Listing} listing */
 const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
-  // Sending a file again replaces its cancelled job. A shortened name may stand for several files.
-  const fileOf = (/** @type {Job} */ job) =>
-    job.name && !isShortened(job.name) ? `${hashOf(job)} ${job.iterations} ${job.name}` : job.id;
-  const latest = new Map(jobs.map(job => [fileOf(job), job]));
-  const cancelled = jobs.filter(job => job.state === "cancelled" && latest.get(fileOf(job))?.state === "cancelled");
+  const cancelled = jobs.filter(job => job.state === "cancelled");
   const advice = senders.some(sender => sender.stopped) ? howToFinish : "";
   return [
     ...senders.length > 0 ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
