@@ -87,8 +87,8 @@ public sealed class EnqueueFailureTests : IDisposable
             }
 
             string id = http.Request.Path.Value![^1..];
-            http.Response.StatusCode = http.Request.Path == "/jobs" ? 400 : 200;
-            return http.Request.Path == "/jobs" ? FakeNode.ProblemOf("parameter-invalid", 400)
+            http.Response.StatusCode = http.Request.Query.ContainsKey("id") ? 400 : 200;
+            return http.Response.StatusCode == 400 ? FakeNode.ProblemOf("parameter-invalid", 400)
                 : $"{{\"id\":\"{id}\",\"state\":\"completed\",\"iterations\":3,\"result\":\"r{id}\"}}";
         });
         CliRun run = await node.RunAsync($"enqueue {_directory} --iterations 3 --wait");

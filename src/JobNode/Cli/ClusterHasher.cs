@@ -145,7 +145,7 @@ internal sealed class ClusterHasher
 
     private async Task<Digest512> WaitAsync(JobWaiter waiter, int piece, CancellationToken cancellation)
     {
-        JobView job;
+        ListedResult job;
         try
         {
             job = await waiter.WaitAsync(piece, cancellation);

@@ -26,15 +26,16 @@ internal sealed class JobWaiter(
 
     private int _rounds;
     private bool _readsPages = true;
+    private bool _readsResults = true;
     private bool _hasReportedPause;
     private bool _hasGivenUp;
 
     /// <summary>The result of the job at this index, if it has been read.</summary>
-    public string? ResultOf(int index) => _jobs[index].View?.Result;
+    public string? ResultOf(int index) => _jobs[index].Done?.Result;
 
     /// <summary>Waits until the job at this index has its result.</summary>
     /// <exception cref="CliException">The job is unknown or cancelled, or the wait has timed out.</exception>
-    public async Task<JobView> WaitAsync(int index, CancellationToken cancellation)
+    public async Task<ListedResult> WaitAsync(int index, CancellationToken cancellation)
     {
         if (_rounds == 0)
         {
@@ -48,13 +49,12 @@ internal sealed class JobWaiter(
             Report();
         }
 
-        return job.Failure is not null ? throw job.Failure : job.View! switch
+        return job.Done ?? throw job.Failure ?? new CliException(job.View! switch
         {
-            { Result: not null } done => done,
-            { State: "cancelled" } => throw new CliException($"job {job.Id} was cancelled."),
-            var view => throw new CliException(
-                $"job {job.Id} is not finished yet: {HumanFormat.Percent(view.Progress)} done{(view.Paused ? ", paused" : "")}."),
-        };
+            { State: "cancelled" } => $"job {job.Id} was cancelled.",
+            var view =>
+                $"job {job.Id} is not finished yet: {HumanFormat.Percent(view.Progress)} done{(view.Paused ? ", paused" : "")}.",
+        });
     }
 
     /// <returns>Whether the wait has timed out. That round reads every job, so that no finished one is missed.</returns>
@@ -69,28 +69,35 @@ internal sealed class JobWaiter(
         {
             // The more pages were finished, the more are read at once.
             Entry[][] next = pages[read..Math.Min(pages.Length, read + Math.Clamp(read, 1, MaxConcurrentPages))];
-            await Task.WhenAll(next.Select(page => ReadPageAsync(page, cancellation)));
+            await Task.WhenAll(
+                next.Select(page => ReadPageAsync(page, expectsResults: unsettled[^1].IsSettled, cancellation)));
             read += next.Length;
             hasMore = Array.Exists(next[^1], job => job.IsSettled);
         }
 
         if (read < pages.Length)
         {
-            await ReadPageAsync(pages[read + (_rounds % (pages.Length - read))], cancellation);
+            await ReadPageAsync(pages[read + (_rounds % (pages.Length - read))], expectsResults: false, cancellation);
         }
 
         _rounds++;
         return hasTimedOut;
     }
 
-    private async Task ReadPageAsync(Entry[] jobs, CancellationToken cancellation)
+    private async Task ReadPageAsync(Entry[] jobs, bool expectsResults, CancellationToken cancellation)
     {
+        if (expectsResults && _readsResults && jobs.Length > 1)
+        {
+            await ReadResultsAsync(jobs, cancellation);
+            jobs = Array.FindAll(jobs, job => !job.IsSettled);
+        }
+
         Dictionary<string, JobView> found = new(StringComparer.OrdinalIgnoreCase);
         try
         {
             if (_readsPages && jobs.Length > 1)
             {
-                string path = $"/jobs?limit={PageSize}&id={string.Join(',', jobs.Select(job => Uri.EscapeDataString(job.Id)))}";
+                string path = $"/jobs?{QueryOf(jobs)}";
                 foreach (JobView view in (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation)).Jobs)
                 {
                     found[view.Id] = view;
@@ -122,6 +129,25 @@ internal sealed class JobWaiter(
             await Task.WhenAll(some.Select(job => ReadOneAsync(job, "", cancellation)));
         }
     }
+
+    /// <summary>Reads only results, which costs both sides less than half as much as reading whole jobs.</summary>
+    private async Task ReadResultsAsync(Entry[] jobs, CancellationToken cancellation)
+    {
+        try
+        {
+            ResultPage page = await client.GetAsync($"/results?{QueryOf(jobs)}", ApiJson.Default.ResultPage, cancellation);
+            Dictionary<string, ListedResult> found = page.Jobs.ToDictionary(job => job.Id, StringComparer.OrdinalIgnoreCase);
+            Array.ForEach(jobs, job => job.Done = found.GetValueOrDefault(job.Id) is { Result: not null } done ? done : null);
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            // The node is older than 0.14, or an ID is malformed.
+            _readsResults = false;
+        }
+    }
+
+    private static string QueryOf(Entry[] jobs) =>
+        $"limit={PageSize}&id={string.Join(',', jobs.Select(job => Uri.EscapeDataString(job.Id)))}";
 
     private async Task ReadOneAsync(Entry job, string query, CancellationToken cancellation)
     {
@@ -166,7 +192,7 @@ internal sealed class JobWaiter(
     {
         public string Id => id;
 
-        /// <summary>The latest that is known; null before the first read.</summary>
+        /// <summary>The latest that is known of a job without a result; null before the first read.</summary>
         public JobView? View { get; private set; }
 
         /// <summary>The round in which <see cref="View"/> was read.</summary>
@@ -175,8 +201,15 @@ internal sealed class JobWaiter(
         /// <summary>Why the job cannot be read.</summary>
         public CliException? Failure { get; set; }
 
-        public bool IsSettled => Failure is not null || View is { Result: not null } or { State: "cancelled" };
+        /// <summary>Set once the job has its result.</summary>
+        public ListedResult? Done { get; set; }
 
-        public void Update(JobView view, int round) => (View, Round) = (view, round);
+        public bool IsSettled => Done is not null || Failure is not null || View is { State: "cancelled" };
+
+        public void Update(JobView view, int round)
+        {
+            Done = view.Result is null ? null : new(view.Id, view.Name, view.State, view.Result, view.Iterations, view.Hash);
+            (View, Round) = (Done is null ? view : null, round);
+        }
     }
 }

@@ -61,7 +61,7 @@ internal static class WaitVerb
         var waiter = new JobWaiter(parsed, client, selection.Ids, bar, parsed.GetValue<TimeSpan?>("--timeout"));
         return selection.ForEachIdAsync(parsed, async (_, index) =>
         {
-            JobView job = await waiter.WaitAsync(index, cancellation);
+            ListedResult job = await waiter.WaitAsync(index, cancellation);
             if (parsed.AsJson || !parsed.GetValue<bool>("--sums"))
             {
                 parsed.PrintLine(

@@ -15,7 +15,7 @@ internal static class BatchResults
             .AddEndpointFilter(routes.ServiceProvider.GetRequiredService<LeaderProxy>().RunOnLeaderAsync)
             .WithName("ListResults")
             .WithSummary("List the results of a batch")
-            .WithDescription("Lists every job of the batch in the order sent, pulled or not, and changes nothing.")
+            .WithDescription("Lists every job of the batch in the order sent, pulled or not, or the jobs with the given IDs.")
             .Produces<ResultPage>();
 
     private static async Task<IResult> ListAsync(
@@ -24,15 +24,16 @@ internal static class BatchResults
         string? client,
         string? limit,
         string? cursor,
+        string? id,
         ReplicatedJobs jobs,
         SchedulerService scheduler,
         SenderLeases leases)
     {
-        string name = Query.RequireBatch(batch);
+        string name = id is null ? Query.RequireBatch(batch) : Query.ParseBatch(batch);
         int count = Query.ParseLimit(limit, defaultLimit: 1000, Limits.MaxJobsPerCommand);
         PageCursor? from = Query.ParseCursor(cursor);
-        Selection selection = new Selection { Batch = batch, Client = client }.WithOwner(http, jobs);
-        UInt128[] keys = selection.ParseBatch()!;
+        Selection selection = new Selection { Batch = batch, Client = client, Id = id }.WithOwner(http, jobs);
+        UInt128[] keys = selection.ParseBatch() ?? [];
         JobReader reader = await selection.CreateReaderAsync(jobs, scheduler, order: null, http.RequestAborted);
 
         // One read, so that the last page cannot miss the jobs of a sender that has just finished.
@@ -45,7 +46,7 @@ internal static class BatchResults
                 keys.SelectMany(key => tables.TotalsOf(key, selection.Client)).Select(part => part.EvictedCount).ToArray(),
                 tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
         });
-        return expired.Length + senders.Length == 0
+        return keys.Length > 0 && expired.Length + senders.Length == 0
             ? Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, selection.Client))
             : new JsonResponse(new ResultPage(
                 page.ConvertAll(each => ToView(each.Job, each.Name)), next?.ToString(), expired.Sum(), leases.ToViews(senders)));
