@@ -19,6 +19,8 @@ internal static class RequestMetrics
         new[] { "disk-low", "internal", "no-quorum", "outcome-unknown", "queue-full", "too-many-jobs" }
             .Select(problem => KeyValuePair.Create(problem, 0L)));
 
+    public static long Total => Requests.Sum(requests => requests.Value.Value);
+
     public static void AddTo(Meter meter)
     {
         meter.CreateObservableCounter(

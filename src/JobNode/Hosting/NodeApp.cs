@@ -95,7 +95,8 @@ internal static class NodeApp
             .AddHealth()
             .AddScheduler()
             .AddWorker(kernel)
-            .AddApi(options);
+            .AddApi(options)
+            .AddHostedSingleton<RequestThreads>();
         NodeMetrics.AddTelemetry(builder.Services, directory.NodeId);
 
         WebApplication app = builder.Build();
