@@ -181,7 +181,7 @@ public sealed unsafe partial class ChainKernelTests
             MessageKernels = [new(4, 4, &AbsorbFirstMessageInLane3)],
         };
         ChainKernel kernel = ChainKernel.Create(null, [scalar, wrong], []);
-        Assert.Equal(1, kernel.MessagePlan.Lanes);
+        Assert.Equal(1, kernel.MessagePlanOf(HashFunction.Sha512).Lanes);
 
         using var log = new RecordedLog();
         NodeHost.WarnOfDisabledKernels(kernel, log);

@@ -13,7 +13,10 @@ internal sealed partial class Variables
 
     /// <summary>Read by the installer, scripts and tests, so never reported as unknown.</summary>
     private static readonly string[] NonFlagVariables =
-        ["JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", .. LegacyNames.BenchLoadVariables];
+    [
+        "JOBNODE_BINARY", "JOBNODE_RELEASE", "JOBNODE_TEST_KERNEL_FAULT", "JOBNODE_TEST_LOAD_AVX512",
+        .. LegacyNames.BenchLoadVariables,
+    ];
 
     private readonly Dictionary<string, string> _values = new(StringComparer.OrdinalIgnoreCase);
 

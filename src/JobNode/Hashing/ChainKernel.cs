@@ -44,7 +44,6 @@ internal sealed class ChainKernel
             .GroupBy(kernel => kernel.Function)
             .ToDictionary(kernels => kernels.Key, kernels => new LanePlan<LaneKernel>([.. kernels]));
         _fault = fault;
-        MessagePlan = MessagePlanOf(HashFunction.Sha512);
     }
 
     /// <summary>The usable paths by function, simplest first.</summary>
@@ -55,9 +54,6 @@ internal sealed class ChainKernel
 
     /// <summary>The best path of the default function.</summary>
     public KernelPath Best { get; }
-
-    /// <summary>The default function's kernel plan for uploads.</summary>
-    public LanePlan<MessageKernel> MessagePlan { get; }
 
     /// <summary>Returns the path with the highest throughput when all lanes are busy.</summary>
     public KernelPath BestOf(HashFunction function) =>
