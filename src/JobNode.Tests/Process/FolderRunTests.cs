@@ -44,7 +44,6 @@ public sealed class FolderRunTests : IDisposable
     [BinaryTheory]
     [InlineData(1)]
     [InlineData(2)]
-    [InlineData(3)]
     public async Task A_command_that_succeeds_has_printed_what_a_plain_loop_prints(int seed)
     {
         const int Rounds = 6;

@@ -93,9 +93,9 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         }
 
         string ids = sent is [var only] ? only.Job.Id : "ID...";
-        string retryHint = total > 1 && sent.Length < total
-                ? $"{sent.Length} of {total} files are in the cluster; repeat the command to send the rest."
-            : !_waits || _fatal is null || sent.Length == 0 ? ""
+        string retryHint = sent.Length == 0 ? ""
+            : sent.Length < total ? $"{sent.Length} of {total} files are in the cluster; repeat the command to send the rest."
+            : !_waits || _fatal is null ? ""
             : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
             : $"The work continues in the cluster. To get the results, run: jobnode wait {ids}";
         return _fatal switch
