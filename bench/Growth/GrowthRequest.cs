@@ -47,6 +47,7 @@ internal sealed record GrowthRequest(string Route, string Case = "", string Clie
         new("GET /jobs", "first page"),
         new("GET /jobs", "own", Small),
         new("GET /jobs", "own, last sent", Small, "order=last-sent"),
+        new("GET /jobs", "own, last sent, large client", Large, "order=last-sent"),
         new("GET /jobs", "own, pulled", Small, "state=pulled"),
         new("GET /jobs", "running", Operator, "state=running"),
         new("GET /jobs", "paused", Operator, "state=paused"),

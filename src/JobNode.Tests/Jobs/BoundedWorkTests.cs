@@ -71,6 +71,41 @@ public sealed class BoundedWorkTests
         Assert.Null(end);
     }
 
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_small_clients_jobs_are_listed_in_the_order_sent_without_scanning_others(bool isNewestFirst, bool isBatch)
+    {
+        Enqueue("ana", batch: 1, count: 2);
+        Enqueue("ben", batch: 1, count: JobPages.MaxScanned);
+        Enqueue("ana", batch: 1, iterations: 2);
+        Enqueue("ana", batch: 2);
+        Take(new Command { Pull = PullOf("ana", 0, top: 1) });
+
+        var filter = new JobFilter(
+            Batches: isBatch ? [1] : null, Clients: [0], IsNewestFirst: isNewestFirst, IsChronological: true);
+        (List<JobRecord> first, PageCursor? next) = Tables.ReadPage(filter, 2, filter.Start);
+        (List<JobRecord> second, PageCursor? end) = Tables.ReadPage(filter, 3, next!.Value);
+        int[] sent = isBatch ? [1, 2, 10_003] : [1, 2, 10_003, 10_004];
+        Assert.Equal(isNewestFirst ? sent.Reverse() : sent, first.Concat(second).Select(job => (int)job.Id));
+        Assert.Null(end);
+
+        // The scan understands the same cursor.
+        Assert.Equal(second[0], Tables.ReadPage(filter with { Clients = null }, 1, next.Value).Jobs[0]);
+    }
+
+    [Fact]
+    public void A_list_of_paused_jobs_skips_the_others()
+    {
+        Enqueue("ana", batch: 0, count: 2 * JobPages.MaxScanned, iterations: 2);
+        Apply(new Command { Change = new Change { Kind = ChangeKind.Pause, Jobs = { Number(_lastId) } } });
+        var filter = new JobFilter(JobState.Pending, IsPausedOnly: true);
+        (List<JobRecord> page, PageCursor? end) = Tables.ReadPage(filter, 9, default);
+        Assert.Equal((_lastId, null), ((int)Assert.Single(page).Id, end));
+    }
+
     [Fact]
     public void The_batches_of_a_client_are_paged_without_those_of_others_and_leave_with_its_last_job_or_sender()
     {

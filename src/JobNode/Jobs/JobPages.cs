@@ -17,14 +17,20 @@ internal static class JobPages
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobFilter filter, int limit, PageCursor from)
     {
-        if (filter.Clients is [])
+        if (filter.Clients is [] || (filter.IsPausedOnly && tables.Pending.PausedCount == 0))
         {
             return ([], null);
         }
 
+        if (tables.FindSmallClient(filter) is { } small)
+        {
+            return tables.ReadInOrder(tables.SortJobsOf(small, filter, from), filter, limit);
+        }
+
         if (filter.IsChronological && filter.Batches is null)
         {
-            return tables.ReadByEnqueueTime(filter, limit, from);
+            IEnumerable<int> slots = tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst);
+            return tables.ReadInOrder(slots.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), filter, limit);
         }
 
         int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
@@ -64,7 +70,9 @@ internal static class JobPages
                 : tables.Labels.FindBatch(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
                     ? batch.Jobs
                 : null;
-            JobState state = batches is null ? JobState.None : filter.State;
+            JobState state = batches is not null ? filter.State
+                : filter.IsPausedOnly && ordinal < PendingQueue.QueueCount ? SequenceQueue.Hidden
+                : JobState.None;
             position = own?.Seek(tables.Jobs, position) ?? position;
             while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
             {
@@ -127,18 +135,18 @@ internal static class JobPages
             : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
     }
 
-    private static (List<JobRecord> Jobs, PageCursor? Next) ReadByEnqueueTime(
-        this JobTables tables, JobFilter filter, int limit, PageCursor from)
+    private static (List<JobRecord> Jobs, PageCursor? Next) ReadInOrder(
+        this JobTables tables, IEnumerable<(int Slot, PageCursor Cursor)> candidates, JobFilter filter, int limit)
     {
         var jobs = new List<JobRecord>();
         int budget = MaxScanned;
         int labelSlot = -1;
-        foreach (int slot in tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst))
+        foreach ((int slot, PageCursor cursor) in candidates)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
             if (jobs.Count == limit || budget-- == 0)
             {
-                return (jobs, new PageCursor(0, (ulong)job.EnqueuedMs, filter.IsNewestFirst ? job.Id + 1 : job.Id));
+                return (jobs, cursor);
             }
 
             if (filter.MatchesState(job.State) && tables.Matches(job, filter, ref labelSlot))
@@ -191,6 +199,9 @@ internal sealed record JobFilter(
 {
     /// <summary>The cursor of the first page.</summary>
     public PageCursor Start => new(0, IsNewestFirst ? ulong.MaxValue : 0);
+
+    /// <summary>The cursor of a chronological page that begins with this job.</summary>
+    public PageCursor CursorByTime(in JobRecord job) => new(0, (ulong)job.EnqueuedMs, IsNewestFirst ? job.Id + 1 : job.Id);
 
     public bool MatchesClient(int client) => Clients is null || Clients.Contains(client);
 
