@@ -10,13 +10,15 @@ namespace JobNode.Scheduler;
 /// </summary>
 internal sealed class Dispatcher(double verifyFraction, Random random)
 {
-    /// <summary>Jobs that may have progress beyond their last checkpoint.</summary>
+    /// <summary>Jobs that may have progress or a result beyond their last checkpoint.</summary>
     private readonly HashSet<DispatchedJob> _unsaved = [];
 
     private Decisions _decisions = new();
     private long _tick;
 
     public LoadedJobs Jobs { get; } = new();
+
+    public IReadOnlyCollection<DispatchedJob> Unsaved => _unsaved;
 
     public List<WorkerState> Workers { get; } = [];
 
@@ -214,6 +216,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             }
             else
             {
+                _unsaved.Add(job);
                 SampleSegment(new ChainSegment(job, job.Digest, job.Done, result, job.Iterations, worker));
                 if (job.Worker == worker)
                 {
@@ -339,8 +342,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             _decisions.Commands.AddRange(TakeCheckpoints(worker, SchedulingPolicy.CheckpointSeconds));
         }
 
-        _unsaved.RemoveWhere(job => job.IsFinished || job.SinceCheckpoint == 0);
-        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Worker is null)];
+        _unsaved.RemoveWhere(job => job.SinceCheckpoint == 0);
+        DispatchedJob[] preempted = [.. _unsaved.Where(job => job.Worker is null && !job.IsFinished)];
         if (preempted.Sum(job => job.SinceCheckpoint / job.Function.IterationsPerUnit)
             > SchedulingPolicy.PreemptedCheckpointSeconds * Workers.Sum(worker => worker.Member.FullRate))
         {
