@@ -228,7 +228,7 @@ public sealed class DispatcherTests
     }
 
     [Theory]
-    [InlineData(1_000, 8)]
+    [InlineData(1_000, 4)]
     [InlineData(Long, 2)]
     public void Clients_get_fair_shares_regardless_of_job_count_and_priority(ulong iterations, int share)
     {

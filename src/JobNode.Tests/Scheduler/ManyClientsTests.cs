@@ -53,6 +53,34 @@ public sealed class ManyClientsTests
     }
 
     [Fact]
+    public void Scheduling_new_jobs_behind_a_backlog_allocates_no_more_for_thousands_of_clients_than_for_one()
+    {
+        Assert.InRange(BytesPerJob(Clients), 0, BytesPerJob(clients: 1) + 16);
+
+        static long BytesPerJob(int clients)
+        {
+            const int Jobs = 5 * Clients;
+            var cluster = new SimulatedCluster();
+            cluster.Join(threads: 1, lanes: 4, chainRate: 5e6, fullRate: 1e7);
+            long bytes = 0;
+            for (int job = 0; job < 2 * Jobs; job++)
+            {
+                cluster.Enqueue(job % clients, 100_000);
+                if (job % 16 == 0)
+                {
+                    cluster.Run(0);
+                    long before = GC.GetAllocatedBytesForCurrentThread();
+                    cluster.Dispatcher.Jobs.Refill(cluster.Tables);
+                    cluster.Dispatcher.Decide(rebalance: false);
+                    bytes += job < Jobs ? 0 : GC.GetAllocatedBytesForCurrentThread() - before;
+                }
+            }
+
+            return bytes / Jobs;
+        }
+    }
+
+    [Fact]
     public void A_client_that_takes_over_the_number_of_a_forgotten_one_is_served()
     {
         var cluster = new SimulatedCluster();

@@ -48,6 +48,29 @@ public sealed class SchedulingTests
         Assert.InRange(_cluster.Jobs.Average(job => job.EndedAt!.Value), 0.9 * best, 1.1 * best);
     }
 
+    /// <summary>Later parts of a bulk request count as arrivals, so they age the earlier ones.</summary>
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(2, 20)]
+    [InlineData(3, 60)]
+    public void Aging_hardly_delays_a_batch_that_arrives_in_parts(int seed, int jobsPerPart)
+    {
+        const int Lanes = 5;
+        var random = new Random(seed);
+        _cluster.Join(threads: 1, Lanes, 2 * Rate, Lanes * Rate);
+        while (_cluster.Jobs.Count < 120)
+        {
+            _cluster.Enqueue(0, 1_100_000 * Math.Pow(6, random.NextDouble()));
+            _cluster.Run(_cluster.Jobs.Count % jobsPerPart == 0 ? 0.001 : 0);
+        }
+
+        _cluster.Run(1_000);
+        double[] lanes = new double[Lanes];
+        double best = _cluster.Jobs.Select(job => job.Iterations).Order()
+            .Select((size, job) => lanes[job % Lanes] += size / Rate).Average();
+        Assert.InRange(_cluster.Jobs.Average(job => job.EndedAt!.Value), best, 1.15 * best);
+    }
+
     [Theory]
     [InlineData(900_000, 100_000)]
     [InlineData(100_000_000, 2_000_000)]

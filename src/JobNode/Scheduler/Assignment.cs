@@ -8,19 +8,23 @@ internal static class Assignment
     /// <summary>Assigns ready jobs until the workers are full: by rank, then by fair share among the clients.</summary>
     public static void Fill(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function)
     {
-        FairShares shares = jobs.SharesOf(function);
-        if (shares.Peek(hasRoomForShort: true, hasRoomForLong: true) is null)
+        Capacity? shortCapacity = null, longCapacity = null;
+        while (true)
         {
-            return;
+            DispatchedJob? first = Next(ref shortCapacity, isShort: true), second = Next(ref longCapacity, isShort: false);
+            bool isLongFirst = first is null
+                || (second is not null && (second.Rank, second.Priority).CompareTo((first.Rank, first.Priority)) > 0);
+            if ((isLongFirst ? second : first) is not { } job)
+            {
+                return;
+            }
+
+            job.Client.Shares.Take(job);
+            (isLongFirst ? longCapacity : shortCapacity)!.Assign(job);
         }
 
-        var shortCapacity = new Capacity(workers, function, isShort: true);
-        var longCapacity = new Capacity(workers, function, isShort: false);
-        while (shares.Peek(shortCapacity.First is not null, longCapacity.First is not null) is { } job)
-        {
-            jobs.Take(job);
-            (job.IsShort ? shortCapacity : longCapacity).Assign(job);
-        }
+        DispatchedJob? Next(ref Capacity? capacity, bool isShort) => jobs.Next(function, isShort) is { } job
+            && (capacity ??= new Capacity(workers, function, isShort)).First is not null ? job : null;
     }
 
     /// <summary>
@@ -28,7 +32,7 @@ internal static class Assignment
     /// </summary>
     public static void Preempt(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
     {
-        if (jobs.NextLong(function) is null)
+        if (jobs.Next(function, isShort: false) is null)
         {
             return;
         }
@@ -46,7 +50,7 @@ internal static class Assignment
             if (FindPreemptor(jobs, running) is { } next)
             {
                 WorkerState worker = running.Worker!;
-                jobs.Take(next);
+                next.Client.Shares.Take(next);
                 Revoke(running, tick);
                 worker.Assign(next);
             }
@@ -76,7 +80,9 @@ internal static class Assignment
     /// </summary>
     public static void Migrate(IReadOnlyCollection<WorkerState> workers, LoadedJobs jobs, HashFunction function, long tick)
     {
-        if (workers.Count < 2 || jobs.NextLong(function) is not null || workers.Any(worker => worker.Revoked.Count > 0))
+        if (workers.Count < 2
+            || jobs.Next(function, isShort: false) is not null
+            || workers.Any(worker => worker.Revoked.Count > 0))
         {
             return;
         }
@@ -115,23 +121,27 @@ internal static class Assignment
     }
 
     /// <summary>
-    /// Finds a ready job that should preempt a running one: a job of higher rank, a job of equal rank whose client has less work
-    /// in flight, or a job of the same client with a higher priority or at least one time slice less work left.
+    /// Finds a ready job that should preempt a running one: a job of higher rank, a job of equal rank whose client would get
+    /// the lane if it were free, or a job of the same client that has a higher priority, is overdue or has at least one time
+    /// slice less work left.
     /// </summary>
     private static DispatchedJob? FindPreemptor(LoadedJobs jobs, DispatchedJob running)
     {
-        DispatchedJob? next = jobs.NextLong(running.Function);
+        DispatchedJob? next = jobs.Next(running.Function, isShort: false);
         if (next is null
             || next.Rank > running.Rank
-            || (next.Rank == running.Rank && next.Client.InFlight < running.Client.InFlight))
+            || (next.Rank == running.Rank
+                && (next.Client.Assigned + 1, next.Client.ServedUntil)
+                    .CompareTo((running.Client.Assigned, running.Client.ServedUntil)) <= 0))
         {
             return next;
         }
 
-        next = running.Client.PeekBest(hasRoomForShort: false, hasRoomForLong: true);
+        next = running.Client.First;
+        double slice = SchedulingPolicy.SliceOf(running.Function);
         return next is not null
-            && (-next.Priority, next.Key.Left + SchedulingPolicy.SliceOf(next.Function))
-                .CompareTo((-running.Priority, running.Key.Left)) < 0
+            && (-next.Priority, !next.IsOverdue, next.Left + slice)
+                .CompareTo((-running.Priority, !running.IsOverdue, running.Left)) < 0
             ? next
             : null;
     }

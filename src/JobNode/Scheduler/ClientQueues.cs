@@ -3,64 +3,72 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>
-/// A client's run queues for one function, and the work that counts against its share (<see cref="FairShares"/>).
-/// </summary>
+/// <summary>A client's run queues for one function and length (short or long), and its use of that capacity.</summary>
 /// <param name="number">The client's number.</param>
-/// <param name="function">The function of these jobs.</param>
-/// <param name="onChanged">Called whenever the client's turn may have changed, or its queues may need a refill.</param>
-internal sealed class ClientQueues(int number, HashFunction function, Action<ClientQueues> onChanged)
+/// <param name="shares">Where the client competes with others.</param>
+/// <param name="stale">The queues that may need a refill.</param>
+internal sealed class ClientQueues(int number, FairShares shares, Queue<RunQueue> stale)
 {
-    private readonly RunQueue?[] _short = new RunQueue?[Limits.MaxPriority + 1];
-    private readonly RunQueue?[] _long = new RunQueue?[Limits.MaxPriority + 1];
+    /// <summary>By priority. Most clients use only the lowest.</summary>
+    private RunQueue?[] _queues = [];
 
     public int Number => number;
 
-    public HashFunction Function => function;
+    public FairShares Shares => shares;
+
+    public HashFunction Function => shares.Function;
+
+    public bool IsShort => shares.IsShort;
 
     /// <summary>The number of the client's assigned jobs.</summary>
     public int Assigned { get; private set; }
 
-    /// <summary>Iterations of the client's assigned jobs. A long job counts as one time slice.</summary>
-    public long InFlight { get; private set; }
+    /// <summary>The <see cref="FairShares"/> virtual time up to which the client has been served.</summary>
+    public long ServedUntil { get; set; }
 
-    /// <summary>Logical time of the client's last assignment. Breaks ties in favor of the least recently served client.</summary>
-    public long LastServed { get; set; }
+    /// <summary>The client's entry in <see cref="Shares"/>; null if it had no ready job.</summary>
+    public FairShares.Turn? Turn { get; set; }
 
-    /// <summary>Whether the client is waiting for <see cref="LoadedJobs.Refill(JobTables)"/>.</summary>
-    public bool IsStale { get; set; }
+    /// <summary>Whether <see cref="Turn"/> may be out of date.</summary>
+    public bool HasChanged { get; set; }
 
-    public void OnChanged() => onChanged(this);
+    /// <summary>The next ready job by priority, or null.</summary>
+    public DispatchedJob? First
+    {
+        get
+        {
+            for (int priority = _queues.Length - 1; priority >= 0; priority--)
+            {
+                if (_queues[priority]?.First is { } job)
+                {
+                    return job;
+                }
+            }
+
+            return null;
+        }
+    }
+
+    /// <summary>Whether one of the client's jobs has this function and length.</summary>
+    public bool Holds(in JobRecord job) =>
+        job.Function == Function.Kind && SchedulingPolicy.IsShort(job.Iterations, job.Function) == IsShort;
+
+    public void OnChanged() => shares.OnChanged(this);
 
     /// <summary>Counts a job as assigned (delta = 1) or no longer assigned (delta = -1).</summary>
-    public void UpdateInFlight(long iterations, int delta)
+    public void UpdateAssigned(int delta)
     {
-        (Assigned, InFlight) = (Assigned + delta, InFlight + (delta * iterations));
+        Assigned += delta;
         OnChanged();
     }
 
-    public RunQueue? FindQueue(bool isShort, int priority) => (isShort ? _short : _long)[priority];
-
-    public RunQueue QueueOf(bool isShort, int priority) => (isShort ? _short : _long)[priority] ??= new RunQueue(this, isShort);
-
-    /// <summary>Returns the next job among the kinds that workers can accept: by priority, then short before long.</summary>
-    public DispatchedJob? PeekBest(bool hasRoomForShort, bool hasRoomForLong)
+    public RunQueue QueueOf(int priority)
     {
-        DispatchedJob? first = hasRoomForShort ? FirstOf(_short) : null;
-        DispatchedJob? second = hasRoomForLong ? FirstOf(_long) : null;
-        return first is null || second?.Priority > first.Priority ? second : first;
-    }
-
-    private static DispatchedJob? FirstOf(RunQueue?[] queues)
-    {
-        for (int priority = Limits.MaxPriority; priority >= 0; priority--)
+        if (priority >= _queues.Length)
         {
-            if (queues[priority]?.First is { } job)
-            {
-                return job;
-            }
+            Array.Resize(ref _queues, priority + 1);
         }
 
-        return null;
+        return _queues[priority] ??= new RunQueue(this, priority, stale);
     }
 }

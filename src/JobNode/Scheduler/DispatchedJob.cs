@@ -66,7 +66,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>The number of segments that <see cref="Segment"/> was sampled from.</summary>
     public int Segments { get; set; }
 
-    public bool IsShort { get; } = SchedulingPolicy.IsShort(job.Iterations, job.Function);
+    public bool IsShort => client.IsShort;
 
     public ulong Left => Iterations - Done;
 
@@ -76,17 +76,17 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Sequence number in the replicated queue for its client and priority.</summary>
     public ulong Sequence { get; private set; } = job.Sequence;
 
-    /// <summary>Whether aging has moved the job to the front of its <see cref="RunQueue"/>.</summary>
+    /// <summary>Whether <see cref="Aging"/> has moved the job to the front of its <see cref="RunQueue"/>.</summary>
     public bool IsOverdue { get; private set; }
 
-    public SortKey Key => new(IsOverdue ? 0 : Left, Sequence);
+    public SortKey Key => new(Left, Sequence, IsOverdue);
 
     /// <summary>
     /// The <see cref="Key"/> when the job became ready. A late report must not change the key of an item in a sorted set.
     /// </summary>
     public SortKey ReadyKey { get; private set; }
 
-    public RunQueue Queue => client.QueueOf(IsShort, Priority);
+    public RunQueue Queue => client.QueueOf(Priority);
 
     /// <summary>Whether the job has no state beyond its replicated record, so that unloading it loses nothing.</summary>
     public bool IsUnstarted => Done == InitialDone && ChainId == Id && !IsOverdue && !IsFinished;
@@ -99,9 +99,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 
     public void AssignTo(WorkerState? worker)
     {
-        // A long job is preemptible, so it counts as a single time slice.
-        long work = (long)Math.Min(Iterations, SchedulingPolicy.SliceOf(Function));
-        client.UpdateInFlight(work, (worker is null ? 0 : 1) - (Worker is null ? 0 : 1));
+        client.UpdateAssigned((worker is null ? 0 : 1) - (Worker is null ? 0 : 1));
         (Worker, _doneWhenAssigned) = (worker, Done);
     }
 
@@ -153,6 +151,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
             return false;
         }
 
+        Queue.OnProgress(this, message.Done - Done);
         (Digest, Done) = (Digest512.From(message.Digest.Span), message.Done);
         _computedBy = [.. _computedBy.Union([by.Member.Id])];
         return true;

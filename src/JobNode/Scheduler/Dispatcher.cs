@@ -128,7 +128,6 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
         if (change.Kind == JobEventKind.Finished)
         {
-            job.Queue.Credit(job);
             Evict(job);
         }
         else if (change.Kind == JobEventKind.Recalled
@@ -225,6 +224,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
                 job.Worker?.Revoke(job);
                 job.Withdraw();
+                job.Queue.OnProgress(job, job.Left);
                 job.Result = (new Job(message) { Id = job.Id.ToBytes() }, worker);
                 AcceptOrCheck(job);
             }
@@ -357,10 +357,9 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// </summary>
     private void OnJobChanged(JobRecord pending)
     {
-        Jobs.QueueOf(pending).Rewind(pending.Sequence);
+        Jobs.Reindex(pending);
         if (Jobs.Find(new JobId(pending.Id)) is not { } job)
         {
-            Jobs.Reindex(pending);
             return;
         }
 

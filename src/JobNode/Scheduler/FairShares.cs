@@ -1,59 +1,98 @@
+using JobNode.Hashing;
+
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// Orders the clients that have a ready job: by the job's rank, then by least work in flight, then by longest wait. A decision
-/// costs O(log clients), because only the clients that have changed are sorted again.
+/// Shares the capacity for one function and length among the clients. Workers have separate capacity for short and long jobs, so
+/// a client's use of one does not count against it in the other, where it could never catch up.
 /// </summary>
-internal sealed class FairShares
+/// <remarks>
+/// Clients are ordered by the rank of their next job, then by the fewest lanes (long jobs only), then by start-time fair queuing:
+/// the least work received while waiting. A decision costs O(log clients), because only those that changed are sorted again.
+/// </remarks>
+internal sealed class FairShares(HashFunction function, bool isShort)
 {
-    private readonly Line _short = new();
-    private readonly Line _long = new();
-    private readonly HashSet<ClientQueues> _changed = [];
+    /// <summary>The most time slices that count against a client, which may have had the lanes to itself for weeks.</summary>
+    private const ulong MaxLeadSlices = 16;
 
-    public void OnChanged(ClientQueues client) => _changed.Add(client);
+    private readonly SortedSet<Turn> _order = [];
+    private readonly List<ClientQueues> _changed = [];
 
-    /// <summary>Returns the next job of the client whose turn it is, among the kinds that workers can accept.</summary>
-    public DispatchedJob? Peek(bool hasRoomForShort, bool hasRoomForLong)
+    /// <summary>In iterations per client. A client that was idle resumes from here, so it cannot save up a share.</summary>
+    private long _virtualTime;
+
+    public HashFunction Function => function;
+
+    public bool IsShort => isShort;
+
+    public void OnChanged(ClientQueues client)
+    {
+        if (!client.HasChanged)
+        {
+            client.HasChanged = true;
+            _changed.Add(client);
+        }
+    }
+
+    /// <summary>Returns the next job of the client whose turn it is, or null.</summary>
+    public DispatchedJob? Peek()
     {
         foreach (ClientQueues client in _changed)
         {
-            _short.Update(client, client.PeekBest(hasRoomForShort: true, hasRoomForLong: false));
-            _long.Update(client, client.PeekBest(hasRoomForShort: false, hasRoomForLong: true));
+            Update(client);
         }
 
         _changed.Clear();
-        Turn? first = hasRoomForShort ? _short.First : null;
-        Turn? second = hasRoomForLong ? _long.First : null;
-        return (first is null || second?.CompareTo(first.Value) < 0 ? second : first)?.Client
-            .PeekBest(hasRoomForShort, hasRoomForLong);
+        return _order.Count == 0 ? null : _order.Min.Client.First;
     }
 
-    /// <summary>A copy of the sort key, which must not change while it is in a set.</summary>
-    private readonly record struct Turn(int Rank, long InFlight, long LastServed, ClientQueues Client) : IComparable<Turn>
+    /// <summary>Dequeues a ready job and charges its client. A long job is preemptible, so it is charged as it runs.</summary>
+    public void Take(DispatchedJob job)
     {
-        public int CompareTo(Turn other) => (other.Rank, InFlight, LastServed, Client.Number)
-            .CompareTo((Rank, other.InFlight, other.LastServed, other.Client.Number));
+        _virtualTime = Math.Max(_virtualTime, job.Client.ServedUntil);
+        job.Client.ServedUntil = _virtualTime;
+        Charge(job.Client, (SchedulingPolicy.JobCostIterations * function.IterationsPerUnit) + (isShort ? job.Left : 0));
+        job.Withdraw();
     }
 
-    /// <summary>The clients that wait with one kind of job.</summary>
-    private sealed class Line
+    /// <summary>Records iterations that were done for a client.</summary>
+    public void OnProgress(ClientQueues client, ulong iterations)
     {
-        private readonly SortedSet<Turn> _order = [];
-        private readonly Dictionary<ClientQueues, Turn> _turns = [];
-
-        public Turn? First => _order.Count == 0 ? null : _order.Min;
-
-        public void Update(ClientQueues client, DispatchedJob? next)
+        if (!isShort)
         {
-            if (_turns.Remove(client, out Turn previous))
-            {
-                _order.Remove(previous);
-            }
-
-            if (next is not null)
-            {
-                _order.Add(_turns[client] = new Turn(next.Rank, client.InFlight, client.LastServed, client));
-            }
+            Charge(client, iterations);
         }
+    }
+
+    private void Charge(ClientQueues client, ulong iterations)
+    {
+        ulong maxLead = MaxLeadSlices * SchedulingPolicy.SliceOf(function);
+        client.ServedUntil = Math.Min(client.ServedUntil + (long)Math.Min(iterations, maxLead), _virtualTime + (long)maxLead);
+        OnChanged(client);
+    }
+
+    private void Update(ClientQueues client)
+    {
+        Turn? turn = client.First is { } next
+            ? new Turn(next.Rank, isShort ? 0 : client.Assigned, client.ServedUntil, client)
+            : null;
+        if (client.Turn is { } previous && previous != turn)
+        {
+            _order.Remove(previous);
+        }
+
+        if (turn is { } current && current != client.Turn)
+        {
+            _order.Add(current);
+        }
+
+        (client.Turn, client.HasChanged) = (turn, false);
+    }
+
+    /// <summary>A copy of a client's sort key, which must not change while it is in the set.</summary>
+    internal readonly record struct Turn(int Rank, int Lanes, long ServedUntil, ClientQueues Client) : IComparable<Turn>
+    {
+        public int CompareTo(Turn other) => (other.Rank, Lanes, ServedUntil, Client.Number)
+            .CompareTo((Rank, other.Lanes, other.ServedUntil, other.Client.Number));
     }
 }

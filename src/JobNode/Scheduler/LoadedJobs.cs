@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
-using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
@@ -10,46 +9,41 @@ namespace JobNode.Scheduler;
 internal sealed class LoadedJobs
 {
     private const int BlocksPerLoad = 128;
-    private const int ClientsPerRefill = 256;
+    private const int QueuesPerRefill = 256;
+    private const int JobsPerRefill = 4 * SchedulingPolicy.JobsPerRead;
 
     /// <summary>By <see cref="DispatchedJob.Id"/> and by <see cref="DispatchedJob.ChainId"/>.</summary>
     private readonly Dictionary<JobId, DispatchedJob> _jobs = [];
 
-    private readonly Dictionary<(int Number, HashKind Function), ClientQueues> _clients = [];
-    private readonly FairShares[] _shares = [.. HashFunction.All.Select(_ => new FairShares())];
+    /// <summary>By <see cref="KindOf"/>.</summary>
+    private readonly FairShares[] _shares =
+        [.. HashFunction.All.SelectMany(function => (FairShares[])[new(function, isShort: false), new(function, isShort: true)])];
+
+    /// <summary>By client number × the number of kinds + <see cref="KindOf"/>.</summary>
+    private readonly Dictionary<int, ClientQueues> _clients = [];
     private readonly PendingCursor _indexed = new();
     private readonly List<JobRecord> _read = [];
 
-    /// <summary>The clients whose queues may need a refill. The others are not visited, however many there are.</summary>
-    private readonly Queue<ClientQueues> _stale = [];
+    /// <summary>The replicated queues that may have jobs beyond <see cref="_indexed"/>, in turn order and as a set.</summary>
+    private readonly (Queue<int> Order, HashSet<int> Members) _unindexed = ([], []);
+
+    /// <summary>The queues that may need a refill. The others are not visited, however many there are.</summary>
+    private readonly Queue<RunQueue> _stale = [];
 
     /// <summary>The <see cref="PendingQueue.Version"/> at the last refill.</summary>
     private long _version;
 
-    /// <summary>Counts assignments; the logical clock for <see cref="ClientQueues.LastServed"/>.</summary>
-    public long Served { get; private set; }
-
     public IEnumerable<DispatchedJob> All => _jobs.Where(entry => entry.Key == entry.Value.Id).Select(entry => entry.Value);
 
-    public FairShares SharesOf(HashFunction function) => _shares[function.Index];
-
-    /// <summary>The long job that would get the next free lane of a function, or null.</summary>
-    public DispatchedJob? NextLong(HashFunction function) =>
-        SharesOf(function).Peek(hasRoomForShort: false, hasRoomForLong: true);
+    /// <summary>The job that would get the next free capacity for this function and length, or null.</summary>
+    public DispatchedJob? Next(HashFunction function, bool isShort) => _shares[KindOf(function, isShort)].Peek();
 
     public DispatchedJob? Find(JobId id) => _jobs.GetValueOrDefault(id);
-
-    /// <summary>Dequeues a ready job and marks its client as the most recently served.</summary>
-    public void Take(DispatchedJob job)
-    {
-        job.Client.LastServed = ++Served;
-        job.Withdraw();
-    }
 
     /// <summary>Adds a job without making it ready.</summary>
     public DispatchedJob Add(JobRecord pending)
     {
-        var job = new DispatchedJob(pending, ClientOf(pending.Client, pending.Function));
+        var job = new DispatchedJob(pending, ClientOf(pending));
         _jobs.Add(job.Id, job);
         return job;
     }
@@ -68,17 +62,23 @@ internal sealed class LoadedJobs
         _jobs.Add(job.ChainId, job);
     }
 
-    /// <summary>Indexes a job again, because it may have been paused, and so skipped, when the cursor passed it.</summary>
+    /// <summary>Indexes a job again, because it may have been paused, and so skipped, when a cursor passed it.</summary>
     public void Reindex(in JobRecord pending)
     {
-        if (!pending.IsPaused && pending.Sequence < _indexed[PendingQueue.IndexOf(pending)])
+        if (pending.IsPaused)
         {
-            QueueOf(pending).Unloaded.Add(SortKey.Of(pending));
+            return;
+        }
+
+        if (pending.Sequence < _indexed[PendingQueue.IndexOf(pending)])
+        {
+            ClientOf(pending).QueueOf(pending.Priority).Index(pending);
+        }
+        else
+        {
+            MarkUnindexed(PendingQueue.IndexOf(pending));
         }
     }
-
-    public RunQueue QueueOf(in JobRecord job) =>
-        ClientOf(job.Client, job.Function).QueueOf(SchedulingPolicy.IsShort(job.Iterations, job.Function), job.Priority);
 
     /// <summary>
     /// Indexes new jobs and loads the best of each queue. The work per call is bounded, because the state lock is held.
@@ -86,86 +86,79 @@ internal sealed class LoadedJobs
     /// <returns>False if another call is needed: the smallest job may be behind a million others.</returns>
     public bool Refill(JobTables tables)
     {
+        IndexNewJobs(tables);
+        for (int left = Math.Min(_stale.Count, QueuesPerRefill); left > 0; left--)
+        {
+            RunQueue queue = _stale.Dequeue();
+            bool isDone = tables.Pending[queue.PendingIndex] is not { } pending || Refill(tables, pending, queue);
+            queue.IsStale = false;
+            if (!isDone)
+            {
+                queue.MarkStale();
+            }
+        }
+
+        return _unindexed.Order.Count + _stale.Count == 0;
+    }
+
+    private static int KindOf(HashFunction function, bool isShort) => (2 * function.Index) + (isShort ? 1 : 0);
+
+    private ClientQueues ClientOf(in JobRecord job)
+    {
+        int kind = KindOf(HashFunction.Of(job.Function), SchedulingPolicy.IsShort(job.Iterations, job.Function));
+        return CollectionsMarshal.GetValueRefOrAddDefault(_clients, (job.Client * _shares.Length) + kind, out _)
+            ??= new ClientQueues(job.Client, _shares[kind], _stale);
+    }
+
+    private void MarkUnindexed(int queue)
+    {
+        if (_unindexed.Members.Add(queue))
+        {
+            _unindexed.Order.Enqueue(queue);
+        }
+    }
+
+    private void IndexNewJobs(JobTables tables)
+    {
         foreach (int queue in tables.Pending.ChangedSince(_version))
         {
-            // The refill of any of a client's functions indexes all of its new jobs.
-            OnChanged(ClientOf(PendingQueue.ClientOf(queue), HashKind.Sha512));
+            MarkUnindexed(queue);
         }
 
         _version = tables.Pending.Version;
-        bool isDone = _stale.Count <= ClientsPerRefill;
-        for (int left = Math.Min(_stale.Count, ClientsPerRefill); left > 0; left--)
+        for (int left = JobsPerRefill; left > 0 && _unindexed.Order.TryDequeue(out int queue); left -= 1 + _read.Count)
         {
-            ClientQueues client = _stale.Dequeue();
-            client.IsStale = false;
-
-            // A client that keeps many jobs in flight needs as many ready ones, however many clients are idle.
-            int lowWatermark = Math.Clamp(
-                (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * client.Assigned),
-                SchedulingPolicy.MinReadyPerQueue,
-                SchedulingPolicy.ReadyLowWatermark);
-            for (int priority = 0; priority <= Limits.MaxPriority; priority++)
+            _unindexed.Members.Remove(queue);
+            _read.Clear();
+            if (tables.Pending[queue] is { Count: > 0 }
+                && !tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read))
             {
-                if (!Refill(tables, client, priority, lowWatermark))
-                {
-                    OnChanged(client);
-                    isDone = false;
-                }
+                MarkUnindexed(queue);
+            }
+
+            foreach (ref readonly JobRecord job in CollectionsMarshal.AsSpan(_read))
+            {
+                ClientOf(job).QueueOf(job.Priority).Index(job);
             }
         }
-
-        return isDone;
     }
 
-    private bool Refill(JobTables tables, ClientQueues client, int priority, int lowWatermark)
+    private bool Refill(JobTables tables, SequenceQueue pending, RunQueue queue)
     {
-        int queue = PendingQueue.IndexOf(client.Number, priority);
-        if (tables.Pending[queue] is not { Count: > 0 } pending)
-        {
-            return true;
-        }
-
+        // A client that keeps many jobs in flight needs as many ready ones, however many clients are idle.
+        int lowWatermark = Math.Clamp(
+            (SchedulingPolicy.ReadyLowWatermark / _clients.Count) + (2 * queue.Client.Assigned),
+            SchedulingPolicy.MinReadyPerQueue,
+            SchedulingPolicy.ReadyLowWatermark);
+        bool isDone = Load(tables, pending, queue, lowWatermark);
         _read.Clear();
-        bool isDone = tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read);
-        foreach (JobRecord job in _read)
+        isDone &= queue.Aging.TakeOverdue(tables, pending, queue.Client, _read);
+        foreach (ref readonly JobRecord overdue in CollectionsMarshal.AsSpan(_read))
         {
-            ClientQueues owner = job.Function == client.Function.Kind ? client : ClientOf(job.Client, job.Function);
-            owner.QueueOf(SchedulingPolicy.IsShort(job.Iterations, job.Function), priority).Unloaded.Add(SortKey.Of(job));
-            if (owner != client)
-            {
-                OnChanged(owner);
-                isDone = false;
-            }
-        }
-
-        foreach (bool isShort in (ReadOnlySpan<bool>)[true, false])
-        {
-            if (client.FindQueue(isShort, priority) is { } waiting)
-            {
-                isDone &= Load(tables, pending, waiting, lowWatermark);
-                while (waiting.TakeOverdue(tables, pending) is { } overdue)
-                {
-                    Load(overdue).MakeOverdue();
-                }
-            }
+            Load(overdue).MakeOverdue();
         }
 
         return isDone;
-    }
-
-    private ClientQueues ClientOf(int number, HashKind function) =>
-        CollectionsMarshal.GetValueRefOrAddDefault(_clients, (number, function), out _)
-            ??= new ClientQueues(number, HashFunction.Of(function), OnChanged);
-
-    private void OnChanged(ClientQueues client)
-    {
-        if (!client.IsStale)
-        {
-            client.IsStale = true;
-            _stale.Enqueue(client);
-        }
-
-        SharesOf(client.Function).OnChanged(client);
     }
 
     /// <summary>
@@ -185,7 +178,11 @@ internal sealed class LoadedJobs
             queue.Unloaded.TakeSmallest(tables, pending, _read, lowWatermark);
         }
 
-        _read.ForEach(job => Load(job));
+        foreach (ref readonly JobRecord job in CollectionsMarshal.AsSpan(_read))
+        {
+            Load(job);
+        }
+
         _read.Clear();
         while (queue.ReadyCount > 2 * lowWatermark && queue.LastUnstarted is { } surplus)
         {

@@ -1,112 +1,91 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Collections;
 
 namespace JobNode.Scheduler;
 
 /// <summary>
-/// The ready jobs of one client, function, priority and length (short or long): shortest remaining processing time first
-/// (SRPT), then log order. Only the best are loaded as <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
+/// The ready jobs of one client, function, length (short or long) and priority: those that <see cref="Aging"/> has made overdue,
+/// then shortest remaining processing time first (SRPT), then log order. Only the best are loaded as
+/// <see cref="DispatchedJob"/>s; the rest stay in a <see cref="SizeIndex"/>.
 /// </summary>
-/// <remarks>
-/// Pure SRPT starves long jobs, so the queue ages them: work done on later arrivals earns credit for the oldest job, which moves
-/// to the front once credit ≥ <see cref="SchedulingPolicy.AgingFactor"/> × its remaining work. A backlog without arrivals
-/// earns no credit and stays in SRPT order.
-/// </remarks>
-internal sealed class RunQueue(ClientQueues client, bool isShort)
+/// <param name="client">The owner.</param>
+/// <param name="priority">The priority of these jobs.</param>
+/// <param name="stale">The queue adds itself here when it may need a refill.</param>
+internal sealed class RunQueue(ClientQueues client, int priority, Queue<RunQueue> stale)
 {
     private static readonly Comparer<DispatchedJob> _order =
         Comparer<DispatchedJob>.Create((one, other) => one.ReadyKey.CompareTo(other.ReadyKey));
 
     private readonly SortedSet<DispatchedJob> _ready = new(_order);
 
-    /// <summary>The aging cursor: no job with a lower sequence number still needs credit.</summary>
-    private ulong _oldest;
+    public ClientQueues Client => client;
 
-    /// <summary>Jobs at or after this sequence number earn credit for those before it.</summary>
-    private ulong _horizon;
-
-    /// <summary>In iterations.</summary>
-    private double _credit;
+    /// <summary>The index of the replicated queue that holds these jobs, among others.</summary>
+    public int PendingIndex => PendingQueue.IndexOf(client.Number, priority);
 
     public SizeIndex Unloaded { get; } = new();
+
+    public Aging Aging { get; } = new();
+
+    /// <summary>Whether the queue is waiting for <see cref="LoadedJobs.Refill(JobTables)"/>.</summary>
+    public bool IsStale { get; set; }
 
     public int ReadyCount => _ready.Count;
 
     public DispatchedJob? First => _ready.Min;
 
     /// <summary>The lowest-ranked ready job that can be unloaded without losing state, or null.</summary>
-    public DispatchedJob? LastUnstarted => _ready.Reverse().FirstOrDefault(job => job.IsUnstarted);
+    public DispatchedJob? LastUnstarted =>
+        _ready.Max is null or { IsUnstarted: true } ? _ready.Max : _ready.Reverse().FirstOrDefault(job => job.IsUnstarted);
 
     public void Add(DispatchedJob job)
     {
         Invariant.That(_ready.Add(job), "ready jobs have distinct keys");
         client.OnChanged();
+        MarkStale();
     }
 
     public void Remove(DispatchedJob job)
     {
         _ready.Remove(job);
         client.OnChanged();
+        MarkStale();
     }
 
-    /// <summary>Adds the work done on a finished or canceled job to the aging credit.</summary>
-    public void Credit(DispatchedJob job)
+    /// <summary>Adds a new or resumed job without loading it.</summary>
+    public void Index(in JobRecord job)
     {
-        _credit += job.Sequence < _horizon ? 0 : (double)(job.IsFinished ? job.Iterations : job.Done) - job.InitialDone;
-        client.OnChanged();
+        Unloaded.Add(SortKey.Of(job));
+        Aging.Track(job);
+        MarkStale();
     }
 
-    /// <summary>Rewinds the aging cursor to a job that it may have skipped while the job was paused.</summary>
-    public void Rewind(ulong sequence)
+    /// <summary>Records iterations that were done on one of its jobs, which may make others overdue.</summary>
+    public void OnProgress(DispatchedJob job, ulong iterations)
     {
-        _oldest = Math.Min(_oldest, sequence);
-        client.OnChanged();
+        Aging.Credit(job, iterations);
+        client.Shares.OnProgress(client, iterations);
+        MarkStale();
     }
 
-    /// <summary>Returns the oldest job if the credit covers its cost, and deducts that cost.</summary>
-    public JobRecord? TakeOverdue(JobTables tables, SequenceQueue pending)
+    public void MarkStale()
     {
-        for (int scanned = 0; scanned < SchedulingPolicy.JobsPerRead; scanned++, _oldest++)
+        if (!IsStale)
         {
-            if (!pending.TryNext(_oldest, out _oldest, out int slot, skipHidden: true))
-            {
-                return null;
-            }
-
-            ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (job.Function != client.Function.Kind || SchedulingPolicy.IsShort(job.Iterations, job.Function) != isShort)
-            {
-                continue;
-            }
-
-            if (job.Sequence >= _horizon)
-            {
-                (_horizon, _credit) = (pending.Next, 0);
-            }
-
-            double cost = SchedulingPolicy.AgingFactor * (job.Iterations - job.Done);
-            if (_credit < cost)
-            {
-                return null;
-            }
-
-            _credit -= cost;
-            _oldest++;
-            return job;
+            IsStale = true;
+            stale.Enqueue(this);
         }
-
-        // Continue the scan in the next refill.
-        client.OnChanged();
-        return null;
     }
 }
 
 /// <summary>A job's position in its <see cref="RunQueue"/>; lower runs first.</summary>
-/// <param name="Left">Iterations left; 0 if the job is overdue.</param>
+/// <param name="Left">Iterations left.</param>
 /// <param name="Sequence">Sequence number in the replicated queue, so every leader breaks ties alike.</param>
-internal readonly record struct SortKey(ulong Left, ulong Sequence) : IComparable<SortKey>
+/// <param name="IsOverdue">See <see cref="Aging"/>.</param>
+internal readonly record struct SortKey(ulong Left, ulong Sequence, bool IsOverdue = false) : IComparable<SortKey>
 {
     public static SortKey Of(in JobRecord job) => new(job.Iterations - job.Done, job.Sequence);
 
-    public int CompareTo(SortKey other) => Left != other.Left ? Left.CompareTo(other.Left) : Sequence.CompareTo(other.Sequence);
+    public int CompareTo(SortKey other) => IsOverdue != other.IsOverdue ? other.IsOverdue.CompareTo(IsOverdue)
+        : Left != other.Left ? Left.CompareTo(other.Left)
+        : Sequence.CompareTo(other.Sequence);
 }

@@ -24,7 +24,10 @@ internal static class SchedulingPolicy
     /// <summary>The time slice: a long job may be preempted after this many iterations.</summary>
     public const ulong SliceIterations = MaxShortIterations;
 
-    /// <summary>Aging: newer jobs may do this multiple of the oldest job's remaining work before it moves to the front.</summary>
+    /// <summary>A job's cost to its client's share beyond hashing, for messages and the log: about 20 µs of a core.</summary>
+    public const ulong JobCostIterations = 200;
+
+    /// <summary>A job may be overtaken by this multiple of its remaining work (<see cref="Aging"/>).</summary>
     public const double AgingFactor = 16;
 
     /// <summary>Below this many ready jobs, more are loaded from the replicated state.</summary>

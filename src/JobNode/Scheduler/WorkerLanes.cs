@@ -29,7 +29,10 @@ internal sealed class WorkerLanes(WorkerState worker, HashFunction function)
     public double Load(bool isShort)
     {
         NodeSpeed speed = Speed;
-        if (!worker.AcceptsJobs || speed.Lanes == 0 || worker.Jobs.Count + worker.Unacked >= SchedulingPolicy.MaxJobsPerWorker)
+
+        // A flood of tiny jobs can keep a worker at its limit, which must not block its lanes for long ones.
+        long maxJobs = SchedulingPolicy.MaxJobsPerWorker + (isShort ? 0 : speed.Lanes);
+        if (!worker.AcceptsJobs || speed.Lanes == 0 || worker.Jobs.Count + worker.Unacked >= maxJobs)
         {
             return double.PositiveInfinity;
         }
