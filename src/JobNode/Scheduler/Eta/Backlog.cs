@@ -19,7 +19,11 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     private const int MaxGroups = 10_000;
 
     private readonly Dictionary<(int Queue, int Size), List<JobGroup>> _groups = [];
-    private int[]? _queues;
+
+    /// <summary>The indexes of the queues that have jobs, among the first <see cref="_listed"/>.</summary>
+    private readonly List<int> _queues = [];
+    private int _listed;
+    private bool _isListed;
     private int _queueIndex;
     private ulong _sequence;
     private int _jobsPerGroup;
@@ -34,9 +38,19 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     /// <returns>False once all jobs have been read.</returns>
     public bool Read(JobTables tables)
     {
-        _queues ??= [.. tables.Pending.Used.Where(queue => tables.Pending[queue]!.Count > 0)];
+        int left = JobsPerRead;
+        for (; !_isListed && left > 0; left--)
+        {
+            if (tables.Pending[_listed] is { Count: > 0 })
+            {
+                _queues.Add(_listed);
+            }
+
+            _isListed = ++_listed >= tables.Pending.IndexLimit;
+        }
+
         _jobsPerGroup = Math.Max(_jobsPerGroup, 1 + (tables.Pending.Count / MaxGroups));
-        for (int left = JobsPerRead; left > 0 && _queueIndex < _queues.Length; left--)
+        for (; left > 0 && _queueIndex < _queues.Count; left--)
         {
             // Skip paused jobs: they occupy no lane and have no ETA. The queue may have been removed since the last read.
             if (tables.Pending[_queues[_queueIndex]] is { } queue
@@ -52,7 +66,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
             }
         }
 
-        return _queueIndex < _queues.Length;
+        return !_isListed || _queueIndex < _queues.Count;
     }
 
     /// <summary>
@@ -62,7 +76,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     public (int Queue, int Size) KeyOf(in JobRecord job)
     {
         const int MantissaBits = 52;
-        int bits = Math.Max(0, 7 - (BitOperations.Log2((uint)_queues!.Length) * 2 / 3));
+        int bits = Math.Max(0, 7 - (BitOperations.Log2((uint)_queues.Count) * 2 / 3));
         int size = (int)(BitConverter.DoubleToInt64Bits(job.Iterations) >> (MantissaBits - bits));
         size = (size * HashFunction.All.Count) + (int)job.Function;
         return (PendingQueue.IndexOf(job), SchedulingPolicy.IsShort(job.Iterations, job.Function) ? -size : size);
@@ -94,7 +108,7 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
     /// </summary>
     private bool HasRoom(JobGroup group, int queued) => group.IsShort
         ? group.Run.Jobs < _jobsPerGroup
-        : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues!.Length / (4 * MaxGroups)));
+        : group.Jobs < Math.Min(_jobsPerGroup, 1 + ((long)queued * _queues.Count / (4 * MaxGroups)));
 
     private void Add(in JobRecord job, int queued)
     {

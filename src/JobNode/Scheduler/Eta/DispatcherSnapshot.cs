@@ -30,6 +30,6 @@ internal sealed record DispatcherSnapshot(IReadOnlyCollection<Member> Nodes, IRe
 
 /// <summary>A long job that the dispatcher has started.</summary>
 /// <param name="Left">Iterations left.</param>
-/// <param name="IsOverdue">See <see cref="RunQueue"/>.</param>
+/// <param name="IsOverdue">See <see cref="Aging"/>.</param>
 /// <param name="Slowdown">The mean lane speed divided by the speed of this job's lane.</param>
 internal readonly record struct StartedJob(ulong Left, bool IsOverdue, double Slowdown);

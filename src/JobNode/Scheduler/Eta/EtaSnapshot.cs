@@ -19,6 +19,9 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         .GroupBy(group => group.Client)
         .ToDictionary(group => group.Key, group => group.Max(group => group.End));
 
+    private readonly double _end =
+        backlog.Groups.Select(group => group.End).Where(end => !double.IsNaN(end)).DefaultIfEmpty(double.NaN).Max();
+
     /// <summary>The cursor of <see cref="ReadBatches"/>.</summary>
     private (int Slot, ulong Sequence) _next;
 
@@ -38,12 +41,8 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
         DispatcherSnapshot state, Backlog backlog, TimeSpan at, EtaSnapshot? last, double overhead = 0)
     {
         ClusterThroughput[] throughputs = [.. HashFunction.All.Select(function => new ClusterThroughput(state.Nodes, function))];
-        double[] shortJobsPerSecond = Array.ConvertAll(throughputs, throughput =>
-        {
-            var simulation = new EtaSimulation(throughput, overhead);
-            simulation.Run([.. backlog.Groups.Where(group => group.Function == throughput.Function)]);
-            return simulation.ShortJobsPerSecond;
-        });
+        double[] shortJobsPerSecond = Array.ConvertAll(
+            throughputs, throughput => EtaSimulation.Run(backlog.Groups, throughput, overhead));
         double[] speeds = TimeSharing.Apply(backlog.Groups, state.Nodes.Sum(node => node.Threads));
         last?.Smooth(backlog, at);
         return new EtaSnapshot(backlog, at)
@@ -65,7 +64,7 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
     public JobEta OfClient(int client, TimeSpan now) => Until(_clients.GetValueOrDefault(client, double.NaN), now);
 
     /// <summary>Estimates when the queue is drained.</summary>
-    public JobEta OfQueue(TimeSpan now) => Until(_clients.Values.DefaultIfEmpty(double.NaN).Max(), now);
+    public JobEta OfQueue(TimeSpan now) => Until(_end, now);
 
     /// <summary>
     /// The work that an unlimited number of nodes could do in the given time, since a chain is confined to one lane. It is
