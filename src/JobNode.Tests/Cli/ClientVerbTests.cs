@@ -88,8 +88,8 @@ public sealed class ClientVerbTests
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             string id = http.Request.Path.Value!.Split('/')[^1];
-            http.Response.StatusCode = id is "b" or "jobs" ? 404 : 200;
-            return id is "b" or "jobs" ? FakeNode.ProblemOf("job-not-found", 404)
+            http.Response.StatusCode = id is "b" or "jobs" or "results" ? 404 : 200;
+            return http.Response.StatusCode == 404 ? FakeNode.ProblemOf("job-not-found", 404)
                 : http.Request.Method == "DELETE" ? $"{{\"detail\":\"{id} is cancelled.\"}}"
                 : $"{{\"id\":\"{id}\",\"state\":\"completed\",\"iterations\":3,\"result\":\"result of {id}\"}}";
         });

@@ -65,7 +65,7 @@ public sealed class WaitTests
     private static JobView JobOf(int id, bool isDone) =>
         new($"{id}", isDone ? "completed" : "pending", 3, 0, 0, null, 0, "", null, isDone ? $"r{id}" : null);
 
-    private static string Answer(HttpContext http, Func<int, JobView> read) => http.Request.Path == "/jobs"
+    private static string Answer(HttpContext http, Func<int, JobView> read) => http.Request.Query.ContainsKey("id")
         ? JsonSerializer.Serialize(
             new JobPage([.. http.Request.Query["id"].ToString().Split(',').Select(id => read(int.Parse(id)))], null),
             ApiJson.Default.JobPage)

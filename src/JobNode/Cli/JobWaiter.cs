@@ -67,10 +67,10 @@ internal sealed class JobWaiter(
         int read = 0;
         for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut);)
         {
-            // The more pages were finished, the more are read at once.
-            Entry[][] next = pages[read..Math.Min(pages.Length, read + Math.Clamp(read, 1, MaxConcurrentPages))];
-            await Task.WhenAll(
-                next.Select(page => ReadPageAsync(page, expectsResults: unsettled[^1].IsSettled, cancellation)));
+            // If the last job has finished, so have most others.
+            bool expectsResults = unsettled[^1].IsSettled;
+            Entry[][] next = pages[read..Math.Min(pages.Length, read + (expectsResults ? MaxConcurrentPages : 1))];
+            await Task.WhenAll(next.Select(page => ReadPageAsync(page, expectsResults, cancellation)));
             read += next.Length;
             hasMore = Array.Exists(next[^1], job => job.IsSettled);
         }

@@ -28,7 +28,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
 
     public static Verb Create() => new Verb(
         "results",
-        "Print every result of a batch, in sha512sum or sha256sum format.",
+        "Print every result of a batch, as sha512sum would.",
         "jobnode results --batch photos >sums         # any number of times",
         "jobnode wait --batch night && jobnode results --batch night --pull >sums")
     {
