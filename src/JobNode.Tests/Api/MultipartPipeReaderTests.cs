@@ -9,7 +9,10 @@ using Microsoft.AspNetCore.WebUtilities;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>Differential tests against ASP.NET Core's MultipartReader.</summary>
+/// <summary>
+/// Differential tests against ASP.NET Core's MultipartReader. That one overlooks a boundary directly after a part's headers, so
+/// <see cref="FormTests"/> checks such forms against their generator.
+/// </summary>
 public sealed class MultipartPipeReaderTests
 {
     private const string Rejected = "rejected";
@@ -24,7 +27,7 @@ public sealed class MultipartPipeReaderTests
         for (int seed = 0; seed < 2_000; seed++)
         {
             var random = new Random(seed);
-            byte[] body = Encoding.Latin1.GetBytes(RandomForm(random));
+            byte[] body = Encoding.Latin1.GetBytes(RandomParts(random));
             body = random.Next(3) == 0 ? body[..random.Next(body.Length)] : body;
             string expected = await ReadWithFrameworkAsync(body);
             Assert.Equal((seed, expected), (seed, await ReadAsync(body, random)));
@@ -45,14 +48,37 @@ public sealed class MultipartPipeReaderTests
         Assert.Equal(Rejected, await ReadAsync(Encoding.ASCII.GetBytes(string.Format(form, new string(' ', 20_000))), new(1)));
     }
 
-    private static string RandomForm(Random random)
+    /// <summary>Returns a reader to which the body arrives a few bytes at a time, in random segments.</summary>
+    internal static MultipartPipeReader Open(byte[] body, string boundary, Random random)
+    {
+        var http = new DefaultHttpContext();
+        http.Features.Set<IRequestBodyPipeFeature>(new ArrivingBody(Segments.Split(body, new(random.Next())), random));
+        return new MultipartPipeReader(http, boundary, Timeout.InfiniteTimeSpan);
+    }
+
+    internal static async Task<string> ReadContentAsync(PipeReader part, Random random)
+    {
+        var content = new StringBuilder();
+        for (bool isEnd = false; !isEnd;)
+        {
+            ReadResult read = await part.ReadAsync();
+            ReadOnlySequence<byte> segment = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, random.Next(1, 40)));
+            content.Append(Encoding.Latin1.GetString(segment));
+            isEnd = read.IsCompleted && segment.Length == read.Buffer.Length;
+            part.AdvanceTo(segment.End);
+        }
+
+        return content.ToString();
+    }
+
+    private static string RandomParts(Random random)
     {
         var form = new StringBuilder(random.Next(4) == 0 ? "preamble\r\n" : "");
         for (int parts = random.Next(4); parts > 0; parts--)
         {
             form.Append(random.Next(4) == 0 ? "--xyz \t\r\n" : "--xyz\r\n");
-            form.Append(random.Next(4) == 0 ? "" : $"Name:  part {parts} \r\n").Append("\r\n");
-            string content = string.Concat(random.GetItems(Fragments, random.Next(30)));
+            form.Append(random.Next(4) == 0 ? "" : $"Name:  part {parts} \r\n");
+            string content = "\r\n" + string.Concat(random.GetItems(Fragments, random.Next(30)));
             form.Append(content.Replace("\r\n--xyz", "\r\n--xy.", StringComparison.Ordinal)).Append("\r\n");
         }
 
@@ -81,23 +107,14 @@ public sealed class MultipartPipeReaderTests
 
     private static async Task<string> ReadAsync(byte[] body, Random random)
     {
-        var http = new DefaultHttpContext();
-        http.Features.Set<IRequestBodyPipeFeature>(new ArrivingBody(Segments.Split(body, new(random.Next())), random));
-        var form = new MultipartPipeReader(http, "xyz", Timeout.InfiniteTimeSpan);
+        MultipartPipeReader form = Open(body, "xyz", random);
         var parts = new StringBuilder();
         try
         {
             while (await form.ReadHeadersAsync() is { } headers)
             {
                 parts.Append($"[{headers.Find(header => header.Name == "Name").Value}]");
-                for (bool isEnd = false; !isEnd;)
-                {
-                    ReadResult read = await form.ReadAsync();
-                    ReadOnlySequence<byte> segment = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, random.Next(1, 40)));
-                    parts.Append(Encoding.Latin1.GetString(segment));
-                    isEnd = read.IsCompleted && segment.Length == read.Buffer.Length;
-                    form.AdvanceTo(segment.End);
-                }
+                parts.Append(await ReadContentAsync(form, random));
             }
         }
         catch (Exception error) when (error is IOException or InvalidDataException)

@@ -5,10 +5,18 @@ using Microsoft.Net.Http.Headers;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>One part of a multipart form. Text fields have no file name.</summary>
-internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
+/// <summary>
+/// One part of a multipart form, which becomes a job, a setting or an error. The only parts that are ignored are those that an
+/// HTML form adds: a file input without a file, and a short text field with an unrelated name.
+/// </summary>
+/// <param name="Name">The field's name.</param>
+/// <param name="FileName">Null for a text field.</param>
+/// <param name="IsPlainText">Whether the headers are those of a text input or a button.</param>
+/// <param name="Body">The content.</param>
+internal sealed record FormPart(string Name, string? FileName, bool IsPlainText, PipeReader Body)
 {
     private const int MaxTextBytes = 4096;
+    private const string PlainText = "text/plain";
 
     /// <summary>Browsers send an empty file name and an empty body if no file was chosen.</summary>
     public bool MayBePlaceholder => FileName is "";
@@ -23,25 +31,38 @@ internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
         }
 
         if (GetHeader("Content-Transfer-Encoding") is { } encoding
-            && encoding.ToLowerInvariant() is "base64" or "quoted-printable")
+            && encoding.Trim('"').ToLowerInvariant() is "base64" or "quoted-printable" or "uuencode" or "x-uuencode")
         {
             throw new ProblemException(Problems.MultipartMalformed(
                 $"A file in the form is encoded as {encoding}: configure your HTTP client to send the raw bytes."));
         }
 
-        _ = ContentDispositionHeaderValue.TryParse(
-            GetHeader(HeaderNames.ContentDisposition), out ContentDispositionHeaderValue? header);
-        string? file = header?.FileNameStar.HasValue == true ? header.FileNameStar.Value
-            : header?.FileName.HasValue == true ? header.FileName.Value
-            : null;
+        (string name, string? file, bool isPlain) = PartDisposition.Parse(GetHeader(HeaderNames.ContentDisposition));
+        string type = GetHeader(HeaderNames.ContentType) is { Length: > 0 } given ? given : PlainText;
+        if (file is null && type.StartsWith("multipart/", StringComparison.OrdinalIgnoreCase))
+        {
+            throw new ProblemException(Problems.MultipartMalformed(
+                $"The field \"{Query.Excerpt(name)}\" holds several files: send each as its own field, such as -F a=@file1 "
+                + "-F b=@file2."));
+        }
 
-        // Browsers and curl escape a quote as %22, but leave percent signs alone, so do not URL-decode the name.
-        return new FormPart(
-            HeaderUtilities.RemoveQuotes(header?.Name ?? default).ToString(),
-            file?.Replace("\\\"", "\"", StringComparison.Ordinal).Replace("%22", "\"", StringComparison.Ordinal),
-            form);
+        return new FormPart(name, file, isPlain && type.StartsWith(PlainText, StringComparison.OrdinalIgnoreCase), form);
 
-        string? GetHeader(string name) => headers.Find(line => line.Name.Equals(name, StringComparison.OrdinalIgnoreCase)).Value;
+        string? GetHeader(string name)
+        {
+            string? found = null;
+            foreach ((string key, string value) in headers)
+            {
+                if (key.Equals(name, StringComparison.OrdinalIgnoreCase))
+                {
+                    // Two dispositions are two parts that lack a boundary between them.
+                    found = found is null || found == value || name != HeaderNames.ContentDisposition ? found ?? value
+                        : throw new InvalidDataException($"A part has two {name} headers");
+                }
+            }
+
+            return found;
+        }
     }
 
     /// <summary>
@@ -56,8 +77,16 @@ internal sealed record FormPart(string Name, string? FileName, PipeReader Body)
             return false;
         }
 
+        string value = await ReadTextAsync();
+        if (name is null && (!IsPlainText || value.Contains('\0', StringComparison.Ordinal)))
+        {
+            throw new ProblemException(Problems.MultipartMalformed(
+                $"The field \"{Query.Excerpt(Name)}\" is neither a setting nor plain text. If it is a file, send it with a file "
+                + $"name, {Problems.EnqueueExample}."));
+        }
+
         // HTML forms submit blank inputs as empty fields. Treat those as unset.
-        if (name is not null && await ReadTextAsync() is { Length: > 0 } value)
+        if (name is not null && value.Length > 0)
         {
             (fields ?? throw new ProblemException(Problems.MultipartMalformed(
                 $"The field \"{name}\" comes too late: put it before the files."))).Set(name, value);

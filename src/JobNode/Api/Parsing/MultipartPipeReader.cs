@@ -11,12 +11,14 @@ namespace JobNode.Api.Parsing;
 /// </summary>
 /// <remarks>
 /// Like MultipartReader, throws <see cref="IOException"/> if the body is truncated and <see cref="InvalidDataException"/> if it
-/// is malformed. Aborts the request if the client stalls.
+/// is malformed. Unlike it, recognizes a part without content, and rejects a form in which a part would be overlooked: before the
+/// first boundary, after the last, or inside another part's headers. Aborts the request if the client stalls.
 /// </remarks>
 internal sealed class MultipartPipeReader(HttpContext http, string boundary, TimeSpan idleTimeout) : PipeReader
 {
     private const int MaxHeaderBytes = 16 << 10;
     private const int MaxBoundaryLineBytes = 100;
+    private const string NoClosingBoundary = "The form has no closing boundary";
 
     private readonly PipeReader _body = http.Request.BodyReader;
     private readonly byte[] _delimiter = Encoding.UTF8.GetBytes($"\r\n--{boundary}");
@@ -30,30 +32,35 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
     private bool _isPartConsumed;
 
     /// <summary>The first boundary needs no preceding CRLF.</summary>
-    private ReadOnlySpan<byte> Delimiter => _delimiter.AsSpan(_isInPreamble ? 2 : 0);
+    private ReadOnlySpan<byte> Delimiter => _isInPreamble ? DashBoundary : _delimiter;
+
+    private ReadOnlySpan<byte> DashBoundary => _delimiter.AsSpan(2);
 
     /// <summary>Advances to the next part, skipping the rest of the current one.</summary>
     /// <returns>The part's headers, or null at the end of the form.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<List<(string Name, string Value)>?> ReadHeadersAsync()
     {
-        for (long skipped = 0; !_isPartConsumed;)
+        if (_isInPreamble
+            && (await ReadMarginAsync(isPreamble: true)).Contains("Content-Disposition:", StringComparison.OrdinalIgnoreCase))
         {
-            ReadResult read = await ReadAsync(http.RequestAborted);
-            skipped += read.Buffer.Length;
-            AdvanceTo(read.Buffer.End);
-            if (_isInPreamble && skipped > MaxHeaderBytes)
-            {
-                throw new InvalidDataException($"Its boundary is not within the first {MaxHeaderBytes} bytes");
-            }
+            throw new InvalidDataException("A part precedes its first boundary");
+        }
+
+        while (!_isPartConsumed)
+        {
+            AdvanceTo((await ReadAsync(http.RequestAborted)).Buffer.End);
         }
 
         (_isInPreamble, _isPartConsumed) = (false, false);
         switch ((await ReadLineAsync(MaxBoundaryLineBytes)).Trim())
         {
             case "--":
-                await SkipEpilogueAsync();
-                return null;
+                // Only at its end is a compressed or chunked body known to be intact. A repeated closing boundary is harmless.
+                string[] epilogue = (await ReadMarginAsync(isPreamble: false)).Split($"--{boundary}");
+                return epilogue.Length > 1 && epilogue.Any(text => text.AsSpan().ContainsAnyExcept("- \t\r\n"))
+                    ? throw new InvalidDataException("A part follows its closing boundary, or a file contains that boundary")
+                    : null;
             case not "":
                 throw new IOException("There is data on a boundary line");
         }
@@ -61,13 +68,16 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         var headers = new List<(string Name, string Value)>();
         for (int remaining = MaxHeaderBytes; await ReadLineAsync(remaining) is { Length: > 0 } line; remaining -= line.Length)
         {
-            int colon = line.IndexOf(':', StringComparison.Ordinal);
-            headers.Add(colon > 0
-                ? (line[..colon], line[(colon + 1)..].Trim())
-                : throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}"));
+            AddHeader(headers, line);
         }
 
-        return headers;
+        // If a part has no content, the line break after its headers may be the one that begins the delimiter.
+        ReadResult next = await _body.ReadAtLeastAsync(DashBoundary.Length, http.RequestAborted)
+            .WithIdleTimeout(http, idleTimeout);
+        bool isTruncated = next.Buffer.Length < DashBoundary.Length;
+        _isPartConsumed = new SequenceReader<byte>(next.Buffer).IsNext(DashBoundary);
+        _body.AdvanceTo(next.Buffer.GetPosition(_isPartConsumed ? DashBoundary.Length : 0));
+        return isTruncated ? throw new IOException(NoClosingBoundary) : headers;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -91,7 +101,7 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
             _body.AdvanceTo(_buffer.Start, _buffer.End);
             if (read.IsCompleted)
             {
-                throw new IOException("The form has no closing boundary");
+                throw new IOException(NoClosingBoundary);
             }
         }
     }
@@ -155,6 +165,31 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         return offset;
     }
 
+    private void AddHeader(List<(string Name, string Value)> headers, string line)
+    {
+        // After a blank line that ends with a bare LF, the sender has gone on to the content.
+        if (line.Contains("\n\n", StringComparison.Ordinal) || line[0] == '\n' || line[^1] == '\n'
+            || (line is ['-', '-', .. var rest] && rest.StartsWith(boundary, StringComparison.Ordinal)))
+        {
+            throw new InvalidDataException("The headers of a part do not end with an empty line and CRLF");
+        }
+
+        if (line[0] is ' ' or '\t' && headers.Count > 0
+            && !line.TrimStart().StartsWith("Content-", StringComparison.OrdinalIgnoreCase))
+        {
+            // A folded header (RFC 5322, section 2.2.3), as mail libraries write it.
+            headers[^1] = string.IsNullOrWhiteSpace(line)
+                ? throw new InvalidDataException("The line after the headers of a part is not empty")
+                : (headers[^1].Name, headers[^1].Value + line.TrimEnd());
+            return;
+        }
+
+        int colon = line.IndexOf(':', StringComparison.Ordinal);
+        headers.Add(colon > 0
+            ? (line[..colon].Trim(), line[(colon + 1)..].Trim())
+            : throw new InvalidDataException($"Invalid header line: {Query.Excerpt(line)}"));
+    }
+
     private ValueTask<ReadResult> ReadBodyAsync() => _body.ReadAsync(http.RequestAborted).WithIdleTimeout(http, idleTimeout);
 
     /// <summary>Reads up to the next CRLF, or to the end of the body.</summary>
@@ -180,20 +215,32 @@ internal sealed class MultipartPipeReader(HttpContext http, string boundary, Tim
         }
     }
 
-    /// <summary>Reads the body to its end, because only then is a compressed or chunked body known to be intact.</summary>
-    private async ValueTask SkipEpilogueAsync()
+    /// <summary>Reads the text before the first boundary, or after the last.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<string> ReadMarginAsync(bool isPreamble)
     {
-        for (long skipped = 0; skipped <= MaxHeaderBytes;)
+        StringBuilder? text = null;
+        for (long length = 0; ;)
         {
-            ReadResult read = await ReadBodyAsync();
-            skipped += read.Buffer.Length;
-            _body.AdvanceTo(read.Buffer.End);
-            if (read.IsCompleted && skipped <= MaxHeaderBytes)
+            ReadResult read = await (isPreamble ? ReadAsync(http.RequestAborted) : ReadBodyAsync());
+            length += read.Buffer.Length;
+            if (length is > 0 and <= MaxHeaderBytes)
             {
-                return;
+                (text ??= new()).Append(Encoding.UTF8.GetString(read.Buffer));
+            }
+
+            (isPreamble ? this : _body).AdvanceTo(read.Buffer.End);
+            if (length > MaxHeaderBytes)
+            {
+                throw new InvalidDataException(isPreamble
+                    ? $"Its boundary is not within the first {MaxHeaderBytes} bytes"
+                    : $"More than {MaxHeaderBytes} bytes follow its closing boundary");
+            }
+
+            if (read.IsCompleted)
+            {
+                return text?.ToString() ?? "";
             }
         }
-
-        throw new InvalidDataException($"More than {MaxHeaderBytes} bytes follow its closing boundary");
     }
 }
