@@ -12,7 +12,7 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
     private bool _hasWarned;
 
     /// <summary>Returns null if no checkpoint exists yet.</summary>
-    public string? Read() => File.Exists(path) ? TextFile.Read(path) : null;
+    public string? Read() => File.Exists(path) ? TextFile.Read(path, FileLimit.Progress) : null;
 
     /// <summary>Writes the first checkpoint, so that an unwritable path fails before any work is done.</summary>
     public void SaveInitial(string state, string advice)

@@ -165,20 +165,17 @@ internal static class LockVerb
             throw new CliException(ExitCode.Usage, "specify the secret's file, or redirect standard input: <key.txt");
         }
 
-        await using Stream content = file == "-" ? Console.OpenStandardInput() : File.OpenRead(file);
-        byte[] secret = new byte[TimeLock.MaxSecretBytes + 1];
-
-        // Pipe reads ignore cancellation.
-        int length = await content.ReadAtLeastAsync(secret, secret.Length, throwOnEndOfStream: false, cancellation)
-            .AsTask().WaitAsync(cancellation);
-        return length switch
+        try
         {
-            0 => throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty."),
-            > TimeLock.MaxSecretBytes => throw new CliException(
-                ExitCode.Usage,
-                "a lock holds at most 4 KiB. Encrypt the file, and lock the key: age-keygen -o key.txt; "
-                + "age -e -i key.txt -o FILE.age FILE; jobnode lock --for 30d <key.txt >lock.json"),
-            _ => secret[..length],
-        };
+            // Pipe reads ignore cancellation.
+            byte[] secret = await Task.Run(() => TextFile.ReadBytes(file, FileLimit.Secret), cancellation)
+                .WaitAsync(cancellation);
+            return secret.Length > 0 ? secret
+                : throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty.");
+        }
+        catch (FileTooLargeException error)
+        {
+            throw new CliException(ExitCode.Usage, error.Message);
+        }
     }
 }

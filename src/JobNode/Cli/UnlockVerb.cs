@@ -25,7 +25,8 @@ internal static class UnlockVerb
     {
         string path = parsed.GetRequiredValue<string>("FILE");
         var checkpoint = new CheckpointFile($"{path}.place", parsed);
-        var timeLock = TimeLock.Parse(await Task.Run(() => TextFile.Read(path), cancellation).WaitAsync(cancellation));
+        var timeLock = TimeLock.Parse(
+            await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
         UnlockState state = checkpoint.Read() is not { } saved
             ? new UnlockState(timeLock)
             : UnlockState.Parse(saved, timeLock) ?? throw new CliException(

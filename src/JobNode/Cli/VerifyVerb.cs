@@ -51,8 +51,9 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
             throw new CliException(ExitCode.Usage, "with --step, FILE is the list of checkpoints: omit the ID and --proof-file.");
         }
 
+        FileLimit limit = _step is null ? FileLimit.Proof : FileLimit.Checkpoints;
         string? text = (_step is null ? _proofFile : _file) is { } path
-            ? await Task.Run(() => TextFile.Read(path), cancellation).WaitAsync(cancellation)
+            ? await Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation)
             : null;
         VerifiedFile claim = _id is null ? ReadClaim(hasProof: text is not null) : await ReadJobAsync(_id, cancellation);
         HashFunction? function = claim.Hash is null ? null : HashFunction.Find(claim.Hash)

@@ -116,7 +116,7 @@ internal static class CertificateFile
     private static string ReadPem(string path)
     {
         RequireOpenSsl();
-        byte[] bytes = TextFile.ReadBytes(path);
+        byte[] bytes = TextFile.ReadBytes(path, FileLimit.Certificates);
 
         // DER starts with a SEQUENCE that has a long-form length or begins with an INTEGER. Anything else is treated as PEM,
         // whose newlines may be escaped if it was copied from JSON.

@@ -1,22 +1,42 @@
 using System.Text;
+using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Settings;
 
-/// <summary>Reads small text files and detects their encoding.</summary>
+/// <summary>Reads every file that a user names and that is needed whole, and detects the encoding of text.</summary>
 internal static class TextFile
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
     /// <param name="path">The file path, or "-" for standard input.</param>
-    /// <exception cref="IOException">The file cannot be read. The message names the remedy.</exception>
-    public static string Read(string path) => Decode(ReadBytes(path));
+    /// <param name="limit">The kind of file that is expected.</param>
+    /// <exception cref="IOException">The file cannot be read, or is too large. The message names the remedy.</exception>
+    public static string Read(string path, FileLimit limit) => Decode(ReadBytes(path, limit));
 
     /// <inheritdoc cref="Read"/>
-    public static byte[] ReadBytes(string path)
+    public static byte[] ReadBytes(string path, FileLimit limit)
     {
         try
         {
-            return File.ReadAllBytes(path == "-" ? "/dev/stdin" : path);
+            using FileStream file = path == "-"
+                ? new FileStream(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read)
+                : File.OpenRead(path);
+            if (file.CanSeek && file.Length - file.Position > limit.MaxBytes)
+            {
+                throw new FileTooLargeException(path, limit);
+            }
+
+            // Count the bytes too, since pipes and devices have no length, and files in /proc misreport it.
+            using var content = new MemoryStream();
+            Span<byte> buffer = stackalloc byte[4096];
+            while (file.Read(buffer) is var count and > 0)
+            {
+                content.Write(content.Length + count <= limit.MaxBytes
+                    ? buffer[..count]
+                    : throw new FileTooLargeException(path, limit));
+            }
+
+            return content.ToArray();
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {

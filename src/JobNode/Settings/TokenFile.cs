@@ -22,7 +22,7 @@ internal sealed partial class TokenFile
     /// <exception cref="IOException">The file is invalid. The message names the line but never includes a token.</exception>
     public TokenFile(string path, bool hasScopes)
     {
-        string[] lines = TextFile.Read(path).ReplaceLineEndings("\n").Split('\n');
+        string[] lines = TextFile.Read(path, FileLimit.Tokens).ReplaceLineEndings("\n").Split('\n');
         for (int i = 0; i < lines.Length; i++)
         {
             string text = InputParser.Unwrap(lines[i]);

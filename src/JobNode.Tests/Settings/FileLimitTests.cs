@@ -1,0 +1,67 @@
+using System.Reflection;
+using JobNode.Settings;
+using JobNode.Tests.Cli;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Settings;
+
+public sealed class FileLimitTests : IDisposable
+{
+    private static readonly string[] CheckedFolders = ["Cli", "Settings", "Security"];
+    private static readonly string[] UnlimitedReads = ["File.ReadAll", "File.ReadLines", ".ReadToEnd", "PemFile(", "FromFile("];
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Theory]
+    [InlineData("unlock FILE", 1, "a lock has at most 8 MiB")]
+    [InlineData("lock FILE --for 1s", 2, "a secret to lock has at most 4 KiB")]
+    [InlineData("lock SMALL --for 1s --checkpoint FILE", 1, "the saved progress of a lock has at most 16 MiB")]
+    [InlineData("verify SMALL --iterations 5 --proof-file FILE", 1, "a proof has at most 16 MiB")]
+    [InlineData("verify FILE --step 5", 1, "a list of checkpoints has at most 16 MiB")]
+    [InlineData("status --token-file FILE", 1, "a token file has at most 16 MiB")]
+    [InlineData("status --ca FILE", 1, "a certificate or key file has at most 4 MiB")]
+    public async Task A_huge_or_endless_file_is_rejected_with_what_was_expected(string command, int code, string expected)
+    {
+        await File.WriteAllTextAsync($"{_directory}/small", "x");
+        await using (FileStream sparse = File.Create($"{_directory}/huge"))
+        {
+            sparse.SetLength(3L << 30);
+        }
+
+        foreach (string file in (string[])[$"{_directory}/huge", "/dev/zero"])
+        {
+            CliRun run = await CliRun.OfAsync(command.Replace("FILE", file, StringComparison.Ordinal)
+                .Replace("SMALL", $"{_directory}/small", StringComparison.Ordinal));
+            Assert.Contains($"{file} is too large: {expected}. ", run.Errors, StringComparison.Ordinal);
+            Assert.Equal(code, run.Code);
+        }
+    }
+
+    [Fact]
+    public void A_file_may_have_exactly_its_limit()
+    {
+        byte[] bytes = new byte[FileLimit.Secret.MaxBytes];
+        new Random(1).NextBytes(bytes);
+        File.WriteAllBytes($"{_directory}/file", bytes);
+        Assert.Equal(bytes, TextFile.ReadBytes($"{_directory}/file", FileLimit.Secret));
+    }
+
+    [Fact]
+    public void The_manual_states_every_limit()
+    {
+        string manual = File.ReadAllText(Repository.PathOf("docs/guarantees.md"));
+        Assert.All(
+            typeof(FileLimit).GetProperties(BindingFlags.Public | BindingFlags.Static)
+                .Select(kind => (FileLimit)kind.GetValue(null)!),
+            limit => Assert.Contains($"| {limit.Noun} | {limit.Size} |", manual, StringComparison.Ordinal));
+    }
+
+    /// <summary>RawPaths reads the process's own command line, which the kernel limits.</summary>
+    [Fact]
+    public void No_command_reads_a_whole_file_without_a_limit() => Assert.DoesNotContain(
+        CheckedFolders.SelectMany(
+            folder => Directory.GetFiles(Repository.PathOf($"src/JobNode/{folder}"), "*.cs", SearchOption.AllDirectories)),
+        file => Path.GetFileName(file) != "RawPaths.cs" && UnlimitedReads.Any(File.ReadAllText(file).Contains));
+}

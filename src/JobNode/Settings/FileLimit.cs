@@ -1,0 +1,43 @@
+using JobNode.Hashing;
+
+namespace JobNode.Settings;
+
+/// <summary>
+/// A kind of file that is read into memory, and its maximum size. People pass the wrong file, such as the archive instead of its
+/// lock, and that may be larger than the machine's memory.
+/// </summary>
+/// <param name="Noun">What was expected, with its article.</param>
+/// <param name="MaxBytes">Whole KiB or MiB, and far above any real file of the kind.</param>
+/// <param name="Advice">What to do instead, without a final period.</param>
+internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
+{
+    public static FileLimit Secret { get; } = new(
+        "a secret to lock",
+        TimeLock.MaxSecretBytes,
+        "Encrypt the file, and lock the key: age-keygen -o key.txt; age -e -i key.txt -o FILE.age FILE; "
+        + "jobnode lock --for 30d <key.txt >lock.json");
+
+    /// <summary>A lock takes under 200 bytes per chain, and has a chain for each lane of the machine that created it.</summary>
+    public static FileLimit Lock { get; } =
+        new("a lock", 8 << 20, "Specify the file that 'jobnode lock' printed, not the one that its secret encrypts");
+
+    public static FileLimit Progress { get; } =
+        new("the saved progress of a lock", 16 << 20, "Move it away to start from the beginning");
+
+    public static FileLimit Proof { get; } =
+        new("a proof", 16 << 20, "Give --proof-file the text from /jobs/ID/proof, and FILE the data that was sent");
+
+    public static FileLimit Checkpoints { get; } =
+        new("a list of checkpoints", 16 << 20, "Specify a text file with one hex digest per line, or verify a list in parts");
+
+    public static FileLimit Tokens { get; } = new("a token file", 16 << 20, "Specify a text file with one token per line");
+
+    public static FileLimit Certificates { get; } =
+        new("a certificate or key file", 4 << 20, "Specify a file in PEM, DER or PKCS#12");
+
+    public string Size => MaxBytes < 1 << 20 ? $"{MaxBytes >> 10} KiB" : $"{MaxBytes >> 20} MiB";
+}
+
+/// <summary>A file exceeds its <see cref="FileLimit"/>.</summary>
+internal sealed class FileTooLargeException(string path, FileLimit limit) : IOException(
+    $"{(path == "-" ? "standard input" : path)} is too large: {limit.Noun} has at most {limit.Size}. {limit.Advice}");
