@@ -84,6 +84,14 @@ internal sealed class Report : IDisposable
         }
     }
 
+    public int CountOf(string name)
+    {
+        lock (_lock)
+        {
+            return _counts.GetValueOrDefault(name);
+        }
+    }
+
     /// <summary>Prints the summary and writes it to summary.txt.</summary>
     public void Summarize()
     {

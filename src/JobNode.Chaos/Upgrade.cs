@@ -1,10 +1,12 @@
+using System.Net;
 using JobNode.Chaos.Hosts;
+using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos;
 
 /// <summary>
 /// The rounds of <c>make upgrade</c>: a rolling upgrade in which, at every mixed-version stage, a node of each version takes a
-/// turn as leader.
+/// turn as leader. The load uses what the earlier binary supports, and everything once the last node is upgraded.
 /// </summary>
 internal static class Upgrade
 {
@@ -13,15 +15,35 @@ internal static class Upgrade
     /// <summary>Longer than a lease, so that each leader also expires the leases that its predecessor granted.</summary>
     private static readonly TimeSpan MinTermLength = TimeSpan.FromSeconds(6);
 
+    /// <summary>The kinds of request that must have succeeded by the end, as the report counts them.</summary>
+    private static readonly string[] RequiredRequests =
+    [
+        .. from verb in (string[])["cancel", "pause", "resume", "priority"]
+           from selector in (string[])["id", "batch", "client", "client-and-batch"]
+           select $"{verb}-by-{selector}",
+        "delete-batch", "cancel", "lease", "ack", "proof", "digests", "files", "sender-begin", "sender-renew", "sender-finish",
+    ];
+
+    private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = StepTimeout };
+
     public static IEnumerable<Fault[]> Plan(ChaosOptions options, Random random)
     {
         var upgraded = new HashSet<Host>();
-        Fault oldLeads = new("earlier-leads", FaultGroup.Exclusive, context => LeadAsync(context, host => !IsUpgraded(host)));
-        Fault newLeads = new("new-leads", FaultGroup.Exclusive, context => LeadAsync(context, IsUpgraded));
+        Fault oldLeads = new("earlier-leads", FaultGroup.Exclusive, context => TakeTurnAsync(context, isNew: false));
+        Fault newLeads = new("new-leads", FaultGroup.Exclusive, context => TakeTurnAsync(context, isNew: true));
+        var data = new UpgradeData(options);
         yield return [oldLeads];
         for (int left = options.Nodes - 1; left >= 0; left--)
         {
             yield return [new("upgrade", FaultGroup.Exclusive, UpgradeAsync)];
+            if (left == options.Nodes - 1)
+            {
+                yield return [new("earlier-nodes-write", FaultGroup.Exclusive, WriteDataAsync)];
+            }
+            else if (left == 0)
+            {
+                yield return [new("enable-features", FaultGroup.Exclusive, EnableFeaturesAsync)];
+            }
 
             // Transfer leadership in both directions. The version that leads last decides whether the next node is upgraded while
             // it is the leader.
@@ -34,7 +56,31 @@ internal static class Upgrade
             }
         }
 
+        yield return [new("every-request", FaultGroup.Exclusive, AwaitRequestsAsync)];
+        yield return [new("restore", FaultGroup.Exclusive, data.VerifyAsync)];
+
         bool IsUpgraded(Host host) => upgraded.Contains(host);
+
+        async Task TakeTurnAsync(FaultContext context, bool isNew)
+        {
+            await LeadAsync(context, host => IsUpgraded(host) == isNew);
+            if (!(await context.Cluster.FindVotersAsync()).All(IsUpgraded))
+            {
+                await Task.WhenAll(upgraded.Select(host => ExpectOutdatedAsync(context, host)));
+            }
+        }
+
+        // Only a leader writes backups, so an old node must take over to write one with the new leader's commands.
+        async Task WriteDataAsync(FaultContext context)
+        {
+            await TakeTurnAsync(context, isNew: true);
+            Host[] old = [.. (await context.Cluster.FindVotersAsync()).Except(upgraded)];
+            await data.HoldJobsAsync(context);
+            await data.SaveSnapshotsAsync(context, old);
+            await data.SaveBackupAsync(context, old[0]);
+            await TakeTurnAsync(context, isNew: false);
+            await data.SaveBackupAsync(context, old[0]);
+        }
 
         async Task UpgradeAsync(FaultContext context)
         {
@@ -49,6 +95,66 @@ internal static class Upgrade
             host.Binary = options.Binary;
             upgraded.Add(host);
             host.AllowStart();
+        }
+    }
+
+    /// <summary>Checks that an upgraded node refuses the commands at which an old voter would halt.</summary>
+    private static async Task ExpectOutdatedAsync(FaultContext context, Host host)
+    {
+        const string Run = "batch=refused&source=folder";
+        (Feature Feature, string Path)[] requests =
+        [
+            (Feature.BulkChanges, "jobs/pause?batch=refused"),
+            (Feature.Sha256, "enqueue?iterations=2&hash=sha256"),
+            (Feature.Files, $"senders?{Run}&files=1"),
+            (Feature.Files, $"jobs?{Run}&iterations=2&name=file"),
+        ];
+        foreach ((_, string path) in requests.Where(request => !context.Cluster.Features.Has(request.Feature)))
+        {
+            HttpStatusCode status = HttpStatusCode.ServiceUnavailable;
+            await Poll.UntilAsync(StepTimeout, async () =>
+            {
+                using var body = new StringContent("{\"text\":\"\"}\n");
+                using HttpResponseMessage response = await Http.PostAsync(new Uri(host.Api, path), body);
+                return (status = response.StatusCode) != HttpStatusCode.ServiceUnavailable;
+            });
+            if (status == HttpStatusCode.NotImplemented)
+            {
+                context.Report.Count("new features refused with 501");
+            }
+            else
+            {
+                context.Report.Fail(Anomaly.Other, $"POST /{path} at {host.Name} returned {(int)status} beside an old voter");
+            }
+        }
+    }
+
+    private static async Task EnableFeaturesAsync(FaultContext context)
+    {
+        Feature newest = Enum.GetValues<Feature>().Max();
+        foreach (Host host in context.Hosts)
+        {
+            if (!await Poll.UntilAsync(StepTimeout, async () =>
+            {
+                using HttpRequestMessage probe = Features.CreateProbe(newest, host.Api, "none");
+                using HttpResponseMessage response = await Http.SendAsync(probe);
+                return response.IsSuccessStatusCode;
+            }))
+            {
+                context.Report.Fail(Anomaly.Other, $"{host.Name} still refuses {newest}, although all nodes are upgraded");
+                return;
+            }
+        }
+
+        (context.Cluster.Features.Newest, context.Cluster.Features.IsUpgrading) = (newest, false);
+    }
+
+    private static async Task AwaitRequestsAsync(FaultContext context)
+    {
+        IEnumerable<string> missing = RequiredRequests.Where(request => context.Report.CountOf($"{request} done") == 0);
+        if (!await Poll.UntilAsync(StepTimeout, () => Task.FromResult(!missing.Any())))
+        {
+            context.Report.Fail(Anomaly.Other, $"these requests never succeeded: {string.Join(' ', missing)}");
         }
     }
 

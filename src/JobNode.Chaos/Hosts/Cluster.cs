@@ -1,6 +1,5 @@
 using System.Diagnostics;
-using System.Net;
-using System.Text;
+using JobNode.Chaos.Load;
 
 namespace JobNode.Chaos.Hosts;
 
@@ -18,6 +17,7 @@ internal sealed class Cluster
     {
         _report = report;
         _voters = options.Voters;
+        Features = new Features { Newest = Feature.None, IsUpgrading = options.UpgradeFrom is not null };
         Hosts = [.. Enumerable.Range(1, options.Nodes).Select(
             number => new Host(number, options.UpgradeFrom ?? options.Binary, options.Shim, FormatPeers, report.OutputDir))];
         foreach (Host host in Hosts)
@@ -30,14 +30,7 @@ internal sealed class Cluster
 
     public Network Network { get; } = new();
 
-    /// <summary>Whether the initial binary supports leases. Legacy versions deliver each result only once.</summary>
-    public bool SupportsLeases { get; private set; }
-
-    /// <summary>Whether the initial binary can pause jobs, a later feature than leases.</summary>
-    public bool SupportsPause { get; private set; }
-
-    /// <summary>Whether the initial binary accepts SHA-256 jobs. If not, an upgrade sends none.</summary>
-    public bool SupportsSha256 { get; private set; }
+    public Features Features { get; }
 
     /// <summary>How many voter failures the cluster tolerates.</summary>
     public int MaxFailures => (_voters - 1) / 2;
@@ -53,43 +46,27 @@ internal sealed class Cluster
         const string Backup = "/run/backup";
         string label = new('x', 100);
         string line = $"{{\"text\":\"\",\"iterations\":2,\"name\":\"{label}\",\"batch\":\"{label}\"}}\n";
-        using var http = new HttpClient { BaseAddress = new Uri("http://127.0.0.1:5000") };
-        using Process node = Process.Start(
-            "/bin/sh", ["-c", $"exec '{binary}' serve --data-dir /run/original --threads 0 >/run/original.log 2>&1"]);
-        while (!await IsReadyAsync())
+        using ScratchNode node = await ScratchNode.StartAsync(binary, "/run/original");
+        using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, JobCount)));
+        using HttpResponseMessage sent = await node.Http.PostAsync("jobs", jobs);
+        foreach (Feature feature in Enum.GetValues<Feature>().Skip(1))
         {
-            await Task.Delay(PollIntervalMs);
+            using HttpRequestMessage probe = Features.CreateProbe(feature, node.Http.BaseAddress!, label);
+            using HttpResponseMessage response = await node.Http.SendAsync(probe);
+            if (!response.IsSuccessStatusCode)
+            {
+                break;
+            }
+
+            Features.Newest = feature;
         }
 
-        using var jobs = new StringContent(string.Concat(Enumerable.Repeat(line, JobCount)));
-        using HttpResponseMessage sent = await http.PostAsync("jobs", jobs);
-        using var data = new ByteArrayContent([0]);
-        using HttpResponseMessage sha256 = await http.PutAsync($"enqueue?iterations=2&hash=sha256&batch={label}", data);
-        SupportsSha256 = sha256.IsSuccessStatusCode;
-        using HttpResponseMessage cancelled = await http.DeleteAsync($"batches/{label}");
+        _report.Log($"the newest feature of {binary} is {Features.Newest}");
+        using HttpResponseMessage cancelled = await node.Http.DeleteAsync($"batches/{label}");
         cancelled.EnsureSuccessStatusCode();
-        using var noIds = new StringContent("[]", Encoding.UTF8, "application/json");
-        using HttpResponseMessage acknowledged = await http.PostAsync("ack", noIds);
-        SupportsLeases = acknowledged.StatusCode != HttpStatusCode.NotFound;
-        using HttpResponseMessage paused = await http.PostAsync("jobs/pause?state=running&dryRun=true", null);
-        SupportsPause = paused.IsSuccessStatusCode;
         Posix.Run(binary, "backup", Backup);
-        Posix.Signal(node, Posix.Kill);
         Hosts[0].Restore(Backup);
         _ = Task.Run(SuperviseAsync);
-
-        async Task<bool> IsReadyAsync()
-        {
-            try
-            {
-                using HttpResponseMessage response = await http.GetAsync("readyz");
-                return response.IsSuccessStatusCode;
-            }
-            catch (HttpRequestException) when (!node.HasExited)
-            {
-                return false;
-            }
-        }
     }
 
     public string FormatPeers() => string.Join(',', Hosts.Select(host => host.ClusterAddress));

@@ -65,6 +65,11 @@ internal sealed class Disk
     /// <summary>Returns the logs that a node has archived in this data directory.</summary>
     public static string[] FindArchives(string directory) => Directory.GetDirectories(directory, "set-aside-*");
 
+    /// <summary>Returns the path of a complete snapshot that covers more than this log index, or null.</summary>
+    public string? FindSnapshotAfter(long index) => Directory.GetFiles(Path.Join(DataDir, "snapshots")).FirstOrDefault(
+        path => Path.GetFileName(path).Split('-') is ["snapshot", var last, var term]
+            && term.All(char.IsAsciiDigit) && long.Parse(last) > index);
+
     /// <summary>Returns the size of a subdirectory of the data directory. The node may be modifying it.</summary>
     public long SizeOf(string part)
     {

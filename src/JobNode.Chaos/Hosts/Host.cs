@@ -212,6 +212,9 @@ internal sealed class Host
     public Task<string> TransferAsync(Host? to = null) =>
         RunCliAsync(to is null ? "transfer" : $"transfer --to {to.Api.Authority}");
 
+    /// <returns>The command's output.</returns>
+    public Task<string> BackUpAsync(string file) => RunCliAsync($"backup '{file}'");
+
     /// <summary>
     /// Runs the CLI on this host, as an operator would: without API tokens, a node accepts admin commands only locally.
     /// </summary>

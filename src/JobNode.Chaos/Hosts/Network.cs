@@ -40,6 +40,7 @@ internal sealed class Network
     private readonly LinkFault?[,] _links = new LinkFault?[256, 256];
     private readonly long[] _throttledBytes = new long[256];
     private readonly PriorityQueue<(int To, byte[] Packet), long> _delayed = new();
+    private int _lastClient = ClientHost;
 
     public Network()
     {
@@ -56,6 +57,15 @@ internal sealed class Network
         Posix.Run("ip", "netns", "add", name);
         Posix.Run("ip", "-n", name, "link", "set", "lo", "up");
         Attach(number, name);
+    }
+
+    /// <summary>Gives this program another address. Without tokens, a node tells its clients apart by their addresses.</summary>
+    public string AddClientAddress()
+    {
+        int number = Interlocked.Decrement(ref _lastClient);
+        Posix.Run("ip", "addr", "add", $"{Prefix}{number}/24", "dev", $"tun{ClientHost}");
+        _devices[number] = _devices[ClientHost];
+        return $"{Prefix}{number}";
     }
 
     /// <summary>Applies a fault to the links between two groups of hosts, in both directions.</summary>

@@ -17,8 +17,7 @@ internal sealed class Client
     private readonly Random _random;
     private readonly RequestSender _sender;
     private readonly List<string> _sampledIds = [];
-    private readonly bool _usePause;
-    private readonly bool _useSha256;
+    private readonly Features _features;
     private int _sequence;
 
     /// <param name="name">The prefix of all its idempotency keys.</param>
@@ -27,9 +26,7 @@ internal sealed class Client
     /// <param name="history">Records its requests.</param>
     /// <param name="report">Receives the anomalies in responses.</param>
     /// <param name="seed">Seeds its choice of requests.</param>
-    /// <param name="useLeases">Whether the nodes support leases.</param>
-    /// <param name="usePause">Whether the nodes can pause jobs.</param>
-    /// <param name="useSha256">Whether the nodes support SHA-256.</param>
+    /// <param name="features">What the nodes support.</param>
     /// <param name="proxy">The proxy between it and the nodes, or null.</param>
     public Client(
         string name,
@@ -38,15 +35,12 @@ internal sealed class Client
         History history,
         Report report,
         int seed,
-        bool useLeases,
-        bool usePause,
-        bool useSha256,
+        Features features,
         DelayingProxy? proxy = null)
     {
-        (_name, _history, _report, _random, _usePause) = (name, history, report, new Random(seed), usePause);
-        _useSha256 = useSha256;
+        (_name, _history, _report, _random, _features) = (name, history, report, new Random(seed), features);
         _sender = new RequestSender(http, nodes, history, report, _random, proxy);
-        Consumer = new Consumer(name, _sender, history, report, _random, useLeases);
+        Consumer = new Consumer(name, _sender, history, report, _random);
     }
 
     public Consumer Consumer { get; }
@@ -57,14 +51,14 @@ internal sealed class Client
         < 40 => EnqueueAsync(NewJob(), isKeyed: true),
         < 50 => EnqueueAsync(NewJob(), isKeyed: false),
         < 55 => SendBatchAsync(),
-        < 75 => Consumer.StepAsync(),
+        < 75 => Consumer.StepAsync(_features.Has(Feature.LeasesAndProofs)),
         < 90 when _sampledIds.Count > 0 => ReadAsync(_sampledIds[_random.Next(_sampledIds.Count)]),
         < 93 => ListAsync(),
         _ => SendAndCancelAsync(),
     };
 
     /// <summary>
-    /// Runs a job that takes seconds, so that its worker may fail midway. Some jobs are also paused and resumed.
+    /// Runs a job that takes seconds, so that its worker may fail midway. Some are paused and resumed, and some have a proof.
     /// </summary>
     public async Task RunLongJobAsync()
     {
@@ -75,7 +69,7 @@ internal sealed class Client
             return;
         }
 
-        if (_usePause && _random.Next(3) == 0)
+        if (_features.Has(Feature.BulkChanges) && _random.Next(3) == 0)
         {
             await ChangeStateAsync("pause", id);
             await Task.Delay(_random.Next(3_000));
@@ -87,6 +81,13 @@ internal sealed class Client
             await Task.Delay(500);
             state = await ExpectResumedAsync(id);
         }
+
+        if (job.HasProof && await _sender.CallAsync($"proof {id}", HttpMethod.Get, $"jobs/{id}/proof") is { } proof
+            && !(proof.Split('\n') is [_, var first, .., var last, ""]
+                && first == $"1 {Oracle.Digest(job)}" && last == $"{job.Iterations} {job.Observed!.Result}"))
+        {
+            _report.Fail(Anomaly.Wrong, $"the proof of job {id} does not lead from its data to its result: {proof}");
+        }
     }
 
     /// <summary>
@@ -94,7 +95,8 @@ internal sealed class Client
     /// </summary>
     public async Task PauseAndResumeAsync(Task allDelivered)
     {
-        if (!_usePause || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
+        if (!_features.Has(Feature.BulkChanges)
+            || await EnqueueAsync(NewLongJob(200_000_000, 201_000_000), isKeyed: true) is not { } id)
         {
             return;
         }
@@ -157,9 +159,13 @@ internal sealed class Client
 
     /// <summary>All long jobs share one body, so checking their results takes a single chain per function.</summary>
     private SentJob NewLongJob(int minIterations, int maxIterations) =>
-        new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations)) { IsSha256 = ChooseSha256() };
+        new("the long chain", 0, (ulong)_random.Next(minIterations, maxIterations))
+        {
+            IsSha256 = ChooseSha256(),
+            HasProof = _features.Has(Feature.LeasesAndProofs) && _random.Next(2) == 0,
+        };
 
-    private bool ChooseSha256() => _useSha256 && _random.Next(2) == 0;
+    private bool ChooseSha256() => _features.Has(Feature.Sha256) && _random.Next(2) == 0;
 
     private async Task<string?> EnqueueAsync(SentJob job, bool isKeyed)
     {
@@ -186,7 +192,7 @@ internal sealed class Client
         }
 
         string path = $"enqueue?iterations={job.Iterations}" + (job.Batch.Length > 0 ? $"&batch={job.Batch}" : "")
-            + (job.IsSha256 ? "&hash=sha256" : "");
+            + (job.IsSha256 ? "&hash=sha256" : "") + (job.HasProof ? "&proof=true" : "");
         (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
             "enqueue", HttpMethod.Put, path, node, timeout, key, body);
         job.MayExist |= effect != Effect.None;
@@ -207,15 +213,18 @@ internal sealed class Client
     {
         (SentJob Job, string Key)[] jobs =
             [.. Enumerable.Range(0, _random.Next(2, 20)).Select(_ => (NewJob(), $"{_name}.{_sequence++}"))];
+        bool useDigests = _features.Has(Feature.Files) && _random.Next(2) == 0;
         string lines = string.Concat(jobs.Select(line =>
-            $"{{\"data\":\"{Convert.ToBase64String(Oracle.Body(line.Job))}\",\"iterations\":{line.Job.Iterations},"
+            (useDigests ? $"{{\"digest\":\"{Oracle.Digest(line.Job)}\","
+                : $"{{\"data\":\"{Convert.ToBase64String(Oracle.Body(line.Job))}\",")
+            + $"\"iterations\":{line.Job.Iterations},"
             + (line.Job.Batch.Length > 0 ? $"\"batch\":\"{line.Job.Batch}\"," : "")
             + (line.Job.IsSha256 ? "\"hash\":\"sha256\"," : "")
             + $"\"idempotencyKey\":\"{line.Key}\"}}\n"));
         Array.ForEach(jobs, line => _history.RecordSend(line.Job));
         (Effect effect, string text, Attempt attempt) = await _sender.RequestAsync(
-            "batch", HttpMethod.Post, "jobs", _sender.RandomNode(), _sender.RandomTimeout(), key: null,
-            new StringContent(lines, Encoding.UTF8, "application/x-ndjson"));
+            useDigests ? "digests" : "batch", HttpMethod.Post, "jobs", _sender.RandomNode(), _sender.RandomTimeout(),
+            key: null, new StringContent(lines, Encoding.UTF8, "application/x-ndjson"));
         string[] responses = effect == Effect.Applied ? text.Split('\n', StringSplitOptions.RemoveEmptyEntries) : [];
         for (int i = 0; i < jobs.Length; i++)
         {

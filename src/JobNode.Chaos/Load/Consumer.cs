@@ -5,7 +5,7 @@ using JobNode.Chaos.Checking;
 namespace JobNode.Chaos.Load;
 
 /// <summary>Pulls results, with or without a lease, and sometimes long-polls for them.</summary>
-internal sealed class Consumer(string name, RequestSender sender, History history, Report report, Random random, bool useLeases)
+internal sealed class Consumer(string name, RequestSender sender, History history, Report report, Random random)
 {
     /// <summary>Shorter than many faults, so results are often redelivered while a consumer is still processing them.</summary>
     public const int LeaseSeconds = 3;
@@ -14,7 +14,7 @@ internal sealed class Consumer(string name, RequestSender sender, History histor
 
     private int _sequence;
 
-    public Task StepAsync() => useLeases && random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
+    public Task StepAsync(bool useLeases) => useLeases && random.Next(2) == 0 ? LeaseAsync() : PullWithoutLeaseAsync();
 
     public Task PullNowAsync() => PullAsync(NewPull() with { Wait = 0 });
 

@@ -16,6 +16,8 @@ internal sealed class SentJob(string text, int length, ulong iterations)
     /// <summary>Otherwise the job names no function, and gets SHA-512.</summary>
     public bool IsSha256 { get; init; }
 
+    public bool HasProof { get; init; }
+
     /// <summary>The job's batch; empty if none.</summary>
     public string Batch { get; init; } = "";
 

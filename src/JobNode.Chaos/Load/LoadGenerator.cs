@@ -10,6 +10,8 @@ internal sealed class LoadGenerator
     private const int LongJobClients = 2;
     private const int MaxThinkTimeMs = 200;
     private const int MaxEmptyPolls = 100;
+    private const int FolderPauseMs = 3_000;
+    private const int LargeBatchInterval = 50;
 
     /// <summary>A node may keep processing an aborted request for ten seconds, and that request may lease results.</summary>
     private static readonly TimeSpan AbortedRequestGrace = TimeSpan.FromSeconds(12 + Consumer.LeaseSeconds);
@@ -17,15 +19,7 @@ internal sealed class LoadGenerator
     private static readonly TimeSpan FailoverTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(5);
 
-    private static readonly HttpClient Http = new(new SocketsHttpHandler
-    {
-        UseProxy = false,
-        ConnectTimeout = TimeSpan.FromSeconds(1),
-        PooledConnectionIdleTimeout = TimeSpan.FromSeconds(10),
-    })
-    {
-        Timeout = Timeout.InfiniteTimeSpan,
-    };
+    private static readonly HttpClient Http = RequestSender.CreateHttp();
 
     private readonly Cluster _cluster;
     private readonly History _history;
@@ -33,15 +27,15 @@ internal sealed class LoadGenerator
     private readonly int _seed;
     private int _clients;
     private Task[] _running = [];
+    private BulkClient[] _bulkClients = [];
     private volatile TaskCompletionSource _resumed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isStopped;
 
     public LoadGenerator(Cluster cluster, History history, Report report, int seed)
     {
         (_cluster, _history, _report, _seed) = (cluster, history, report, seed);
-        Uri[] nodes = [.. cluster.Hosts.Select(host => host.Api)];
-        Elections = new ElectionMonitor(Http, nodes, () => history.Now);
-        Poller = new Poller($"{seed}.poller", Http, nodes, history, report, seed);
+        Elections = new ElectionMonitor(Http, Nodes, () => history.Now);
+        Poller = new Poller($"{seed}.poller", Http, Nodes, history, report, seed);
     }
 
     public DelayingProxy Proxy { get; } = new();
@@ -50,13 +44,21 @@ internal sealed class LoadGenerator
 
     public Poller Poller { get; }
 
+    private Uri[] Nodes => [.. _cluster.Hosts.Select(host => host.Api)];
+
     public void Start()
     {
         Elections.Start();
+        _bulkClients = _cluster.Features.Has(Feature.BulkChanges) ? [NewBulkClient(), NewBulkClient(LargeBatchInterval)] : [];
+        var random = new Random(_seed);
+        var sender = new RequestSender(Http, Nodes, _history, _report, random) { MayBeOutdated = true };
+        var folders = new FolderClient($"{_seed}.folders", sender, _history, _report, random);
         _running =
         [
             .. Enumerable.Range(0, ClientCount).Select(_ => RunAsync(NewClient().StepAsync, MaxThinkTimeMs)),
             .. Enumerable.Range(0, LongJobClients).Select(_ => RunAsync(NewClient().RunLongJobAsync, MaxThinkTimeMs)),
+            .. _bulkClients.Select(client => RunAsync(client.StepAsync, MaxThinkTimeMs)),
+            RunAsync(() => _cluster.Features.Has(Feature.Files) ? folders.SendFolderAsync() : Task.CompletedTask, FolderPauseMs),
             RunAsync(Poller.PollAsync, MaxThinkTimeMs / 4),
         ];
         Resume();
@@ -75,11 +77,23 @@ internal sealed class LoadGenerator
             _history,
             _report,
             HashCode.Combine(_seed, number),
-            _cluster.SupportsLeases,
-            _cluster.SupportsPause,
-            _cluster.SupportsSha256,
+            _cluster.Features,
             proxy);
     }
+
+    /// <summary>Creates a client with an address of its own.</summary>
+    public BulkClient NewBulkClient(int largeBatchInterval = 0)
+    {
+        string address = _cluster.Network.AddClientAddress();
+        var random = new Random(HashCode.Combine(_seed, Interlocked.Increment(ref _clients)));
+        var sender = new RequestSender(RequestSender.CreateHttp(address), Nodes, _history, _report, random, Proxy);
+        return new BulkClient($"{_seed}.{address}", address, sender, _cluster.Features, _report, random)
+        {
+            LargeBatchInterval = largeBatchInterval,
+        };
+    }
+
+    public RequestSender NewSender(HttpClient http, Uri[] nodes) => new(http, nodes, _history, _report, new Random(_seed));
 
     public void Pause() => _resumed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -120,6 +134,7 @@ internal sealed class LoadGenerator
         _isStopped = true;
         Resume();
         await Task.WhenAll(_running);
+        await Task.WhenAll(_bulkClients.Select(client => client.EndRoundAsync()));
         _report.Log("all requests have completed");
         if (Poller.Successes.Sum() == 0 && Poller.EmptyPolls > MaxEmptyPolls)
         {

@@ -14,6 +14,10 @@ internal static class Oracle
         return bytes;
     }
 
+    /// <summary>Returns the first digest of a job's chain, in hex.</summary>
+    public static string Digest(SentJob job) =>
+        Convert.ToHexStringLower(job.IsSha256 ? SHA256.HashData(Body(job)) : SHA512.HashData(Body(job)));
+
     /// <summary>
     /// Sets the expected result of every job. Each chain is computed only once for all jobs with the same data and function,
     /// so a hundred long jobs take no more time than the longest.

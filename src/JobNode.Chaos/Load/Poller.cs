@@ -32,7 +32,7 @@ internal sealed class Poller(string name, HttpClient http, IReadOnlyList<Uri> no
 
         int node = _keyCount % nodes.Count;
         var sender = new RequestSender(http, nodes, history, report, _random) { FirstNode = nodes[node] };
-        if ((await new Consumer(name, sender, history, report, _random, useLeases: false).PullAsync(_pull)).Length == 0)
+        if ((await new Consumer(name, sender, history, report, _random).PullAsync(_pull)).Length == 0)
         {
             EmptyPolls++;
             return;

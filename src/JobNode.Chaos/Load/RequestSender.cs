@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.Json;
 
 namespace JobNode.Chaos.Load;
 
@@ -37,6 +38,77 @@ internal sealed class RequestSender(
 
     /// <summary>The node for each first attempt; null for a random one.</summary>
     public Uri? FirstNode { get; init; }
+
+    /// <summary>
+    /// Whether a 501 is retried instead of reported. A feature that the state does not use yet is refused while a voter's version
+    /// is unknown.
+    /// </summary>
+    public bool MayBeOutdated { get; init; }
+
+    /// <summary>How many of its attempts may or may not have taken effect.</summary>
+    public int UnknownOutcomes { get; private set; }
+
+    /// <summary>Returns a client without a timeout that connects from this address, or from any if null.</summary>
+    public static HttpClient CreateHttp(string? address = null)
+    {
+        var handler = new SocketsHttpHandler
+        {
+            UseProxy = false,
+            ConnectTimeout = TimeSpan.FromSeconds(1),
+            PooledConnectionIdleTimeout = TimeSpan.FromSeconds(10),
+            ConnectCallback = address is null ? null : ConnectAsync,
+        };
+        return new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
+
+        async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
+        {
+            var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+            try
+            {
+                socket.Bind(new IPEndPoint(IPAddress.Parse(address), 0));
+                await socket.ConnectAsync(context.DnsEndPoint, token);
+                return new NetworkStream(socket, ownsSocket: true);
+            }
+            catch
+            {
+                socket.Dispose();
+                throw;
+            }
+        }
+    }
+
+    /// <summary>Repeats a request that needs no idempotency key until it succeeds.</summary>
+    /// <returns>The response, or null if there was none in time, which is reported.</returns>
+    public async Task<string?> CallAsync(string label, HttpMethod method, string path)
+    {
+        string? response = null;
+        await RetryAsync(label, async (node, timeout) =>
+        {
+            (Effect effect, string text, _) = await RequestAsync(label, method, path, node, timeout, key: null);
+            response = effect == Effect.Applied ? text : null;
+            return response is not null;
+        });
+        return response;
+    }
+
+    /// <summary>Repeats a bulk submission until every line gets an ID. The jobs must be idempotent.</summary>
+    /// <returns>The IDs, or none if that took too long, which is reported.</returns>
+    public async Task<string[]> EnqueueAllAsync(string label, string path, string lines)
+    {
+        string[] ids = [];
+        await RetryAsync(label, async (node, timeout) =>
+        {
+            (Effect effect, string text, _) = await RequestAsync(
+                label, HttpMethod.Post, path, node, timeout, key: null, new StringContent(lines, null, "application/x-ndjson"));
+            string[] accepted = [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Where(_ => effect == Effect.Applied)
+                .Select(line => JsonElement.Parse(line).TryGetProperty("id", out JsonElement id) ? id.GetString() : null)
+                .OfType<string>()];
+            ids = accepted.Length == lines.AsSpan().Count('\n') ? accepted : [];
+            return ids.Length > 0;
+        });
+        return ids;
+    }
 
     public async Task RetryAsync(string label, Func<Uri, TimeSpan, Task<bool>> attempt)
     {
@@ -120,6 +192,7 @@ internal sealed class RequestSender(
             result = (isUnsent ? Effect.None : Effect.Unknown, "");
         }
 
+        UnknownOutcomes += result.effect == Effect.Unknown ? 1 : 0;
         report.Count($"{label.Split(' ')[0]} {result.effect switch
         {
             Effect.Applied => "done",
@@ -136,12 +209,15 @@ internal sealed class RequestSender(
             return Effect.Applied;
         }
 
-        if (Rejections.Any(problem => text.Contains($"/problems/{problem}\"", StringComparison.Ordinal)))
+        if (Rejections.Any(problem => text.Contains($"/problems/{problem}\"", StringComparison.Ordinal))
+            || (MayBeOutdated && status == HttpStatusCode.NotImplemented))
         {
             return Effect.None;
         }
 
-        if (!text.Contains("/problems/outcome-unknown", StringComparison.Ordinal))
+        // A leader of 0.8.2 restarts if a follower's stream closes at the wrong moment, and blames that on the request's body.
+        if (!text.Contains("/problems/outcome-unknown", StringComparison.Ordinal)
+            && !text.Contains("nothing was enqueued (Stream does not support", StringComparison.Ordinal))
         {
             report.Fail(Anomaly.Other, $"{label} returned {(int)status}: {text}");
         }
