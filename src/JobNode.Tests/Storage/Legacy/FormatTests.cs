@@ -35,6 +35,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.11")]
     [InlineData("0.12")]
     [InlineData("0.13")]
+    [InlineData("0.14")]
     public async Task A_backup_is_restored_whole(string version)
     {
         await OfflineData.RestoreAsync(Sample($"{version}.backup"), DataPath);
@@ -49,6 +50,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.11")]
     [InlineData("0.12")]
     [InlineData("0.13")]
+    [InlineData("0.14")]
     public async Task A_data_directory_opens(string version)
     {
         Unpack(version);
@@ -85,6 +87,7 @@ public sealed class FormatTests : IDisposable
     [InlineData("0.11")]
     [InlineData("0.12")]
     [InlineData("0.13")]
+    [InlineData("0.14")]
     public async Task A_node_resumes_from_the_directory_of_a_killed_older_version(string version)
     {
         Unpack(version);
@@ -111,6 +114,23 @@ public sealed class FormatTests : IDisposable
         Assert.Equal((14, 4), (jobs.Count(job => job.Function == HashKind.Sha256), jobs.Count(job => job.HasProof)));
         Assert.Equal((2, 2, 10), (tables.Leases.Active.Count, tables.Pauses.All.Count, tables.Pending.PausedCount));
         Assert.Equal(3, tables.TotalsOf(Query.BatchKey("shared first"), "bob").Single().Retained);
+    }
+
+    /// <summary>Each folder has an unfinished sender, and a file that was cancelled and sent again.</summary>
+    [Fact]
+    public async Task The_senders_sources_and_limits_of_version_0_14_are_kept()
+    {
+        Unpack("0.14");
+        await OfflineData.RecoverAsync(DataPath, apply: true, default);
+        JobTables tables = ReadState();
+        Assert.True(tables.HasFairLimits);
+        foreach (string batch in (string[])["first", "second"])
+        {
+            Sender sender = Assert.Single(tables.Senders.Of(Query.BatchKey(batch), client: null));
+            BatchTotals part = tables.TotalsOf(Query.BatchKey(batch), sender.Client).Single();
+            Assert.Equal(($"/{batch}", 5UL, Query.SourceKey($"/{batch}")), (sender.Source, sender.Files, part.Source));
+            Assert.Equal((4, 2, 0, true), (part.Retained, part.Paused, part[JobState.Cancelled], part.LastCancelledMs > 0));
+        }
     }
 
     /// <summary>In 0.11, "production" and "dev" shared a hash bucket.</summary>
