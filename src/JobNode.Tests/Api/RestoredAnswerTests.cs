@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
@@ -9,7 +10,7 @@ using JobNode.Tests.Jobs;
 
 namespace JobNode.Tests.Api;
 
-public sealed class RestoredAnswerTests : IDisposable
+public sealed partial class RestoredAnswerTests : IDisposable
 {
     /// <summary>Routes that describe the node, the caller or the API rather than the replicated state.</summary>
     private static readonly string[] Unrelated =
@@ -34,8 +35,13 @@ public sealed class RestoredAnswerTests : IDisposable
         await Task.WhenAll(original.StartAsync(), restored.StartAsync());
 
         Assert.NotNull(original.JobsOf(0).Snapshot);
-        Assert.Equal(expected, await ReadAllAsync(original));
-        Assert.Equal(expected, await ReadAllAsync(restored));
+        foreach (ClusterUnderTest cluster in (ClusterUnderTest[])[original, restored])
+        {
+            List<string> actual = await ReadAllAsync(cluster);
+            Assert.Equal(expected.Count, actual.Count);
+            Assert.All(expected.Zip(actual), pair => Assert.Equal(pair.First, pair.Second));
+        }
+
         Assert.Equal(await PullAllAsync(original), await PullAllAsync(restored));
     }
 
@@ -94,7 +100,8 @@ public sealed class RestoredAnswerTests : IDisposable
                 Assert.True((int)response.StatusCode is 200 or 404 or 409, $"{path}: {response.StatusCode}");
 
                 // A problem names the node.
-                answers.Add($"{path}: {(response.IsSuccessStatusCode ? await response.Content.ReadAsStringAsync() : "none")}");
+                string answer = response.IsSuccessStatusCode ? await response.Content.ReadAsStringAsync() : "none";
+                answers.Add($"{path}: {LeaseExpiry().Replace(answer, "")}");
             }
         }
 
@@ -112,4 +119,8 @@ public sealed class RestoredAnswerTests : IDisposable
 
         return string.Concat(pulled);
     }
+
+    /// <summary>A lease is extended by the time for which the cluster was down.</summary>
+    [GeneratedRegex("""[\d.:TZ-]+(?=","\w+":"Returns to the queue)""", RegexOptions.None, matchTimeoutMilliseconds: 10_000)]
+    private static partial Regex LeaseExpiry();
 }

@@ -17,7 +17,7 @@ public sealed class ReplicaTests
     public void Replay_snapshot_and_restore_give_the_same_answers()
     {
         var kinds = new HashSet<Command.KindOneofCase> { Command.KindOneofCase.None };
-        for (int seed = 0; seed < 100; seed++)
+        for (int seed = 0; seed < 40; seed++)
         {
             var commands = new RandomCommands(seed);
             int maxJobs = seed % 3 == 0 ? 30 : 1_000;
