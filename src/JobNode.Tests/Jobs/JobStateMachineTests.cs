@@ -353,6 +353,13 @@ public sealed class JobStateMachineTests
         Assert.True(unfinished.SetEquals(toDo.Select(job => JobId.From(job.Id))), where);
         Assert.Equal(tables.Pending.Count - toDo.Length, tables.Pending.PausedCount);
         Assert.True(model.Quarantined.SequenceEqual(tables.Quarantined), where);
+        foreach (UInt128 key in (UInt128[])[0, 1])
+        {
+            bool hasRule = tables.Pauses.All.Any(
+                rule => rule is { HasClient: false, ClientName: "" } && (key == 0 || rule.BatchKey.ToUInt128() == key));
+            Assert.True(hasRule == tables.Pauses.HasRuleForAllClients(key), where);
+        }
+
         Assert.Equal(model.DifferentResults, tables.DifferentResults);
         Assert.Equal(toDo.Sum(job => (long)(job.Iterations - job.Done)), (long)tables.Pending.IterationsLeft);
 

@@ -83,6 +83,8 @@ internal sealed class BatchTotals
     public void Restore(BatchTimes times) =>
         (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) = (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs);
 
+    public bool HasTimeAfter(long timeMs) => Math.Max(LastEnqueuedMs, Math.Max(LastCompletedMs, LastCancelledMs)) > timeMs;
+
     public void RewindClock(long timeMs) => (LastEnqueuedMs, LastCompletedMs, LastCancelledMs) =
         (Math.Min(LastEnqueuedMs, timeMs), Math.Min(LastCompletedMs, timeMs), Math.Min(LastCancelledMs, timeMs));
 

@@ -144,7 +144,7 @@ internal sealed class Labels
     /// <summary>Clamps the times of all batches.</summary>
     public void RewindClock(long timeMs)
     {
-        foreach ((UInt128 key, Batch batch) in _batches)
+        foreach ((UInt128 key, Batch batch) in _batches.Where(batch => batch.Value.Totals.HasTimeAfter(timeMs)))
         {
             Rewind(key, batch, client: null, batch.Totals);
             foreach ((int client, BatchTotals part) in batch.Parts)

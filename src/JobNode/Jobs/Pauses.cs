@@ -7,7 +7,7 @@ namespace JobNode.Jobs;
 internal sealed class Pauses
 {
     private readonly LinkedList<Pause> _rules = [];
-    private readonly Dictionary<Target, LinkedListNode<Pause>> _byTarget = [];
+    private readonly Dictionary<Target, (LinkedListNode<Pause> Node, UInt128 Hash)> _byTarget = [];
 
     /// <summary>For a client or a batch, the rules that name both. A resume visits only those.</summary>
     private readonly Dictionary<Target, HashSet<Target>> _narrower = [];
@@ -62,16 +62,21 @@ internal sealed class Pauses
         foreach (Target target in (ReadOnlySpan<Target>)
             [client, client with { Batch = batch }, new(null, "", batch), new(null, "", 0)])
         {
-            hold = _byTarget.GetValueOrDefault(target)?.Value is { } rule && HoldOf(rule) > hold ? HoldOf(rule) : hold;
+            hold = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && HoldOf(rule) > hold ? HoldOf(rule) : hold;
         }
 
         return hold;
     }
 
+    /// <summary>Whether a rule for all clients names this batch or, if its key is zero, whether there is any such rule.</summary>
+    public bool HasRuleForAllClients(UInt128 batch) => batch != 0 ? _byTarget.ContainsKey(new Target(null, "", batch))
+        : Limit == PauseLimit.Buckets ? _rules.Any(rule => !rule.HasClient)
+        : Pool.Kinds.Any(kind => _counts.ContainsKey(kind with { Client = "" }));
+
     /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target, whatever the limits.</summary>
     public Code Add(Pause rule)
     {
-        if (_byTarget.TryGetValue(Target.Of(rule), out LinkedListNode<Pause>? existing))
+        if (_byTarget.GetValueOrDefault(Target.Of(rule)).Node is { } existing)
         {
             if (HoldOf(existing.Value) >= HoldOf(rule))
             {
@@ -93,7 +98,9 @@ internal sealed class Pauses
     public void Restore(Pause rule)
     {
         var target = Target.Of(rule);
-        Invariant.That(_byTarget.TryAdd(target, _rules.AddLast(rule)), "a target has one rule");
+        UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
+        Invariant.That(_byTarget.TryAdd(target, (_rules.AddLast(rule), hash)), "a target has one rule");
+        Digest += hash;
         foreach (Target wider in target.Wider)
         {
             (CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _) ??= []).Add(target);
@@ -106,12 +113,17 @@ internal sealed class Pauses
     public Code Remove(Pause rule)
     {
         var outer = Target.Of(rule);
-        Target[] targets = outer == new Target(null, "", 0) ? [.. _byTarget.Keys]
-            : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
+        bool isEverything = outer == new Target(null, "", 0);
         int before = _rules.Count;
+        if (isEverything && rule.ByOperator)
+        {
+            Clear();
+        }
+
+        Target[] targets = isEverything ? [.. _byTarget.Keys] : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
         foreach (Target target in targets)
         {
-            if (_byTarget.TryGetValue(target, out LinkedListNode<Pause>? existing) && HoldOf(existing.Value) <= HoldOf(rule))
+            if (_byTarget.GetValueOrDefault(target).Node is { } existing && HoldOf(existing.Value) <= HoldOf(rule))
             {
                 Unlink(existing);
             }
@@ -130,9 +142,19 @@ internal sealed class Pauses
         return rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
     }
 
+    private void Clear()
+    {
+        _rules.Clear();
+        _byTarget.Clear();
+        _narrower.Clear();
+        _counts.Clear();
+        (_fullPools, Digest) = (0, 0);
+    }
+
     private void Unlink(LinkedListNode<Pause> node)
     {
         var target = Target.Of(node.Value);
+        Digest -= _byTarget[target].Hash;
         _byTarget.Remove(target);
         _rules.Remove(node);
         foreach (Target wider in target.Wider)
@@ -148,8 +170,6 @@ internal sealed class Pauses
 
     private void Count(Pause rule, int delta)
     {
-        UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
-        Digest = delta > 0 ? Digest + hash : Digest - hash;
         foreach (Pool pool in Pool.Of(rule))
         {
             int before = _counts.GetValueOrDefault(pool);
@@ -182,6 +202,11 @@ internal sealed class Pauses
     /// <param name="Client">The client that they name, or null to count those of all.</param>
     private readonly record struct Pool(Hold Rank, bool HasBatch, string? Client)
     {
+        public static readonly Pool[] Kinds =
+            [.. from rank in (Hold[])[Hold.Owner, Hold.Operator]
+                from hasBatch in (bool[])[false, true]
+                select new Pool(rank, hasBatch, null)];
+
         public int Size => Client is null ? Limits.MaxPausesPerKind : Limits.MaxPausesPerClient;
 
         public static Pool[] Of(Pause rule) =>
