@@ -95,6 +95,11 @@ const OWNER_FILTERS = ["client", "allClients"];
 const JOB_FILTERS = [...OWNER_FILTERS, "batch", "search", "state"];
 const SELECTION = [...JOB_FILTERS, "ids", "dryRun", "dryRunId"];
 
+/** @typedef {{ isOwn?: boolean, client?: string }} Scope Whose jobs some reads are about; undecided without `isOwn`. */
+
+/** @param {import("./jobnode.mjs").OwnerFilter} owner @returns {Scope} */
+const scopeOf = ({ client, allClients }) => client || allClients ? { isOwn: false } : {};
+
 /** @param {string} name @param {unknown} value @returns {string} */
 function required(name, value) {
   if (!`${value ?? ""}`.trim()) throw new TypeError(`${name} is empty. An empty value never means all jobs.`);
@@ -1093,17 +1098,30 @@ export class Cluster {
    */
   async * jobs(filters = {}) {
     const query = { ...queryOf("jobs", filters, JOB_FILTERS), limit: 1000 };
-    for await (const page of this.#pages("/jobs", query, filters)) yield* page.jobs;
+    for await (const page of this.#pages("/jobs", query, scopeOf(filters))) yield* page.jobs;
   }
 
-  /** @param {string} path @param {Record<string, unknown>} query @param {import("./jobnode.mjs").OwnerFilter} owner */
-  async * #pages(path, query, { allClients }) {
+  /** @param {string} path @param {Record<string, unknown>} query @param {Scope} scope */
+  async * #pages(path, query, scope) {
     let cursor;
     do {
-      const page = await this.#call("GET", path, { ...query, ...cursor && { cursor } }, { ownJobs: !allClients });
+      const page = await this.#read(path, { ...query, ...cursor && { cursor } }, scope);
       yield page;
       cursor = page.nextCursor;
     } while (cursor);
+  }
+
+  /**
+   * A node decides "your own jobs, if any" per request, so a series of reads keeps the first answer.
+   * @param {string} path @param {Record<string, unknown>} query @param {Scope} scope
+   */
+  async #read(path, query, scope, limit = Infinity) {
+    if (scope.isOwn) scope.client ??= (await this.#call("GET", "/caller", {}, { limit })).name;
+    const onSuccess = response => {
+      scope.isOwn ??= response.headers.has("Preference-Applied");
+    };
+    const settings = { limit, ownJobs: scope.isOwn === undefined, onSuccess };
+    return this.#call("GET", path, { ...query, ...scope.client && { client: scope.client } }, settings);
   }
 
   /**
@@ -1120,7 +1138,7 @@ export class Cluster {
    * @param {string} name @param {import("./jobnode.mjs").OwnerFilter} owner
    */
   async batch(name, owner = {}) {
-    return this.#batch(name, queryOf("batch", owner, OWNER_FILTERS), { ownJobs: !owner.allClients });
+    return this.#batch(name, queryOf("batch", owner, OWNER_FILTERS), scopeOf(owner));
   }
 
   /**
@@ -1132,10 +1150,11 @@ export class Cluster {
    */
   async waitBatch(name, options = {}) {
     const query = queryOf("waitBatch", options, [...OWNER_FILTERS, "timeout", "onProgress"]);
-    const { timeout = Infinity, onProgress, allClients } = options;
+    const { timeout = Infinity, onProgress } = options;
+    const scope = scopeOf(options);
     const end = performance.now() + 1000 * timeout;
     for (let delayMs = 50, wasPaused = false; ; delayMs = Math.min(2000, 1.5 * delayMs)) {
-      const found = await this.#batch(name, query, { ownJobs: !allClients, limit: end + 1000 });
+      const found = await this.#batch(name, query, scope, end + 1000);
       await onProgress?.(found);
       if (found.state === "incomplete") throw new IncompleteBatch(describeIncomplete(found));
       if (found.pending === 0 && found.senders.length === 0) return found;
@@ -1156,7 +1175,7 @@ export class Cluster {
    */
   async batchResults(name, options = {}) {
     const query = queryOf("batchResults", options, [...OWNER_FILTERS, "pull"]);
-    const { jobs, expired, senders } = await this.#listResults(required("name", name), query, options);
+    const { jobs, expired, senders } = await this.#listResults(required("name", name), query, scopeOf(options));
     const results = jobs.filter(job => job.result)
       .map(({ id, name, result, iterations, hash = "sha512" }) => ({ id, name, result, iterations, hash }));
     warnOfNames(results);
@@ -1175,10 +1194,10 @@ export class Cluster {
   }
 
   /** Returns a batch's listed jobs, the number of those that are no longer retained, and its senders. */
-  async #listResults(batch, query, owner) {
+  async #listResults(batch, query, scope) {
     const list = async (path, more) => {
       const pages = [];
-      for await (const page of this.#pages(path, { batch, ...query, ...more }, owner)) pages.push(page);
+      for await (const page of this.#pages(path, { batch, ...query, ...more }, scope)) pages.push(page);
       return { ...pages.at(-1), jobs: pages.flatMap(page => page.jobs) };
     };
     try {
@@ -1188,7 +1207,7 @@ export class Cluster {
     }
     // Nodes before 0.14 lack that route.
     const { jobs } = await list("/jobs", { limit: 1000, order: "first-sent" });
-    const { total, senders } = await this.#batch(batch, query, { ownJobs: !owner.allClients });
+    const { total, senders } = await this.#batch(batch, query, scope);
     return { jobs, expired: total - jobs.length, senders };
   }
 
@@ -1200,17 +1219,18 @@ export class Cluster {
     await this.#call("DELETE", "/senders", { batch: required("batch", batch) });
   }
 
-  /** @param {string} name @param {Record<string, string>} query @param {{ ownJobs: boolean, limit?: number }} settings */
-  async #batch(name, query, settings) {
+  /** @param {string} name @param {Record<string, string>} query @param {Scope} scope */
+  async #batch(name, query, scope, limit = Infinity) {
     // Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
     if (![".", ".."].includes(required("name", name))) {
       try {
-        return toBatch(await this.#call("GET", `/batches/${encodeURIComponent(name)}`, query, settings));
+        return toBatch(await this.#read(`/batches/${encodeURIComponent(name)}`, query, scope, limit));
       } catch (error) {
         if (error.status !== 405) throw error;
       }
     }
-    const all = await this.#call("GET", "/batches", query, settings);
+    // Those nodes would reject a client that the caller did not name.
+    const all = await this.#read("/batches", query, scope.isOwn ? {} : scope, limit);
     const found = all.find(batch => batch.name.normalize() === `${name}`.normalize());
     if (!found) throw new Refused(404, "batch-unknown", `There is no batch ${name}.`);
     return toBatch(found);
@@ -1319,7 +1339,8 @@ export class Cluster {
    * Retries a request until the retry timeout expires or the deadline `limit` passes. `findRejection` inspects the JSON of a
    * successful response; a Refused that it returns is handled like an error response.
    */
-  async #call(method, path, query, { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, ...body } = {}) {
+  async #call(method, path, query, settings = {}) {
+    const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
     if (performance.now() >= this.#discoverAt) {
       // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
       this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
@@ -1341,7 +1362,10 @@ export class Cluster {
         return send(`${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
       }).catch(error => ({ error }));
       const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
-      if (!failure) return json;
+      if (!failure) {
+        onSuccess?.(response);
+        return json;
+      }
       // 501 means that the cluster has an older node, so retrying does not help.
       if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
       if (performance.now() > end) {

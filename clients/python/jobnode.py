@@ -207,6 +207,30 @@ class Change:
     dry_run_id: str | None = None
 
 
+class _Scope:
+    """Whose jobs a series of reads is about. A node decides "your own, if any" per request, so the first answer is kept."""
+
+    def __init__(self, cluster: Cluster, client: str, all_clients: bool) -> None:
+        self._cluster = cluster
+        self._client = _to_query(client=client)
+        self._is_own: bool | None = False if all_clients or self._client else None
+
+    def get(self, path: str, query: dict[str, str], limit: float = math.inf, is_last_resort: bool = False) -> Any:
+        """`is_last_resort` means that the node may be older than 0.12, and reject a client that the caller did not name."""
+        def parse(response: Any) -> Any:
+            found = json.load(response)
+            if self._is_own is None:
+                self._is_own = "Preference-Applied" in response.headers
+            return found
+
+        if self._is_own and is_last_resort:
+            return self._cluster._call("GET", path, query, limit=limit, own_jobs=True)
+        if self._is_own and not self._client:
+            self._client = {"client": self._cluster._call("GET", "/caller", {}, limit=limit)["name"]}
+        query = {**query, **self._client}
+        return self._cluster._call("GET", path, query, limit=limit, own_jobs=self._is_own is None, parse=parse)
+
+
 class Cluster:
     """A client for one cluster.
 
@@ -446,8 +470,8 @@ class Cluster:
         self, *, batch: str = _UNSET, search: str = _UNSET, state: str = _UNSET, client: str = _UNSET, all_clients: bool = False,
     ) -> Iterator[Job]:
         """Lists the caller's jobs, or those of `client` or `all_clients`. The other filters are those of `cancel_jobs`."""
-        query = _to_query(batch=batch, search=search, state=state, client=client, limit=1000)
-        for page in self._pages("/jobs", query, all_clients):
+        query = _to_query(batch=batch, search=search, state=state, limit=1000)
+        for page in self._pages("/jobs", query, _Scope(self, client, all_clients)):
             yield from map(_to_job, page["jobs"])
 
     def batches(self, *, client: str = _UNSET, all_clients: bool = False) -> list[Batch]:
@@ -456,7 +480,7 @@ class Cluster:
 
     def batch(self, name: str, *, client: str = _UNSET, all_clients: bool = False) -> Batch:
         """Returns the caller's part of a batch, or that of `client` or `all_clients`. An unknown batch raises Refused."""
-        return self._batch(name, client, all_clients, math.inf)
+        return self._batch(name, _Scope(self, client, all_clients), math.inf)
 
     def wait_batch(
         self, name: str, timeout: float | None = None, *, on_progress: Callable[[Batch], object] | None = None,
@@ -468,9 +492,9 @@ class Cluster:
         paused. `on_progress` is called with the batch at least every two seconds; an exception from it ends the wait.
         """
         end = time.monotonic() + (math.inf if timeout is None else timeout)
-        delay, was_paused = 0.05, False
+        delay, was_paused, scope = 0.05, False, _Scope(self, client, all_clients)
         while True:
-            found = self._batch(name, client, all_clients, end + 1)
+            found = self._batch(name, scope, end + 1)
             if on_progress:
                 on_progress(found)
             if found.state == "incomplete":
@@ -491,7 +515,7 @@ class Cluster:
         Raises IncompleteBatch if anything is missing. Otherwise, `pull` also takes the results out of the queue. Logs a warning
         if a name has different results, or was shortened.
         """
-        jobs, expired, senders = self._list_results(name, client, all_clients)
+        jobs, expired, senders = self._list_results(name, _Scope(self, client, all_clients))
         results = [_to_result(job) for job in jobs if job["result"]]
         _warn_of_names(results)
         missing = [job for job in jobs if not job["result"]]
@@ -555,30 +579,30 @@ class Cluster:
             response = self._call("PUT", "/enqueue", query, body, key, media_type=media_type)
         return str(response["id"])
 
-    def _list_results(self, name: str, client: str, all_clients: bool) -> tuple[list[Any], int, tuple[Sender, ...]]:
+    def _list_results(self, name: str, scope: _Scope) -> tuple[list[Any], int, tuple[Sender, ...]]:
         """Returns a batch's listed jobs, the number of those that are no longer retained, and its senders."""
-        query = _to_query(batch=name, client=client)
+        query = _to_query(batch=name)
         try:
-            pages = list(self._pages("/results", {**query, "limit": "4096"}, all_clients))
+            pages = list(self._pages("/results", {**query, "limit": "4096"}, scope))
             return [job for page in pages for job in page["jobs"]], pages[-1]["expired"], _to_senders(pages[-1])
         except Refused as rejection:
             if rejection.kind != "path-unknown":
                 raise
         # Nodes before 0.14 lack that route.
-        pages = list(self._pages("/jobs", {**query, "limit": "1000", "order": "first-sent"}, all_clients))
+        pages = list(self._pages("/jobs", {**query, "limit": "1000", "order": "first-sent"}, scope))
         jobs = [job for page in pages for job in page["jobs"]]
-        batch = self._batch(name, client, all_clients, math.inf)
+        batch = self._batch(name, scope, math.inf)
         return jobs, max(0, batch.total - len(jobs)), batch.senders
 
-    def _pages(self, path: str, query: dict[str, str], all_clients: bool) -> Iterator[Any]:
-        page = self._call("GET", path, query, own_jobs=not all_clients)
+    def _pages(self, path: str, query: dict[str, str], scope: _Scope) -> Iterator[Any]:
+        page = scope.get(path, query)
         yield page
         while page["nextCursor"]:
-            page = self._call("GET", path, {**query, "cursor": page["nextCursor"]}, own_jobs=not all_clients)
+            page = scope.get(path, {**query, "cursor": page["nextCursor"]})
             yield page
 
-    def _batch(self, name: str, client: str, all_clients: bool, limit: float) -> Batch:
-        get = functools.partial(self._call, "GET", query=_to_query(client=client), limit=limit, own_jobs=not all_clients)
+    def _batch(self, name: str, scope: _Scope, limit: float) -> Batch:
+        get = functools.partial(scope.get, query={}, limit=limit)
         # Nodes before 0.12 can only list batches, and a URL path cannot hold "." or "..".
         if _require("name", name) not in (".", ".."):
             try:
@@ -586,7 +610,7 @@ class Cluster:
             except Refused as rejection:
                 if rejection.status != 405:
                     raise
-        for found in get("/batches"):
+        for found in get("/batches", is_last_resort=True):
             if found["name"] in (name, unicodedata.normalize("NFC", name)):
                 return _to_batch(found)
         raise Refused(404, "batch-unknown", f"There is no batch {name}.")
@@ -1128,7 +1152,7 @@ class _LeasedResults:
         query = _to_query(client=self._client)
         get = functools.partial(self._cluster._call, "GET", limit=limit, own_jobs=not self._batch)
         if self._batch:
-            batches = [self._cluster._batch(self._batch, self._client, True, limit)]
+            batches = [self._cluster._batch(self._batch, _Scope(self._cluster, self._client, True), limit)]
             if batches[0].state == "paused":
                 return f"batch {self._batch} is paused. Waiting until it is resumed."
             query["batch"] = self._batch

@@ -26,6 +26,13 @@ public sealed class ClientSelectionTests
             client.enqueue_many([(client.client_name(), "x")], 1, batch=".", proof=True)
             client.wait_batch(".")
         print(ana.pull(batch=".", client="bob")[0].name, [result.name for result in bob.results(1, client="ana")][0])
+        ana.enqueue("x", "1e12", batch="late")
+        seen = []
+        def join(batch):
+            seen.append(batch.pending)
+            bob.enqueue("x", 1, batch="late") if len(seen) == 1 else ana.cancel_jobs(batch="late")
+        bob.wait_batch("late", on_progress=join)
+        print(*seen)
         for job in (next(ana.jobs(batch=".")).id, ana.enqueue("x", 1, proof=True)):
             print(ana.proof(ana.wait(job).id).split("\n")[0])
         """)]
@@ -53,6 +60,11 @@ public sealed class ClientSelectionTests
             await client.waitBatch(".");
         }
         log((await ana.pull(9, { batch: ".", client: "bob" }))[0].name, (await all(bob.results(1, { client: "ana" })))[0].name);
+        await ana.enqueue("x", "1e12", { batch: "late" });
+        const seen = [];
+        await bob.waitBatch("late", { onProgress: ({ pending }) =>
+            seen.push(pending) === 1 ? bob.enqueue("x", 1, { batch: "late" }) : ana.cancelJobs({ batch: "late" }) });
+        log(...seen);
         for (const job of [(await all(ana.jobs({ batch: "." })))[0].id, await ana.enqueue("x", 1, { proof: true })]) {
             log((await ana.proof((await ana.wait(job)).id)).split("\n")[0]);
         }
@@ -76,6 +88,7 @@ public sealed class ClientSelectionTests
             30 30
             2 cancelled
             bob ana
+            1 1 0
             jobnode-proof 1 sha512
             jobnode-proof 1 sha512
             """,
