@@ -47,6 +47,13 @@ internal sealed class FakeNode : IAsyncDisposable
                 return;
             }
 
+            // The question whose jobs a command is about. A refusal leaves the scripted requests as they were typed.
+            if (http.Request.Path == "/jobs" && http.Request.Query["state"] == "running" && http.Request.Query["limit"] == "1")
+            {
+                http.Response.StatusCode = 404;
+                return;
+            }
+
             lock (node.Calls)
             {
                 node.Calls.Add(

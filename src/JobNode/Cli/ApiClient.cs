@@ -139,14 +139,14 @@ internal sealed class ApiClient : IDisposable
         CancellationToken cancellation,
         string? key = null,
         HttpContent? body = null,
-        bool ownJobs = false)
+        bool ownJobs = false,
+        Action<HttpResponseHeaders>? onHeaders = null)
     {
         using var timeout = new TimeoutTokenSource(RequestTimeout, Time, cancellation);
         Uri target = _nodes[0];
         try
         {
-            string json = await SendCoreAsync(
-                method, path, response => ReadAsync(target, response, timeout.Token), timeout.Token, body, key, ownJobs);
+            string json = await SendCoreAsync(method, path, ReadResponseAsync, timeout.Token, body, key, ownJobs);
             return json.TrimEnd();
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
@@ -154,6 +154,12 @@ internal sealed class ApiClient : IDisposable
             FailOver(target);
             throw new CliException(
                 ExitCode.Unreachable, $"no answer from {NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
+        }
+
+        Task<string> ReadResponseAsync(HttpResponseMessage response)
+        {
+            onHeaders?.Invoke(response.Headers);
+            return ReadAsync(target, response, timeout.Token);
         }
     }
 

@@ -18,8 +18,9 @@ internal readonly record struct JobCounts(long Pending, long Paused, long Comple
             return new JobCounts(batch.Pending, batch.Paused, batch.Completed) { Batch = batch };
         }
 
-        List<ClientView> rows =
-            await client.GetAsync("/clients", ApiJson.Default.ListClientView, cancellation, selection.PrefersOwnJobs);
+        // The route has no "client" parameter, but the preference spares it the rows of all others.
+        List<ClientView> rows = await client.GetAsync(
+            "/clients", ApiJson.Default.ListClientView, cancellation, selection.PrefersOwnJobs || selection.MayHideOthers);
         rows.RemoveAll(row => selection.Client is not null && row.Name != selection.Client);
         return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed));
     }

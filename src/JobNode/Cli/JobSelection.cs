@@ -6,7 +6,7 @@ namespace JobNode.Cli;
 
 /// <summary>
 /// The jobs that a command line selects, by ID or by filter. Without <c>--client</c> or <c>--all-clients</c>, a filter selects
-/// the caller's own jobs, or everybody's if the caller has none.
+/// the caller's own jobs, or everybody's if the caller has none (<see cref="JobScope"/>).
 /// </summary>
 internal sealed record JobSelection
 {
@@ -27,6 +27,15 @@ internal sealed record JobSelection
 
     public bool IsAllClients { get; init; }
 
+    /// <summary>Whether <see cref="JobScope"/> chose the clients, rather than a flag.</summary>
+    public bool IsDefaultScope { get; init; }
+
+    /// <summary>Whether the jobs of other clients are left out although no flag says so.</summary>
+    public bool MayHideOthers => IsDefaultScope && !IsAllClients;
+
+    /// <summary>The same filter for all clients.</summary>
+    public JobSelection OfAllClients => this with { Client = null, IsAllClients = true };
+
     /// <summary>Whether requests carry <c>Prefer: own-jobs</c>.</summary>
     public bool PrefersOwnJobs => Client is null && !IsAllClients;
 
@@ -34,7 +43,10 @@ internal sealed record JobSelection
 
     /// <summary>The flags that select the same batch and clients in a suggested command, with a leading space.</summary>
     public string AsFlags => (Batch is null ? "" : $" --batch {InputParser.ShellQuote(Batch)}")
-        + (Client is not null ? $" --client {InputParser.ShellQuote(Client)}" : IsAllClients ? $" {AllClientsName}" : "");
+        + (IsDefaultScope ? ""
+            : Client is not null ? $" --client {InputParser.ShellQuote(Client)}"
+            : IsAllClients ? $" {AllClientsName}"
+            : "");
 
     public static Argument<string[]> IdsArgument()
     {

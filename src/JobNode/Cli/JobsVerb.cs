@@ -140,6 +140,8 @@ internal static class JobsVerb
             throw new CliException(ExitCode.Usage, "--all and --limit cannot be used together.");
         }
 
+        var scope = new JobScope(parsed, client, selection);
+        selection = await scope.FixAsync(cancellation);
         string query = selection.AppendTo($"/jobs?limit={(isAll ? MaxPageSize : limit ?? DefaultLimit)}");
         string? cursor = null;
         int found = 0;
@@ -172,25 +174,29 @@ internal static class JobsVerb
             parsed.Remark("there are more jobs; use --all or --limit to see them.");
         }
 
-        if (selection.PrefersOwnJobs && await HidesJobsAsync(client, selection.Batch, cancellation))
+        if (found > 0)
+        {
+            scope.RemarkOnOthers();
+        }
+
+        if (selection.MayHideOthers && await HidesJobsAsync(client, selection, cancellation))
         {
             parsed.Remark("these are only your jobs; use --all-clients to see the others.");
         }
     }
 
     /// <summary>Whether listing only the caller's own jobs leaves out others that are unfinished or unpulled.</summary>
-    private static async Task<bool> HidesJobsAsync(ApiClient client, string? batch, CancellationToken cancellation)
+    private static async Task<bool> HidesJobsAsync(ApiClient client, JobSelection own, CancellationToken cancellation)
     {
-        async Task<long> CountAsync(bool isAllClients)
+        async Task<long> CountAsync(JobSelection selection)
         {
-            JobCounts counts = await JobCounts.ReadAsync(
-                client, new JobSelection { Batch = batch, IsAllClients = isAllClients }, cancellation);
+            JobCounts counts = await JobCounts.ReadAsync(client, selection, cancellation);
             return counts.Pending + counts.Completed;
         }
 
         try
         {
-            return await CountAsync(isAllClients: true) > await CountAsync(isAllClients: false);
+            return await CountAsync(own.OfAllClients) > await CountAsync(own);
         }
         catch (CliException)
         {

@@ -27,7 +27,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     /// <summary>Null if the command does not write to the process's standard output.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
 
-    private readonly JobSelection _selection = JobSelection.Of(parsed);
+    private readonly JobScope _scope = new(parsed, client, JobSelection.Of(parsed));
 
     public static Verb Create() => new Verb(
         "pull",
@@ -90,7 +90,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
         // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
-        var remarks = new PullRemarks(parsed, client, _selection);
+        var remarks = new PullRemarks(parsed, client, _scope);
         if (isFollowing)
         {
             await (command is null ? FollowAsync(remarks, cancellation)
@@ -170,7 +170,11 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                 {
                     client.FailOver();
                 }
-                else if (key is not null || status.Queue.Completed > 0)
+                else if (key is null && status.Queue.Completed == 0)
+                {
+                    await _scope.FixAsync(cancellation);
+                }
+                else
                 {
                     // Ctrl-C must not discard a response that is in flight.
                     key ??= NewKey();
@@ -220,15 +224,29 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    public Task<string> PullAsync(
-        int top, string key, CancellationToken cancellation, string extraQuery = "") => client.SendAsync(
-        HttpMethod.Post,
-        _selection.AppendTo(
-            $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={parsed.GetValue<string>("--order") ?? "oldest"}"
-            + extraQuery),
-        cancellation,
-        key,
-        ownJobs: _selection.PrefersOwnJobs);
+    public async Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "")
+    {
+        JobSelection selection = await _scope.FixAsync(cancellation);
+        string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}"
+            + $"&order={parsed.GetValue<string>("--order") ?? "oldest"}{extraQuery}";
+        string json;
+        try
+        {
+            json = await client.SendAsync(
+                HttpMethod.Post, selection.AppendTo(path), cancellation, key, ownJobs: selection.PrefersOwnJobs);
+        }
+        catch (CliException failure) when (failure.NeedsUpgrade && _scope.TryRelease())
+        {
+            return await PullAsync(top, key, cancellation, extraQuery);
+        }
+
+        if (json != "[]")
+        {
+            _scope.RemarkOnOthers();
+        }
+
+        return json;
+    }
 
     /// <summary>Creates a key whose first response is final, so that a delayed duplicate request consumes nothing.</summary>
     public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
@@ -286,5 +304,5 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     }
 
     public string RetryHint(string key) =>
-        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}{_selection.AsFlags}";
+        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}{_scope.Selection.AsFlags}";
 }

@@ -12,7 +12,6 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
 internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
 {
-    private readonly JobSelection _selection = JobSelection.Of(parsed);
     private readonly Sums _output = new(parsed);
     private readonly string? _outputFile = InputFiles.IdentityOf("/dev/stdout"u8.ToArray());
     private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? "/";
@@ -23,6 +22,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
     private readonly List<string> _warnings = [];
     private readonly List<string> _missing = [];
     private readonly List<string> _unpulled = [];
+    private JobSelection _selection = JobSelection.Of(parsed);
     private long _listed;
     private long _pending;
 
@@ -68,11 +68,14 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
     {
         // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
+        var scope = new JobScope(parsed, client, _selection);
+        _selection = await parsed.RetryAsync(() => scope.FixAsync(cancellation), cancellation);
         ResultPage? page = null;
         do
         {
             string cursor = page is null ? "" : $"&cursor={page.NextCursor}";
             page = await parsed.RetryAsync(() => ReadPageAsync(cursor, cancellation), cancellation);
+            scope.RemarkOnOthers();
             foreach (ListedResult job in page.Jobs)
             {
                 Add(job);
@@ -89,9 +92,9 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
         }
 
         BatchView whole = await parsed.RetryAsync(
-            () => Batches.ReadAsync(client, _selection with { IsAllClients = _selection.Client is null }, cancellation),
+            () => Batches.ReadAsync(client, _selection.MayHideOthers ? _selection.OfAllClients : _selection, cancellation),
             cancellation);
-        if (_selection.PrefersOwnJobs && whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired)
+        if (_selection.MayHideOthers && whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired)
         {
             parsed.Remark("other clients have jobs in this batch too; --all-clients would include them.");
         }

@@ -80,9 +80,12 @@ internal static class WaitVerb
         ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
     {
         var retries = new WaitRetries(parsed, client.Time, parsed.GetValue<TimeSpan?>("--timeout"));
-        Task<BatchView> ReadAsync() => retries.RunAsync(() => Batches.ReadAsync(client, selection, cancellation), cancellation);
+        var scope = new JobScope(parsed, client, selection);
+        Task<BatchView> ReadAsync() => retries.RunAsync(
+            async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);
 
         BatchView batch = await ReadAsync();
+        scope.RemarkOnOthers();
         long cancelledBefore = batch.Cancelled;
         bool isPaused = false;
         for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))

@@ -1,0 +1,38 @@
+using JobNode.Tests.Cluster;
+
+namespace JobNode.Tests.Cli;
+
+public sealed class JobScopeTests(SharedNode node) : IClassFixture<SharedNode>
+{
+    [Theory]
+    [InlineData("follow", "--follow")]
+    [InlineData("exec", "--follow --exec true")]
+    public async Task A_consumer_keeps_collecting_everybodys_results_after_a_job_of_its_own(string batch, string flags)
+    {
+        await node.EnqueueAsync("ana", batch, 1, iterations: 1);
+        Task<CliRun> consumer = node.RunAsync("bob", $"pull --batch {batch} --count 3 {flags}");
+        await ClusterUnderTest.UntilAsync(async () => await node.CountAsync(batch, "pulled") == 1, () => "it has begun");
+        await node.EnqueueAsync("bob", batch, 1, iterations: 1);
+        await node.EnqueueAsync("ana", batch, 1, iterations: 1);
+        await ClusterUnderTest.UntilAsync(() => consumer.IsCompleted, "it has pulled all three");
+        Assert.Single((await consumer).Errors.Split('\n'), line => line.Contains("all clients", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("pull", 1)]
+    [InlineData("wait", 1)]
+    [InlineData("results", 1)]
+    [InlineData("cancel", 9)]
+    [InlineData("pause", 9)]
+    public async Task A_command_says_when_its_default_covers_other_clients(string verb, int iterations)
+    {
+        foreach ((string owner, string flag) in ((string, string)[])[("ana", ""), ("op", ""), ("ana", " --all-clients")])
+        {
+            string batch = $"{verb}-of-{owner}{flag.Length}";
+            await node.EnqueueAsync(owner, batch, 1, iterations);
+            CliRun run = await node.RunAsync("op", $"{verb} --batch {batch}{flag}");
+            bool isSaid = (run.Output + run.Errors).Contains("jobs of all clients", StringComparison.Ordinal);
+            Assert.Equal((0, owner == "ana" && flag.Length == 0), (run.Code, isSaid));
+        }
+    }
+}
