@@ -1,6 +1,11 @@
 using System.Net;
+using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Parsing;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
 using JobNode.Transport;
 
@@ -69,6 +74,26 @@ public sealed class LateChangeTests
             };
             return await network.Http.SendAsync(request);
         }
+    }
+
+    [Fact]
+    public async Task Concurrent_changes_through_a_follower_all_succeed()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync(nodes: 3);
+        string[] ids = await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => shared.EnqueueAsync("dev")));
+        ChangedJobs[] changes = await Task.WhenAll(ids.Select(id => shared.ChangeAsync("dev", $"pause?id={id}")));
+        Assert.All(changes, change => Assert.Equal(1, change.Jobs));
+    }
+
+    [Fact]
+    public async Task A_key_that_an_older_leader_recorded_still_stops_its_duplicate()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        await shared.EnqueueAsync("dev", "iterations=9&batch=b");
+        ByteString key = Query.ParseKey("old", "change /jobs/pause?batch=b").ToBytes();
+        var record = new Command { Pull = new Pull { Key = key, BatchKey = key, Top = 1 } };
+        await shared.Cluster.Get<Proposer>(0).ProposeAsync([record], default);
+        Assert.Equal(0, (await shared.ChangeAsync("dev", "pause?batch=b", "Idempotency-Key: old")).Jobs);
     }
 
     private static async Task<HttpResponseMessage> CallAsync(ClusterUnderTest cluster, int node, string call, string? key = null)

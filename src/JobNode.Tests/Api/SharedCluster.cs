@@ -17,6 +17,7 @@ internal sealed class SharedCluster : IAsyncDisposable
         ["dev"] = "enqueue,pull",
         ["consumer"] = "pull",
         ["guest"] = "enqueue,pull,own",
+        ["visitor"] = "enqueue,pull,own",
     };
 
     private readonly string _file = Path.GetTempFileName();

@@ -29,6 +29,47 @@ public sealed class SharedClusterTests
         Assert.Equal([first], await shared.PullAsync("consumer", "batch=photos", Own));
     }
 
+    [Theory]
+    [InlineData("POST /jobs/pause?batch=b")]
+    [InlineData("POST /jobs/priority?batch=b&priority=1")]
+    [InlineData("POST /jobs/cancel?batch=b")]
+    [InlineData("DELETE /batches/b")]
+    public async Task The_same_key_from_another_client_is_another_request(string request)
+    {
+        const string Key = "Idempotency-Key: 2026-12-26";
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        var ids = new Dictionary<string, string>();
+        foreach (bool isRetry in (bool[])[false, true])
+        {
+            foreach (string client in (string[])["guest", "visitor"])
+            {
+                string id = (await shared.SendAsync(client, "PUT /enqueue?iterations=9&batch=b", "x", Key))
+                    .Read(ApiJson.Default.EnqueuedJob).Id;
+                Assert.Equal(!isRetry, ids.TryAdd(id, client));
+                Assert.Equal(id, (await shared.ReadAsync(client, "GET /jobs/key:2026-12-26", ApiJson.Default.JobView)).Id);
+                HttpResponseMessage response = (await shared.SendAsync(client, request, "", Key)).EnsureSuccessStatusCode();
+                Assert.Equal(isRetry, response.Headers.Contains("Idempotent-Replayed"));
+            }
+        }
+
+        Assert.DoesNotContain(await shared.ListAsync("op"), job => job is { State: "pending", Paused: false, Priority: 0 });
+    }
+
+    [Fact]
+    public async Task A_dry_run_does_not_cover_a_job_that_took_the_place_of_a_counted_one()
+    {
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        string counted = await shared.EnqueueAsync("dev");
+        await shared.EnqueueAsync("dev");
+        string dryRun = (await shared.ChangeAsync("dev", "cancel?state=pending&dryRun=true")).DryRunId!;
+        await shared.ChangeAsync("dev", $"cancel?id={counted}");
+        await shared.Cluster.Get<CommandRouter>(0).SendAsync(
+            new Command { Expire = new Expire { FinishedBeforeMs = long.MaxValue, Max = 100 } }, default);
+        string newer = await shared.EnqueueAsync("dev");
+        Assert.Equal(1, (await shared.ChangeAsync("dev", $"cancel?state=pending&dryRunId={dryRun}")).Jobs);
+        Assert.Equal([newer], (await shared.ListAsync("dev", "state=pending")).Select(job => job.Id));
+    }
+
     [Fact]
     public async Task A_batch_knows_its_owners_and_its_state_and_keeps_its_totals_when_jobs_expire()
     {

@@ -31,6 +31,8 @@ internal sealed class Problem(string name, int status, string title, string deta
     /// <summary>Returns a copy whose detail names the offending line of the request body.</summary>
     public Problem AtLine(int line) => new(name, status, title, $"Line {line}: {detail}", retryAfterSeconds);
 
+    public Problem WithSentence(string sentence) => new(name, status, title, $"{detail} {sentence}", retryAfterSeconds);
+
     /// <summary>Serializes the problem as a single line.</summary>
     public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
         new ProblemView(
@@ -146,7 +148,8 @@ internal static class Problems
         $"Job {id} has no result to prove: wait for it with GET /jobs/{id}?wait=30s, unless it was cancelled.");
 
     public static Problem DryRunExpired() => new("dry-run-expired", 409, "Dry run expired",
-        "The leader no longer knows this dry run, because it is over ten minutes old or the leader has changed: repeat it.");
+        "The leader no longer knows this dry run, because it is over ten minutes old, many newer ones have replaced it, or the "
+        + "leader has changed: repeat it.");
 
     public static Problem BodyTooLarge(long maxBytes) => new("body-too-large", 413, "Body too large",
         $"The body exceeds this node's limit of {maxBytes} bytes: send a smaller one, or start the nodes with a higher "
@@ -196,9 +199,13 @@ internal static class Problems
         + "if the problem persists, start the nodes that are down (GET /status lists them).",
         2);
 
-    public static Problem OutcomeUnknown() => new("outcome-unknown", 503, "Outcome unknown",
-        "The leader was lost while processing the request, which may or may not take effect: send it again with the same "
-        + "Idempotency-Key, so that it takes effect only once.",
+    /// <param name="done">What is known to have taken effect, such as "12 jobs were cancelled".</param>
+    public static Problem OutcomeUnknown(string? done = null) => new("outcome-unknown", 503, "Outcome unknown",
+        string.IsNullOrEmpty(done)
+            ? "The leader was lost while processing the request, which may or may not take effect: send it again with the same "
+                + "Idempotency-Key, so that it takes effect only once."
+            : $"The leader was lost after {done}, and more of the request may have taken effect: send it again, with the same "
+                + "Idempotency-Key, to finish it.",
         2);
 
     public static Problem Stopping() => new("node-stopping", 503, "Node stopping",

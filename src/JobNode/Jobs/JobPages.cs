@@ -17,20 +17,28 @@ internal static class JobPages
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobFilter filter, int limit, PageCursor from)
     {
+        var slots = new List<int>();
+        PageCursor? next = tables.FindPage(filter, limit, from, slots);
+        return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
+    }
+
+    /// <summary>Fills an empty list with the slots of a page, without copying the jobs. Returns the next cursor.</summary>
+    public static PageCursor? FindPage(this JobTables tables, JobFilter filter, int limit, PageCursor from, List<int> slots)
+    {
         if (filter.Clients is [] || (filter.IsPausedOnly && tables.Pending.PausedCount == 0))
         {
-            return ([], null);
+            return null;
         }
 
         if (tables.FindSmallClient(filter) is { } small)
         {
-            return tables.ReadInOrder(tables.SortJobsOf(small, filter, from), filter, limit);
+            return tables.FindInOrder(tables.SortJobsOf(small, filter, from), filter, limit, slots);
         }
 
         if (filter.IsChronological && filter.Batches is null)
         {
-            IEnumerable<int> slots = tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst);
-            return tables.ReadInOrder(slots.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), filter, limit);
+            IEnumerable<int> all = tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst);
+            return tables.FindInOrder(all.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), filter, limit, slots);
         }
 
         int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
@@ -42,7 +50,6 @@ internal static class JobPages
             JobState.Pending => (0, PendingQueue.QueueCount - 1),
             _ => (stateQueue, stateQueue),
         };
-        var jobs = new List<JobRecord>();
         int budget = MaxScanned;
         int labelSlot = -1;
         ulong position = from.Queue < first ? filter.Start.Position : from.Position;
@@ -59,7 +66,7 @@ internal static class JobPages
                 // Empty queues cost time too.
                 if (ordinal % PendingQueue.QueuesPerClient == 0 && --budget < 0)
                 {
-                    return (jobs, new PageCursor(ordinal, position));
+                    return new PageCursor(ordinal, position);
                 }
             }
 
@@ -76,50 +83,58 @@ internal static class JobPages
             position = own?.Seek(tables.Jobs, position) ?? position;
             while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
             {
-                if (jobs.Count == limit || budget-- == 0)
+                if (slots.Count == limit || budget-- == 0)
                 {
                     // A subqueue's positions differ between nodes, so the cursor names that of the shared queue.
                     ulong sequence = own is not null ? tables.Jobs[slot].Sequence
                         : filter.IsNewestFirst ? position
                         : position - 1;
-                    return (jobs, new PageCursor(ordinal, filter.IsNewestFirst ? sequence + 1 : sequence));
+                    return new PageCursor(ordinal, filter.IsNewestFirst ? sequence + 1 : sequence);
                 }
 
                 ref readonly JobRecord job = ref tables.Jobs[slot];
                 if (tables.Matches(job, filter, ref labelSlot))
                 {
-                    jobs.Add(job);
+                    slots.Add(slot);
                 }
             }
         }
 
-        return (jobs, null);
+        return null;
     }
 
     /// <summary>Reads a page of the given jobs that match the filter. The cursor is an index into the IDs.</summary>
     public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
         this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from)
     {
-        var jobs = new List<JobRecord>();
+        var slots = new List<int>();
+        PageCursor? next = tables.FindPage(ids, filter, limit, from, slots);
+        return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
+    }
+
+    public static PageCursor? FindPage(
+        this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from, List<int> slots)
+    {
         int first = (int)Math.Min(from.Position, (ulong)ids.Length);
         int labelSlot = -1;
         for (int position = first; position < ids.Length; position++)
         {
-            if (jobs.Count == limit || position == first + MaxScanned)
+            if (slots.Count == limit || position == first + MaxScanned)
             {
-                return (jobs, new PageCursor(0, (ulong)position));
+                return new PageCursor(0, (ulong)position);
             }
 
-            if (tables.Find(ids[position]) is { } job
+            if (tables.Jobs.Find(ids[position].Value) is >= 0 and int slot
+                && tables.Jobs[slot] is var job
                 && filter.MatchesState(job.State)
                 && filter.Batches?.Contains(tables.Labels.BatchOf(job.Id)) != false
                 && tables.Matches(job, filter, ref labelSlot))
             {
-                jobs.Add(job);
+                slots.Add(slot);
             }
         }
 
-        return (jobs, null);
+        return null;
     }
 
     /// <summary>Returns the index of the first queue from this pending one on that may have a matching job.</summary>
@@ -135,27 +150,30 @@ internal static class JobPages
             : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
     }
 
-    private static (List<JobRecord> Jobs, PageCursor? Next) ReadInOrder(
-        this JobTables tables, IEnumerable<(int Slot, PageCursor Cursor)> candidates, JobFilter filter, int limit)
+    private static PageCursor? FindInOrder(
+        this JobTables tables,
+        IEnumerable<(int Slot, PageCursor Cursor)> candidates,
+        JobFilter filter,
+        int limit,
+        List<int> slots)
     {
-        var jobs = new List<JobRecord>();
         int budget = MaxScanned;
         int labelSlot = -1;
         foreach ((int slot, PageCursor cursor) in candidates)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
-            if (jobs.Count == limit || budget-- == 0)
+            if (slots.Count == limit || budget-- == 0)
             {
-                return (jobs, cursor);
+                return cursor;
             }
 
             if (filter.MatchesState(job.State) && tables.Matches(job, filter, ref labelSlot))
             {
-                jobs.Add(job);
+                slots.Add(slot);
             }
         }
 
-        return (jobs, null);
+        return null;
     }
 
     /// <summary>

@@ -9,10 +9,8 @@ namespace JobNode.Jobs;
 internal readonly record struct ResultFilter(UInt128 Batch, string? Client)
 {
     /// <summary>Resolves the owner that a pull asks for against the current state.</summary>
-    public static ResultFilter Of(JobTables tables, UInt128 batch, Owner? owner) => new(
-        batch,
-        owner is null || !tables.Clients.AreNamed || (owner.IsPreference && !tables.HasJobsOf(owner.Name, batch)) ? null
-            : owner.Name);
+    public static ResultFilter Of(JobTables tables, UInt128 batch, Owner? owner) =>
+        new(batch, tables.ResolveOwner(owner, [batch], isPull: true));
 
     /// <summary>Lazily enumerates the slots of the results. The caller may claim each before it takes the next.</summary>
     public IEnumerable<int> Find(JobTables tables, bool isNewestFirst)

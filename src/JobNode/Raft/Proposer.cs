@@ -243,6 +243,7 @@ internal sealed class Proposer(
             }
         }
 
+        ConfinedKeys.Resolve(tables, entry);
         clock.Stamp(entry, tables, mayMoveLeases: voters.Supports(LogProtocol.TimeJumps));
         return entry;
     }

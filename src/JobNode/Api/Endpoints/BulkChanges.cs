@@ -1,9 +1,9 @@
-using System.Runtime.CompilerServices;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
+using JobNode.Raft.DotNext;
 using JobNode.Scheduler;
 
 namespace JobNode.Api.Endpoints;
@@ -15,12 +15,16 @@ namespace JobNode.Api.Endpoints;
 internal sealed class BulkChanges(
     ReplicatedJobs jobs,
     SchedulerService scheduler,
+    RaftNode raft,
     ChangeSequencer sequencer,
+    BulkScheduler scans,
     DryRuns dryRuns,
     ProtocolGate gate,
-    EventLog log,
-    TimeProvider time)
+    EventLog log)
 {
+    /// <summary>A client counts one selection at a time, which bounds its share of the memory and of the turns.</summary>
+    private readonly ClientMutex _counting = new();
+
     public async Task<IResult> RunAsync(HttpContext http, Selection requested, BulkOptions options, Change change)
     {
         Caller caller = Caller.Of(http);
@@ -29,7 +33,8 @@ internal sealed class BulkChanges(
         change.Overtakes = change.Priority > 0 && caller.HasGlobalPriority;
         change.ByOperator = caller.IsOperator;
         string request = $"{caller.Name}\n{change.Kind}\n{change.Priority}\n{allClients}\n{requested}";
-        DryRun? counted = options.DryRunId is null || isDryRun ? null : dryRuns.Find(options.DryRunId);
+        long term = raft.Term;
+        DryRun? counted = options.DryRunId is null || isDryRun ? null : dryRuns.Find(options.DryRunId, term);
         if (counted is not null && counted.Request != request)
         {
             return Problems.ParameterInvalid("\"dryRunId\" belongs to another request: repeat the dry run's parameters exactly.");
@@ -49,56 +54,79 @@ internal sealed class BulkChanges(
             await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
         }
 
-        var plan = new Plan(reader, change, rule, new BulkSummary(selection, change, hasRule: rule is not null));
+        Hold rank = change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? Hold.Operator : Hold.Owner;
+        var summary = new BulkSummary(selection, change, hasRule: rule is not null)
+        {
+            IsWidened = selection is { Client: null, Id: null } && !allClients && Ownership.PrefersOwnJobs(http.Request),
+        };
         if (isDryRun)
         {
-            var found = new List<JobId>();
-            await foreach (JobId[] page in ScanAsync(reader, change, plan.Summary, http.RequestAborted))
-            {
-                found.AddRange(page);
-            }
-
-            string detail = plan.Summary.Describe(jobs, found.Count, isDryRun: true);
-            string id = dryRuns.Add(new DryRun(request, selection, [.. found]));
+            using IDisposable turn = await _counting.EnterAsync(caller.Name, http.RequestAborted);
+            var found = new JobSet();
+            var scan = new BulkScan(reader, change, rank);
+            await scans.CountAsync(scan, found.Add, http.RequestAborted);
+            summary.Count(scan);
+            string detail = summary.Describe(jobs, found.Count, isDryRun: true);
+            string id = dryRuns.Add(caller.Name, new DryRun(request, term, selection, reader.IgnoringPauses(), found));
             return new JsonResponse(new ChangedJobs(found.Count, detail, id));
         }
 
         return await sequencer.RunAsync(http, async (propose, isReplay) =>
-            isReplay ? new JsonResponse(new ChangedJobs(0, "This request was already carried out."))
+            isReplay ? new JsonResponse(new ChangedJobs(WriteProgress.Of(http).Count, "This request was already carried out."))
             : options.DryRunId is not null && counted is null ? Problems.DryRunExpired()
-            : await ApplyAsync(http, plan, counted?.Jobs, propose));
+            : await ApplyAsync(http, new Plan(reader, change, rank, rule, summary), counted, propose));
     }
 
     /// <summary>Changes the jobs that a dry run has counted or, if there was none, those that match now.</summary>
-    private async Task<IResult> ApplyAsync(HttpContext http, Plan plan, JobId[]? counted, Func<Command, Task<Outcome>> propose)
+    private async Task<IResult> ApplyAsync(HttpContext http, Plan plan, DryRun? counted, Func<Command, Task<Outcome>> propose)
     {
-        (JobReader matching, Change change, Pause? rule, BulkSummary summary) = plan;
-        if (rule is not null
-            && await propose(change.Kind == ChangeKind.Pause ? new Command { Pause = rule } : new Command { Resume = rule })
-                is { Code: Code.TooManyPauses })
+        (JobReader matching, Change change, Hold rank, Pause? rule, BulkSummary summary) = plan;
+        var progress = WriteProgress.Of(http);
+        summary.IsResumed = progress.MayHaveEffect;
+        long inherited = progress.Count;
+        var scan = new BulkScan(counted?.Candidates ?? matching, change, rank, counted?.Jobs);
+        try
         {
-            return Problems.TooManyPauses();
-        }
-
-        long changed = 0;
-        await foreach (JobId[] page in counted is null ? ScanAsync(matching, change, summary, http.RequestAborted)
-            : ScanAsync(new JobReader(new JobFilter(JobState.Pending), counted, Client: null), change, null, http.RequestAborted))
-        {
-            var part = new Change(change) { Jobs = { page.Select(id => id.ToBytes()) } };
-            changed += (await propose(new Command { Change = part, Caller = Caller.Of(http).Name })).Changed;
-        }
-
-        if (counted is not null)
-        {
-            await foreach (JobId[] page in ScanAsync(matching, change, summary, http.RequestAborted))
+            await scans.ChangeAsync(scan, ApplyRuleAsync, ApplyPageAsync, http.RequestAborted);
+            if (counted is not null)
             {
-                summary.LeftAlone += page.Length;
+                scan = new BulkScan(matching, change, rank);
+                await scans.CountAsync(
+                    scan,
+                    (tables, slot) => summary.LeftAlone += counted.Jobs.Contains(tables, slot) ? 0 : 1,
+                    http.RequestAborted);
+            }
+        }
+        catch (Exception) when (progress.Count > inherited)
+        {
+            log.Add(http, $"{summary.ToEvent(progress.Count - inherited)}, and was interrupted");
+            throw;
+        }
+
+        summary.Count(scan);
+        string detail = summary.Describe(jobs, progress.Count, isDryRun: false);
+        log.Add(http, summary.ToEvent(progress.Count - inherited));
+        return new JsonResponse(new ChangedJobs(progress.Count, detail));
+
+        async Task ApplyRuleAsync()
+        {
+            bool isPause = change.Kind == ChangeKind.Pause;
+            switch (rule is null ? null : await propose(isPause ? new Command { Pause = rule } : new Command { Resume = rule }))
+            {
+                case { Code: Code.TooManyPauses }:
+                    throw new ProblemException(Problems.TooManyPauses());
+                case { Code: Code.Ok }:
+                    progress.AddRule($"the pause of jobs that are enqueued later was {(isPause ? "set" : "lifted")}");
+                    break;
             }
         }
 
-        string detail = summary.Describe(jobs, changed, isDryRun: false);
-        log.Add(http, summary.ToEvent(changed));
-        return new JsonResponse(new ChangedJobs(changed, detail));
+        async Task ApplyPageAsync(JobId[] page)
+        {
+            var part = new Change(change) { Jobs = { page.Select(id => id.ToBytes()) } };
+            Outcome outcome = await propose(new Command { Change = part, Caller = Caller.Of(http).Name });
+            progress.Add(outcome.Changed, "job", summary.Verb);
+        }
     }
 
     /// <summary>The rule for jobs that are enqueued later, if the selection is a client, a batch, or everything paused.</summary>
@@ -130,52 +158,23 @@ internal sealed class BulkChanges(
         tables.Clients.Buckets is { } buckets && filter.Clients is { } clients
         && (clients.Any(bucket => buckets.Of(bucket).Count > 1) || (rule is not null && clients.Length != 1));
 
-    /// <summary>Checks the caller's rights, and returns the selection with the client that it is restricted to.</summary>
+    /// <summary>Returns the selection with the client that it is restricted to.</summary>
     private Selection Authorize(HttpContext http, Selection selection, bool allClients, ChangeKind kind)
     {
         Caller caller = Caller.Of(http);
         JobId[]? ids = selection.ParseIds();
-
-        // The enqueue scope allows cancelling any job by its ID, and any batch by its name.
         bool namesJobs = ids is not null || (allClients && selection == new Selection { Batch = selection.Batch });
-        bool mayChangeOthers = caller.IsOperator || (kind == ChangeKind.Cancel && namesJobs && !caller.IsConfined);
-        foreach (JobId id in ids ?? [])
-        {
-            (bool exists, string? owner) = jobs.Read(
-                tables => caller.Find(tables, id) is { } job ? (true, tables.ClientNameOf(job)) : default);
-            if (!exists || (!mayChangeOthers && owner != caller.Name))
-            {
-                throw exists ? Ownership.Forbid(caller, $"Job {id} belongs") : new ProblemException(Problems.JobUnknown($"{id}"));
-            }
-        }
+        JobAction action = kind == ChangeKind.Cancel && namesJobs ? JobAction.CancelByName : JobAction.Change;
+        Ownership.AuthorizeEach(caller, action, ids ?? [], jobs);
 
         // A pause made before the caller's first job covers all clients, so the same request as a resume must too.
         UInt128 batch = selection.ParseBatch()?[^1] ?? 0;
         bool liftsSharedPause = kind == ChangeKind.Resume && selection.Search is null
             && jobs.Read(tables => tables.Pauses.All.Any(
                 rule => rule is { HasClient: false, ClientName: "" } && (batch == 0 || rule.BatchKey.ToUInt128() == batch)));
-        selection = selection.WithOwner(http, jobs, allClients || liftsSharedPause);
-        return mayChangeOthers ? selection
-            : !allClients && (selection.Client ?? caller.Name) == caller.Name ? selection with { Client = caller.Name }
-            : throw Ownership.Forbid(caller, "These jobs belong");
+        string? client = Ownership.Filter(http, jobs, selection, ignorePreference: allClients || liftsSharedPause);
+        return selection with { Client = Ownership.Authorize(caller, action, client, allClients) };
     }
 
-    /// <summary>Yields the jobs that a change would modify, a page at a time, and counts all matches in the summary.</summary>
-    private async IAsyncEnumerable<JobId[]> ScanAsync(
-        JobReader reader, Change change, BulkSummary? summary, [EnumeratorCancellation] CancellationToken token)
-    {
-        Hold rank = change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? Hold.Operator : Hold.Owner;
-        for (PageCursor? next = reader.Start; next is not null; await Task.Delay(TimeSpan.FromMilliseconds(1), time, token))
-        {
-            (List<JobRecord> page, next) = jobs.Read(tables => reader.Read(tables, Limits.MaxJobsPerCommand, next.Value));
-            JobId[] ids = [.. page.Where(job => job.IsChangedBy(change, rank)).Select(job => new JobId(job.Id))];
-            summary?.Count(page, rank);
-            if (ids.Length > 0)
-            {
-                yield return ids;
-            }
-        }
-    }
-
-    private sealed record Plan(JobReader Reader, Change Change, Pause? Rule, BulkSummary Summary);
+    private sealed record Plan(JobReader Reader, Change Change, Hold Rank, Pause? Rule, BulkSummary Summary);
 }

@@ -19,7 +19,13 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
     /// <summary>Jobs that match now, but that the dry run did not count.</summary>
     public long LeftAlone { get; set; }
 
-    private string Verb => change.Kind switch
+    /// <summary>Whether the caller asked for its own jobs by default, but gets those of all clients.</summary>
+    public bool IsWidened { get; init; }
+
+    /// <summary>Whether an earlier attempt may have changed jobs without counting them.</summary>
+    public bool IsResumed { get; set; }
+
+    public string Verb => change.Kind switch
     {
         ChangeKind.Cancel => "cancelled",
         ChangeKind.Pause => "paused",
@@ -27,12 +33,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         _ => $"moved to priority {change.Priority}",
     };
 
-    /// <summary>Counts the unfinished jobs that match, for a caller of the given rank.</summary>
-    public void Count(List<JobRecord> page, Hold rank)
-    {
-        _matched += page.Count;
-        _held += change.Kind == ChangeKind.Resume ? page.Count(job => job.Hold > rank) : 0;
-    }
+    public void Count(BulkScan scan) => (_matched, _held) = (scan.Matched, scan.Held);
 
     public string ToEvent(long changed) => change.Kind == ChangeKind.Priority
         ? $"gave priority {change.Priority} to {Subject(changed)}"
@@ -56,6 +57,10 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
                 : null,
             hasRule && change.Kind == ChangeKind.Pause ? $"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused."
                 : null,
+            IsWidened && (changed > 0 || (hasRule && change.Kind == ChangeKind.Pause))
+                ? "This covers the jobs of all clients, not only yours."
+                : null,
+            IsResumed ? "The leader changed meanwhile, so the count may be too low." : null,
         ];
         return string.Join(' ', sentences.OfType<string>());
     }

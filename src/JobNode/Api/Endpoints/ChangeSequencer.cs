@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Protocol;
@@ -8,22 +9,20 @@ using JobNode.Raft.DotNext;
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
-/// Serializes, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause,
-/// resume, reprioritize, cancel by selection, and release from quarantine. They append only to this leader's log.
+/// Orders, on the leader, the requests whose delayed duplicate could undo a later request or affect newer jobs: pause, resume,
+/// reprioritize, cancel by selection, and release from quarantine. They append only to this leader's log.
 /// <list type="bullet">
-/// <item>A forwarded request must carry the current fencing token, which every request advances. The forwarding node learns it
-/// from a rejected first attempt, and retries only if its client is still connected.</item>
+/// <item>A forwarded request must pass the <see cref="ChangeFence"/>. It gets its ticket with a rejected first attempt.</item>
+/// <item>Each client's requests run one after another. Those of different clients run side by side.</item>
 /// <item>A completed request's Idempotency-Key is recorded in the log as an empty pull, which makes duplicates no-ops.</item>
 /// </list>
 /// </summary>
-internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs)
-    : IDisposable
+internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, ReplicatedJobs jobs, VoterSet voters, ChangeFence fence)
 {
-    /// <summary>Carries the fencing token. Nodes up to version 0.9 omit it and are not fenced.</summary>
+    /// <summary>Carries the ticket. Nodes up to version 0.9 omit it and are not fenced.</summary>
     public const string FenceHeader = "Jobnode-Fence";
 
-    private readonly SemaphoreSlim _mutex = new(1);
-    private long _sequence;
+    private readonly ClientMutex _clients = new();
 
     /// <param name="http">A request that has passed <see cref="LeaderProxy.RunOnLeaderAsync"/>.</param>
     /// <param name="change">Performs the change with the propose function passed to it, unless told of a replay.</param>
@@ -31,64 +30,65 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
     public async Task<IResult> RunAsync(HttpContext http, Func<Func<Command, Task<Outcome>>, bool, Task<IResult>> change)
     {
         CancellationToken leaderToken = raft.LeadershipToken;
-        UInt128 key = Query.ParseKey(http.Request.Headers[JobEndpoints.KeyHeader], $"change {KeyScope(http.Request)}");
+        Caller caller = Caller.Of(http);
+
+        // Scoped to the caller, path and query, so that the same key may stand for different requests.
+        string request = $"{http.Request.Path}{http.Request.QueryString}";
+        string? keyText = http.Request.Headers[JobEndpoints.KeyHeader];
+        UInt128 key = Query.ParseKey(keyText, $"change by {caller.Name}\0{request}");
         http.ThrowIfDisconnected();
-        if (!TryAdmit(http))
+        string? ticket = caller.IsForwarded ? http.Request.Headers[FenceHeader] : default;
+        if (!fence.TryAdmit(
+            ticket, raft.Term, () => _clients.EnterAsync(caller.Name, http.RequestAborted), out Task<IDisposable> admission))
         {
+            http.Response.Headers[FenceHeader] = fence.Issue(raft.Term);
             return Results.StatusCode(StatusCodes.Status412PreconditionFailed);
         }
 
-        await _mutex.WaitAsync(http.RequestAborted);
+        using IDisposable turn = await admission;
         try
         {
-            // Barrier: an abandoned request may have left a command in the proposer's queue.
+            // Barrier: a request that failed may have left a command in the log.
             await ProposeAsync([]);
-            if (key != 0 && jobs.Read(tables => tables.Pulls.Records.Find(key) >= 0))
-            {
-                http.Response.Headers[JobEndpoints.ReplayedHeader] = "true";
-                return await change(_ => Task.FromResult(new Outcome()), true);
-            }
-
-            IResult result = await change(async command => (await ProposeAsync([command]))[0], false);
-            if (key != 0 && result is not Problem)
-            {
-                ByteString keyBytes = key.ToBytes();
-                await ProposeAsync([new Command { Pull = new Pull { Key = keyBytes, BatchKey = keyBytes, Top = 1 } }]);
-            }
-
-            return result;
         }
-        finally
+        catch (LeaderLostException lost)
         {
-            _mutex.Release();
+            throw new LeaderLostException(mayBeLogged: false, lost);
         }
 
+        var shared = new SharedChangeKey(keyText, request);
+        if (key != 0 && jobs.Read(tables => tables.Pulls.Records.Find(key) >= 0 || shared.WasRecordedByOldLeader(tables)))
+        {
+            http.Response.Headers[JobEndpoints.ReplayedHeader] = "true";
+            return await change(_ => Task.FromResult(new Outcome()), true);
+        }
+
+        IResult result = await change(ProposeStepAsync, false);
+        if (key != 0 && result is not Problem)
+        {
+            UInt128[] keys = voters.Supports(LogProtocol.Files) ? [key] : [key, .. shared.ForOldLeaders];
+            await ProposeAsync(Array.ConvertAll(keys, ToRecord));
+        }
+
+        return result;
+
+        async Task<Outcome> ProposeStepAsync(Command command)
+        {
+            http.RequestAborted.ThrowIfCancellationRequested();
+            Outcome outcome = (await ProposeAsync([command]))[0];
+            WriteProgress.Of(http).MayHaveEffect |= outcome.Code == Code.Ok;
+            return outcome;
+        }
+
+        // Not cancellable, so that no command of this request is applied after it has released its turn.
         Task<IReadOnlyList<Outcome>> ProposeAsync(Command[] commands) => leaderToken.IsCancellationRequested
             ? throw new LeaderLostException(mayBeLogged: false)
-            : proposer.ProposeAsync(commands, http.RequestAborted);
+            : proposer.ProposeAsync(commands, CancellationToken.None);
     }
 
-    public void Dispose() => _mutex.Dispose();
-
-    /// <summary>Scopes a key to the path and query, so that clients may reuse it for different requests.</summary>
-    private static string KeyScope(HttpRequest request) => $"{request.Path}{request.QueryString}";
-
-    private bool TryAdmit(HttpContext http)
+    private static Command ToRecord(UInt128 key)
     {
-        string? fence = Caller.Of(http).IsForwarded ? http.Request.Headers[FenceHeader] : default;
-        if (fence is null)
-        {
-            Interlocked.Increment(ref _sequence);
-            return true;
-        }
-
-        long sequence = Interlocked.Read(ref _sequence);
-        if (fence == $"{raft.Term}.{sequence}" && Interlocked.CompareExchange(ref _sequence, sequence + 1, sequence) == sequence)
-        {
-            return true;
-        }
-
-        http.Response.Headers[FenceHeader] = $"{raft.Term}.{Interlocked.Read(ref _sequence)}";
-        return false;
+        ByteString bytes = key.ToBytes();
+        return new Command { Pull = new Pull { Key = bytes, BatchKey = bytes, Top = 1 } };
     }
 }

@@ -8,53 +8,100 @@ namespace JobNode.Api.Endpoints;
 /// </summary>
 internal sealed class DryRuns(TimeProvider time)
 {
-    public static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
+    /// <summary>Three dry runs over a full cluster, or thousands of small ones. Beyond it, a client loses its oldest.</summary>
+    public const long MaxBytesPerClient = 10 << 20;
 
-    /// <summary>Each dry run counts as at least this many jobs against <see cref="Limits.MaxJobs"/>.</summary>
-    private const int MinWeight = 1_000;
+    /// <summary>Beyond this, the client that holds the most loses its oldest.</summary>
+    public const long MaxBytes = 64 << 20;
+
+    public static readonly TimeSpan Lifetime = TimeSpan.FromMinutes(10);
 
     /// <summary>Guards all fields.</summary>
     private readonly Lock _lock = new();
-    private readonly Queue<(string Id, long CreatedAt)> _order = [];
-    private readonly Dictionary<string, DryRun> _byId = [];
-    private long _weight;
+    private readonly Dictionary<string, LinkedListNode<Entry>> _byId = [];
+    private readonly Dictionary<string, Share> _byClient = [];
+
+    public long Bytes { get; private set; }
 
     /// <returns>The dry run's ID.</returns>
-    public string Add(DryRun run)
+    public string Add(string client, DryRun run)
     {
         string id = Guid.NewGuid().ToString("N");
         lock (_lock)
         {
-            _weight += Math.Max(MinWeight, run.Jobs.Length);
-            Evict();
-            _byId.Add(id, run);
-            _order.Enqueue((id, time.GetTimestamp()));
+            if (!_byClient.TryGetValue(client, out Share? own))
+            {
+                _byClient.Add(client, own = new Share());
+            }
+
+            // Otherwise the timer would keep the request's context alive.
+            using (ExecutionContext.SuppressFlow())
+            {
+                ITimer expiry = time.CreateTimer(_ => Remove(id), null, Lifetime, Timeout.InfiniteTimeSpan);
+                _byId.Add(id, own.Runs.AddLast(new Entry(id, client, run, expiry)));
+            }
+
+            own.Bytes += run.Bytes;
+            Bytes += run.Bytes;
+            while (own.Bytes > MaxBytesPerClient || Bytes > MaxBytes)
+            {
+                Share largest = own.Bytes > MaxBytesPerClient ? own : _byClient.Values.MaxBy(share => share.Bytes)!;
+                Remove(largest.Runs.First!.Value.Id);
+            }
         }
 
         return id;
     }
 
-    public DryRun? Find(string id)
+    /// <summary>Returns null if the dry run has expired, or is of another term.</summary>
+    public DryRun? Find(string id, long term)
     {
         lock (_lock)
         {
-            Evict();
-            return _byId.GetValueOrDefault(id);
+            return _byId.GetValueOrDefault(id)?.Value.Run is { } run && run.Term == term ? run : null;
         }
     }
 
-    private void Evict()
+    private void Remove(string id)
     {
-        while (_order.TryPeek(out (string Id, long CreatedAt) oldest)
-            && (_weight > Limits.MaxJobs || time.GetElapsedTime(oldest.CreatedAt) > Lifetime))
+        lock (_lock)
         {
-            _byId.Remove(_order.Dequeue().Id, out DryRun? run);
-            _weight -= Math.Max(MinWeight, run!.Jobs.Length);
+            if (!_byId.Remove(id, out LinkedListNode<Entry>? node))
+            {
+                return;
+            }
+
+            (_, string client, DryRun run, ITimer expiry) = node.Value;
+            expiry.Dispose();
+            Share share = _byClient[client];
+            share.Runs.Remove(node);
+            share.Bytes -= run.Bytes;
+            Bytes -= run.Bytes;
+            if (share.Runs.Count == 0)
+            {
+                _byClient.Remove(client);
+            }
         }
+    }
+
+    private sealed record Entry(string Id, string Client, DryRun Run, ITimer Expiry);
+
+    private sealed class Share
+    {
+        /// <summary>Oldest first.</summary>
+        public LinkedList<Entry> Runs { get; } = [];
+
+        public long Bytes { get; set; }
     }
 }
 
 /// <param name="Request">Identifies the caller, the action and its parameters.</param>
+/// <param name="Term">A leader keeps its tables, and so the slots of <paramref name="Jobs"/>, only for its term.</param>
 /// <param name="Selection">The selection, with the client that it resolved to.</param>
+/// <param name="Candidates">Finds the counted jobs, among others, even if they have started or resumed since.</param>
 /// <param name="Jobs">The jobs that were counted.</param>
-internal sealed record DryRun(string Request, Selection Selection, JobId[] Jobs);
+internal sealed record DryRun(string Request, long Term, Selection Selection, JobReader Candidates, JobSet Jobs)
+{
+    /// <summary>An estimate. The request's text is also held by the selection and the search.</summary>
+    public long Bytes { get; } = 1024 + (8L * Request.Length) + (16L * (Candidates.Ids?.Length ?? 0)) + Jobs.Bytes;
+}

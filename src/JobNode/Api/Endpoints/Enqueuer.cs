@@ -87,8 +87,10 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         }
 
         (job.Path, job.LegacyKey) = ("", "");
-        return job.Hash != HashKind.Sha512 ? new() { EnqueueWithHash = job }
+        Command command = job.Hash != HashKind.Sha512 ? new() { EnqueueWithHash = job }
             : job.HasProof ? new() { EnqueueWithProof = job }
             : new() { Enqueue = job };
+        command.IsConfined = caller.IsConfined;
+        return command;
     }
 }

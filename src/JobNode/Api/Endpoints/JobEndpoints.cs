@@ -148,7 +148,7 @@ internal static class JobEndpoints
         HttpContext http, string name, ChangeSequencer sequencer, BulkChanges bulk, ReplicatedJobs jobs, EventLog log)
     {
         name = Query.LastPathSegment(http);
-        return Caller.Of(http).IsConfined
+        return !Ownership.MayReachOthers(Caller.Of(http), JobAction.CancelByName)
             ? bulk.RunAsync(http, new Selection { Batch = name }, new BulkOptions(), new Change { Kind = ChangeKind.Cancel })
             : sequencer.RunAsync(http, (propose, _) => CancelWholeBatchAsync(http, name, propose, jobs, log));
     }
@@ -157,7 +157,7 @@ internal static class JobEndpoints
     private static async Task<IResult> CancelWholeBatchAsync(
         HttpContext http, string name, Func<Command, Task<Outcome>> propose, ReplicatedJobs jobs, EventLog log)
     {
-        long cancelled = 0;
+        var progress = WriteProgress.Of(http);
         bool exists = false;
         foreach (UInt128 key in LegacySpellings.BatchKeys(name))
         {
@@ -170,7 +170,7 @@ internal static class JobEndpoints
             do
             {
                 outcome = await propose(command);
-                cancelled += outcome.Changed;
+                progress.Add(outcome.Changed, "job", "cancelled");
                 exists |= outcome.Code != Code.UnknownBatch;
             }
             while (outcome.Changed == Limits.MaxJobsPerCommand);
@@ -181,7 +181,7 @@ internal static class JobEndpoints
             return Problems.BatchUnknown(NearestNames.DescribeUnknownBatch(jobs, name, client: null));
         }
 
-        string subject = $"{HumanFormat.Count(cancelled, "job")} of batch {name}";
+        string subject = $"{HumanFormat.Count(progress.Count, "job")} of batch {name}";
         log.Add(http, $"cancelled {subject}");
         return new JsonResponse(new Done($"{subject} cancelled."));
     }
@@ -233,6 +233,7 @@ internal static class JobEndpoints
     {
         const string KeyPrefix = "key:";
         TimeSpan timeout = Query.ParseWait(wait);
+        Caller caller = Caller.Of(http);
         JobId job;
         if (id.StartsWith(KeyPrefix, StringComparison.OrdinalIgnoreCase))
         {
@@ -241,14 +242,14 @@ internal static class JobEndpoints
             // Rejects an overlong key.
             _ = Query.ParseKey(text, "enqueue");
             job = new JobId(jobs.Read(tables => LegacySpellings.KeyVariants(text, "enqueue")
-                .Select(key => tables.FindByKey(key.ToUInt128())).FirstOrDefault(known => known is not null))?.Id ?? 0);
+                .Select(key => caller.IsConfined ? ConfinedKeys.KeyOf(tables, key.ToUInt128(), caller.Name) : key.ToUInt128())
+                .Select(tables.FindByKey).FirstOrDefault(known => known is not null))?.Id ?? 0);
         }
         else
         {
             job = Query.ParseJobId(id);
         }
 
-        Caller caller = Caller.Of(http);
         if (timeout > TimeSpan.Zero && jobs.Read(tables => caller.Find(tables, job)) is not null)
         {
             await waiters.WaitAsync(job, timeout, http.RequestAborted);

@@ -3,15 +3,18 @@ using JobNode.Forwarding;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
 using JobNode.Runtime;
+using JobNode.Settings;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace JobNode.Api.Endpoints;
 
 /// <summary>
 /// Routes requests that only the leader can serve, for example because only it tracks the progress of running jobs. Other nodes
-/// forward them unchanged, with the caller's token, to the leader's cluster port.
+/// forward them unchanged, with the caller's token, to the leader's cluster port. A request starts again if its leader is lost,
+/// so a write carries its <see cref="WriteProgress"/> from attempt to attempt.
 /// </summary>
 internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHostApplicationLifetime node, TimeProvider time)
+    : IDisposable
 {
     /// <summary>Path prefix of the API on the cluster port.</summary>
     public const string Prefix = "/api";
@@ -22,10 +25,13 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     /// <summary>Status returned for a forwarded request if this node is not the leader.</summary>
     private const int NotLeader = StatusCodes.Status421MisdirectedRequest;
 
-    /// <summary>A fencing token goes stale whenever another change wins the race (<see cref="ChangeSequencer"/>).</summary>
+    /// <summary>A ticket that is too slow is revoked (<see cref="ChangeFence"/>).</summary>
     private const int MaxFencedAttempts = 10;
 
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>A leader of 0.10 to 0.13 has a single ticket, which this node's changes would otherwise race for.</summary>
+    private readonly SemaphoreSlim _oldLeaderTicket = new(1);
 
     /// <summary>Rewrites a request on the cluster port so that the regular API pipeline, with its checks, serves it.</summary>
     public static void AcceptForwarded(HttpContext http, PathString rest)
@@ -41,8 +47,64 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
     }
 
     /// <summary>Endpoint filter: runs the request if this node is the leader, and forwards it otherwise.</summary>
-    public async ValueTask<object?> RunOnLeaderAsync(
-        EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    public ValueTask<object?> RunOnLeaderAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    {
+        HttpRequest request = context.HttpContext.Request;
+        bool isRead = HttpMethods.IsGet(request.Method)
+            || (InputParser.TryParseBool(request.Query["dryRun"].ToString(), out bool isDryRun) && isDryRun);
+        return isRead ? RunAsync(context, next, progress: null) : WriteAsync(context, next);
+    }
+
+    public void Dispose() => _oldLeaderTicket.Dispose();
+
+    private async ValueTask<object?> WriteAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    {
+        HttpContext http = context.HttpContext;
+        var progress = WriteProgress.Of(http);
+        string? inherited = Caller.Of(http).IsForwarded ? http.Request.Headers[WriteProgress.Header] : default;
+        progress.ReadHeader(inherited ?? "");
+        object? result;
+        try
+        {
+            result = await RunAsync(context, AttemptAsync, progress);
+        }
+        catch (Exception error) when (error is ProblemException or NoQuorumException)
+        {
+            result = ProblemException.ToProblem(error, http);
+        }
+
+        if (inherited is not null)
+        {
+            http.Response.Headers[WriteProgress.Header] = progress.ToHeader();
+        }
+        else if (progress.MayHaveEffect && result is IStatusCodeHttpResult { StatusCode: NotLeader })
+        {
+            // An older node would try the next leader and, failing that, claim that nothing was changed.
+            result = Problems.OutcomeUnknown();
+        }
+
+        return result is Problem problem ? progress.Explain(problem) : result;
+
+        async ValueTask<object?> AttemptAsync(EndpointFilterInvocationContext attempt)
+        {
+            try
+            {
+                return await next(attempt);
+            }
+            catch (Exception error) when (error is not (ProblemException
+                or LeaderLostException { MayBeLogged: false } or NoQuorumException { MayHaveCommitted: false }))
+            {
+                progress.MayHaveEffect = true;
+                throw;
+            }
+        }
+    }
+
+    /// <param name="context">The request.</param>
+    /// <param name="next">Serves it on this node.</param>
+    /// <param name="progress">Null for a read.</param>
+    private async ValueTask<object?> RunAsync(
+        EndpointFilterInvocationContext context, EndpointFilterDelegate next, WriteProgress? progress)
     {
         HttpContext http = context.HttpContext;
         long startedAt = time.GetTimestamp();
@@ -76,9 +138,9 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
             // The request may take minutes, so suspend the timeout. A broken connection is detected within seconds.
             long attemptAt = time.GetTimestamp();
             timeout.Restart(Timeout.InfiniteTimeSpan);
-            if (await TryForwardAsync(http, leader, token))
+            if (await TryForwardAsync(http, leader, progress, token) is { } result)
             {
-                return Results.Empty;
+                return result;
             }
 
             startedAt = time.GetElapsedTime(attemptAt) > LeaderTimeout ? time.GetTimestamp() : startedAt;
@@ -88,9 +150,49 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         }
     }
 
-    /// <returns>False if the other node is down or is not the leader.</returns>
-    private static async Task<bool> TryForwardAsync(
-        HttpContext http, Leader leader, CancellationToken token, string fence = "none", int attempt = 1)
+    /// <returns>Null if the other node is down or is not the leader.</returns>
+    private async Task<IResult?> TryForwardAsync(
+        HttpContext http, Leader leader, WriteProgress? progress, CancellationToken token)
+    {
+        bool holdsOldTicket = false;
+        try
+        {
+            string ticket = "none";
+            for (int attempt = 0; attempt < MaxFencedAttempts; attempt++)
+            {
+                using HttpResponseMessage response = await SendAsync(http, leader, ticket, progress, token);
+                bool isOldLeader = !response.Headers.Contains(WriteProgress.Header);
+                if (!response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? tickets))
+                {
+                    return await RelayAsync(http, response, isOldLeader ? progress : null, token);
+                }
+
+                ticket = tickets.First();
+                if (isOldLeader && !holdsOldTicket)
+                {
+                    await _oldLeaderTicket.WaitAsync(token);
+                    holdsOldTicket = true;
+                }
+            }
+
+            return null;
+        }
+        catch (Exception error) when (error is HttpRequestException or IOException && !http.Response.HasStarted)
+        {
+            return null;
+        }
+        finally
+        {
+            if (holdsOldTicket)
+            {
+                _oldLeaderTicket.Release();
+            }
+        }
+    }
+
+    /// <summary>Sends one attempt, and records what it may have done.</summary>
+    private static async Task<HttpResponseMessage> SendAsync(
+        HttpContext http, Leader leader, string ticket, WriteProgress? progress, CancellationToken token)
     {
         http.ThrowIfDisconnected();
 
@@ -111,38 +213,70 @@ internal sealed class LeaderProxy(RaftNode raft, LeaderClient leaderClient, IHos
         request.Headers.TryAddWithoutValidation(CallerHeader, Uri.EscapeDataString(Caller.Of(http).Name));
         request.Headers.TryAddWithoutValidation(
             JobEndpoints.KeyHeader, Uri.EscapeDataString(http.Request.Headers[JobEndpoints.KeyHeader].ToString()));
-        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, fence);
+        request.Headers.TryAddWithoutValidation(ChangeSequencer.FenceHeader, ticket);
+        if (progress is null)
+        {
+            return await leader.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, token);
+        }
+
+        request.Headers.TryAddWithoutValidation(WriteProgress.Header, progress.ToHeader());
         try
         {
-            using HttpResponseMessage response = await leader.Http.SendAsync(
-                request, HttpCompletionOption.ResponseHeadersRead, token);
-            if ((int)response.StatusCode == NotLeader)
+            // The response to a write is small. Reading all of it first means that it is relayed whole or not at all.
+            HttpResponseMessage response = await leader.Http.SendAsync(request, token);
+            if (response.Headers.TryGetValues(WriteProgress.Header, out IEnumerable<string>? reported))
             {
-                return false;
+                progress.ReadHeader(reported.First());
+            }
+            else
+            {
+                // An older leader gives these answers even if it was lost halfway through.
+                progress.MayHaveEffect |= (int)response.StatusCode is NotLeader or StatusCodes.Status503ServiceUnavailable;
             }
 
-            if (response.Headers.TryGetValues(ChangeSequencer.FenceHeader, out IEnumerable<string>? current))
-            {
-                return attempt < MaxFencedAttempts && await TryForwardAsync(http, leader, token, current.First(), attempt + 1);
-            }
-
-            http.Response.StatusCode = (int)response.StatusCode;
-            http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
-            http.Response.ContentLength = response.Content.Headers.ContentLength;
-            foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
-                header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
-                    || header.Key.Equals(Ownership.AppliedHeader, StringComparison.OrdinalIgnoreCase)
-                    || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
-            {
-                http.Response.Headers[name] = values.ToArray();
-            }
-
-            await response.Content.CopyToAsync(http.Response.Body, token);
-            return true;
+            return response;
         }
-        catch (Exception error) when (error is HttpRequestException or IOException && !http.Response.HasStarted)
+        catch (Exception error) when (error is not HttpRequestException
         {
-            return false;
+            HttpRequestError: HttpRequestError.NameResolutionError or HttpRequestError.ConnectionError
+                or HttpRequestError.SecureConnectionError,
+        })
+        {
+            progress.MayHaveEffect = true;
+            throw;
         }
+    }
+
+    /// <param name="http">The client's request.</param>
+    /// <param name="response">The leader's response.</param>
+    /// <param name="unexplained">The progress of a write, if the leader is too old to account for it.</param>
+    /// <param name="token">Ends the request.</param>
+    private static async Task<IResult?> RelayAsync(
+        HttpContext http, HttpResponseMessage response, WriteProgress? unexplained, CancellationToken token)
+    {
+        if ((int)response.StatusCode == NotLeader)
+        {
+            return null;
+        }
+
+        if (unexplained is { MayHaveEffect: true } && !response.IsSuccessStatusCode)
+        {
+            return Problems.OutcomeUnknown();
+        }
+
+        http.Response.StatusCode = (int)response.StatusCode;
+        http.Response.ContentType = response.Content.Headers.ContentType?.ToString();
+        http.Response.ContentLength = response.Content.Headers.ContentLength;
+        response.Headers.Remove(WriteProgress.Header);
+        foreach ((string name, IEnumerable<string> values) in response.Headers.Where(
+            header => header.Key.StartsWith("Jobnode-", StringComparison.OrdinalIgnoreCase)
+                || header.Key.Equals(Ownership.AppliedHeader, StringComparison.OrdinalIgnoreCase)
+                || header.Key.Equals(JobEndpoints.ReplayedHeader, StringComparison.OrdinalIgnoreCase)))
+        {
+            http.Response.Headers[name] = values.ToArray();
+        }
+
+        await response.Content.CopyToAsync(http.Response.Body, token);
+        return Results.Empty;
     }
 }

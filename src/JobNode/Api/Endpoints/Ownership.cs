@@ -1,9 +1,26 @@
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Raft;
 
 namespace JobNode.Api.Endpoints;
 
-/// <summary>The one rule for whose jobs a request is about. Lists, pulls and bulk changes all use it.</summary>
+/// <summary>What a request does to jobs, as far as permissions differ.</summary>
+internal enum JobAction
+{
+    Read,
+    Pull,
+
+    /// <summary>Cancels jobs by their IDs, or a whole batch by its name.</summary>
+    CancelByName,
+
+    /// <summary>Any other cancellation, and every pause, resume or priority change.</summary>
+    Change,
+}
+
+/// <summary>
+/// Whose jobs a request is about. It first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
+/// <see cref="Authorize"/> then narrows or refuses. The table in docs/http.md is the specification, and a test runs it.
+/// </summary>
 internal static class Ownership
 {
     /// <summary>A preference as in RFC 7240. Older nodes ignore it, whereas they would reject a new parameter.</summary>
@@ -11,56 +28,72 @@ internal static class Ownership
     public const string AppliedHeader = "Preference-Applied";
     public const string OwnJobs = "own-jobs";
 
-    /// <summary>Returns the client that a request asks for or is confined to, or null for all clients.</summary>
-    /// <param name="http">The request.</param>
-    /// <param name="client">Its "client" parameter.</param>
-    /// <param name="ignorePreference">True if the request names jobs, or asks for all clients.</param>
-    /// <exception cref="ProblemException">A confined caller asks for another client.</exception>
-    public static Owner? Parse(HttpContext http, string? client, bool ignorePreference = false)
-    {
-        Caller caller = Caller.Of(http);
-        string? name = string.IsNullOrEmpty(client) ? null : Client.Normalize(client);
-        if (caller.IsConfined && name is not null && name != caller.Name)
-        {
-            throw Forbid(caller, "These jobs belong");
-        }
+    /// <summary>The one rule of permission.</summary>
+    public static bool MayReachOthers(Caller caller, JobAction action) =>
+        !caller.IsConfined && (action != JobAction.Change || caller.IsOperator);
 
-        return name is not null || caller.IsConfined ? new Owner { Name = name ?? caller.Name }
-            : !ignorePreference && PrefersOwnJobs(http.Request) ? new Owner { Name = caller.Name, IsPreference = true }
-            : null;
+    /// <summary>Returns the client that a request is restricted to, or null for all clients.</summary>
+    /// <param name="caller">Who asks.</param>
+    /// <param name="action">What for.</param>
+    /// <param name="client">The client that its filter names, or null.</param>
+    /// <param name="allClients">Whether it insists on all clients.</param>
+    /// <exception cref="ProblemException">It asks for jobs that the caller may not reach.</exception>
+    public static string? Authorize(Caller caller, JobAction action, string? client, bool allClients = false) =>
+        MayReachOthers(caller, action) ? client
+        : !allClients && (client ?? caller.Name) == caller.Name ? caller.Name
+        : throw Forbid(caller, "These jobs belong");
+
+    /// <summary>Checks that each job exists and is within the caller's reach.</summary>
+    /// <exception cref="ProblemException">One is not.</exception>
+    public static void AuthorizeEach(Caller caller, JobAction action, JobId[] ids, ReplicatedJobs jobs)
+    {
+        foreach (JobId id in ids)
+        {
+            (bool exists, string? owner) = jobs.Read(
+                tables => caller.Find(tables, id) is { } job ? (true, tables.ClientNameOf(job)) : default);
+            if (!exists || (owner != caller.Name && !MayReachOthers(caller, action)))
+            {
+                throw exists ? Forbid(caller, $"Job {id} belongs") : new ProblemException(Problems.JobUnknown($"{id}"));
+            }
+        }
     }
 
-    /// <summary>
-    /// Returns the owner's name, or null for all clients. A preference lapses if the caller has no jobs to prefer, which is the
-    /// case for operators and consumers.
-    /// </summary>
-    /// <param name="owner">The result of <see cref="Parse"/>.</param>
-    /// <param name="tables">The current state.</param>
-    /// <param name="batches">The keys of the selected batch, or null.</param>
-    /// <param name="response">Gets a header if the preference applies.</param>
-    public static string? Resolve(Owner? owner, JobTables tables, UInt128[]? batches, HttpResponse response)
+    /// <summary>Returns the authorized owner for a pull. A preference is resolved when the pull is applied.</summary>
+    public static Owner? OfPull(HttpContext http, string? client)
     {
-        if (owner is not { IsPreference: true })
-        {
-            return owner?.Name;
-        }
-
-        if (!(batches ?? [0]).Any(batch => tables.HasJobsOf(owner.Name, batch) || tables.Senders.Has(owner.Name, batch)))
-        {
-            return null;
-        }
-
-        response.Headers[AppliedHeader] = OwnJobs;
-        return owner.Name;
+        Owner? asked = Parse(http, client, ignorePreference: false);
+        return Authorize(Caller.Of(http), JobAction.Pull, asked is { IsPreference: false } ? asked.Name : null) is { } name
+            ? new Owner { Name = name }
+            : asked;
     }
 
-    /// <summary>Refuses a request for the jobs of another client.</summary>
+    /// <summary>Returns the client that a selection asks for, or null for all. The result is not authorized yet.</summary>
+    public static string? Filter(HttpContext http, ReplicatedJobs jobs, Selection selection, bool ignorePreference = false)
+    {
+        Owner? asked = Parse(http, selection.Client, ignorePreference || selection.ParseIds() is not null);
+        UInt128[] batches = selection.ParseBatch() ?? [0];
+        string? client = asked is null ? null : jobs.Read(tables => tables.ResolveOwner(asked, batches, isPull: false));
+
+        // The header suggests that the request could be widened, which a confined caller's cannot.
+        if (client is not null && asked!.IsPreference && !Caller.Of(http).IsConfined)
+        {
+            http.Response.Headers[AppliedHeader] = OwnJobs;
+        }
+
+        return client;
+    }
+
+    public static bool PrefersOwnJobs(HttpRequest request) =>
+        request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(OwnJobs, StringComparer.OrdinalIgnoreCase);
+
+    private static Owner? Parse(HttpContext http, string? client, bool ignorePreference) =>
+        !string.IsNullOrEmpty(client) ? new Owner { Name = Client.Normalize(client) }
+        : !ignorePreference && PrefersOwnJobs(http.Request) ? new Owner { Name = Caller.Of(http).Name, IsPreference = true }
+        : null;
+
     /// <param name="caller">Who asked.</param>
     /// <param name="subject">Such as "These jobs belong".</param>
-    public static ProblemException Forbid(Caller caller, string subject) => new(Problems.Forbidden(caller.IsConfined
+    private static ProblemException Forbid(Caller caller, string subject) => new(Problems.Forbidden(caller.IsConfined
         ? $"This token has the scope own, which confines it to the jobs of {caller.Name}: omit the other clients."
         : $"{subject} to another client: this change needs a token with the admin scope."));
-
-    private static bool PrefersOwnJobs(HttpRequest request) =>
-        request.Headers.GetCommaSeparatedValues(PreferHeader).Contains(OwnJobs, StringComparer.OrdinalIgnoreCase);
 }

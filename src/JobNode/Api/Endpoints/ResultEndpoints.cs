@@ -65,7 +65,7 @@ internal static class ResultEndpoints
 
         Owner? owner = client is not null && string.IsNullOrWhiteSpace(client)
             ? throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."))
-            : Ownership.Parse(http, client);
+            : Ownership.OfPull(http, client);
         if (owner is { IsPreference: false })
         {
             await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);

@@ -60,13 +60,9 @@ internal sealed record Selection
     /// <summary>Returns the keys of the selected batch, or null.</summary>
     public UInt128[]? ParseBatch() => string.IsNullOrEmpty(Batch) ? null : LegacySpellings.BatchKeys(Batch);
 
-    /// <summary>Returns a copy whose <see cref="Client"/> follows the rule of <see cref="Ownership"/>.</summary>
-    public Selection WithOwner(HttpContext http, ReplicatedJobs jobs, bool allClients = false)
-    {
-        Owner? owner = Ownership.Parse(http, Client, ignorePreference: allClients || ParseIds() is not null);
-        UInt128[]? batches = ParseBatch();
-        return this with { Client = jobs.Read(tables => Ownership.Resolve(owner, tables, batches, http.Response)) };
-    }
+    /// <summary>Returns a copy whose <see cref="Client"/> is the one that a read is restricted to, if any.</summary>
+    public Selection WithOwner(HttpContext http, ReplicatedJobs jobs) =>
+        this with { Client = Ownership.Authorize(Caller.Of(http), JobAction.Read, Ownership.Filter(http, jobs, this)) };
 
     /// <exception cref="ProblemException">The state or order is invalid.</exception>
     public async Task<JobReader> CreateReaderAsync(
@@ -112,10 +108,22 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
 {
     public PageCursor Start => Ids is null ? Filter.Start : default;
 
-    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from)
-    {
-        // Between two pages, a client may be forgotten and its number given to another.
-        JobFilter filter = Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };
-        return Ids is null ? tables.ReadPage(filter, limit, from) : tables.ReadPage(Ids, filter, limit, from);
-    }
+    public JobReader IgnoringPauses() => this with { Filter = Filter with { IsPausedOnly = false } };
+
+    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from) => Ids is null
+        ? tables.ReadPage(FilterFor(tables), limit, from)
+        : tables.ReadPage(Ids, FilterFor(tables), limit, from);
+
+    /// <summary>Like <see cref="Read"/>, but fills an empty list with the jobs' slots instead of copying them.</summary>
+    public PageCursor? Find(JobTables tables, int limit, PageCursor from, List<int> slots) => Ids is null
+        ? tables.FindPage(FilterFor(tables), limit, from, slots)
+        : tables.FindPage(Ids, FilterFor(tables), limit, from, slots);
+
+    /// <summary>Finds the selected jobs among those of one page.</summary>
+    public void FindAmong(JobTables tables, JobId[] page, List<int> slots) =>
+        (this with { Ids = Ids is null ? page : [.. page.Intersect(Ids)] }).Find(tables, page.Length, default, slots);
+
+    /// <summary>Between two pages, a client may be forgotten and its number given to another.</summary>
+    private JobFilter FilterFor(JobTables tables) =>
+        Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };
 }

@@ -86,6 +86,7 @@ internal static class SenderEndpoints
         foreach (Sender[] chunk in senders.Chunk(Limits.MaxSendersPerClient))
         {
             await router.SendAsync([.. chunk.Select(sender => new Command { RemoveSender = sender })], http.RequestAborted);
+            WriteProgress.Of(http).Add(chunk.Length, "sender", "removed");
         }
 
         return new JsonResponse(new Done(senders.Length == 0
@@ -104,7 +105,7 @@ internal static class SenderEndpoints
         source = source is null ? null : Query.ParseSource(source);
         return jobs.Read<Sender[]>(tables =>
             source is not null && tables.Senders.Find(key, caller.Name, source) is { } own ? [own]
-            : [.. tables.Senders.Of(key, caller.IsOperator ? null : caller.Name)
+            : [.. tables.Senders.Of(key, Ownership.Authorize(caller, JobAction.Change, client: null))
                 .Where(sender => source is null || sender.Source == source)]);
     }
 }

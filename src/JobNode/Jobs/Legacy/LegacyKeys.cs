@@ -43,7 +43,7 @@ internal static class LegacyKeys
         ? [pull.BatchKey.ToUInt128()]
         : [.. pull.OldBatchKeys.Prepend(pull.BatchKey).Select(batch => batch.ToUInt128())];
 
-    private static Job? JobOf(Command command) => command.Enqueue ?? command.EnqueueWithProof ?? command.EnqueueWithHash;
+    public static Job? JobOf(Command command) => command.Enqueue ?? command.EnqueueWithProof ?? command.EnqueueWithHash;
 
     private static void ResolveBatch(JobTables tables, Pull? pull)
     {

@@ -1,0 +1,55 @@
+using JobNode.Api.Endpoints;
+using Microsoft.Extensions.Time.Testing;
+
+namespace JobNode.Tests.Api;
+
+public sealed class ChangeFenceTests
+{
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    [InlineData(3, true)]
+    public void Changes_are_admitted_in_the_order_of_their_tickets_and_only_a_slow_one_is_refused(int seed, bool hasDelays)
+    {
+        var time = new FakeTimeProvider();
+        using var fence = new ChangeFence(time);
+        var random = new Random(seed);
+        var onTheirWay = new List<(int Place, string Ticket)>();
+        var admitted = new List<int>();
+        (int accepted, int refused) = (0, 0);
+        for (int place = 0; place < 2_000; place++)
+        {
+            if (random.Next(10) == 0)
+            {
+                Send(place, ticket: null);
+            }
+            else
+            {
+                onTheirWay.Insert(random.Next(onTheirWay.Count + 1), (place, fence.Issue(term: 1)));
+            }
+
+            for (; onTheirWay.Count > 0 && random.Next(2) == 0; onTheirWay.RemoveAt(0))
+            {
+                Send(onTheirWay[0].Place, onTheirWay[0].Ticket);
+                Assert.False(TrySend(-1, onTheirWay[0].Ticket, term: 1));
+            }
+
+            time.Advance(hasDelays ? ChangeFence.Grace / 10 : TimeSpan.Zero);
+        }
+
+        Assert.False(TrySend(-1, fence.Issue(term: 1), term: 2));
+        time.Advance(ChangeFence.Grace);
+        Assert.Equal(admitted.Order(), admitted);
+        Assert.Equal((accepted, hasDelays), (admitted.Count, refused > 0));
+
+        void Send(int place, string? ticket) => _ = TrySend(place, ticket, term: 1) ? accepted++ : refused++;
+
+        bool TrySend(int place, string? ticket, long term) => fence.TryAdmit(ticket, term, () => Admit(place), out _);
+
+        Task<int> Admit(int place)
+        {
+            admitted.Add(place);
+            return Task.FromResult(place);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+using JobNode.Api;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Api;
+
+public sealed class OwnershipTests
+{
+    /// <summary>A token for each column of the table.</summary>
+    private static readonly string[] Callers = ["op", "dev", "guest"];
+
+    [Fact]
+    public async Task Every_cell_of_the_manuals_table_of_whose_jobs_is_true()
+    {
+        string[][] rows =
+        [
+            .. (await File.ReadAllLinesAsync(Repository.PathOf("docs/http.md")))
+                .SkipWhile(line => !line.StartsWith("| request | `Prefer: own-jobs` |", StringComparison.Ordinal))
+                .Skip(2)
+                .TakeWhile(line => line.Length > 0)
+                .Select(line => line.Split('|', StringSplitOptions.TrimEntries)[1..^1]),
+        ];
+        Assert.NotEmpty(rows);
+        await using SharedCluster shared = await SharedCluster.StartAsync();
+        foreach (string[] row in rows)
+        {
+            string[] found = await Task.WhenAll(Callers.Select(async caller => (
+                await ObserveAsync(shared, caller, row, hasJob: true),
+                await ObserveAsync(shared, caller, row, hasJob: false)) switch
+            {
+                ("both", "bo") => "all",
+                ("own", "bo") => "own if any",
+                ("own", "none" or "404") => "own",
+                ("bo", "bo") => "bo's",
+                (string with, string without) => with == without ? with : $"{with}, or else {without}",
+            }));
+            Assert.Equal(string.Join(" | ", row), string.Join(" | ", [row[0], row[1], .. found]));
+        }
+    }
+
+    /// <summary>Sends a row's request for a new batch, and returns whose jobs it listed or changed, or its error.</summary>
+    private static async Task<string> ObserveAsync(SharedCluster shared, string caller, string[] row, bool hasJob)
+    {
+        string batch = $"{Guid.NewGuid():N}";
+        string settings = $"batch={batch}&iterations={(row[0].Contains("pull", StringComparison.Ordinal) ? 1 : 9)}";
+        string other = await shared.EnqueueAsync("production", settings);
+        string? own = hasJob ? await shared.EnqueueAsync(caller, settings) : null;
+        string request = row[0].Trim('`').Replace("JOB-OF-BO", other).Replace("=bo", "=production")
+            .Replace("=B", $"={batch}").Replace("/B", $"/{batch}");
+        using HttpResponseMessage response =
+            await shared.SendAsync(caller, request, "", row[1] == "yes" ? ["Prefer: own-jobs"] : []);
+        if (!response.IsSuccessStatusCode)
+        {
+            return $"{(int)response.StatusCode}";
+        }
+
+        IEnumerable<JobView> jobs = request.StartsWith("GET", StringComparison.Ordinal)
+            ? response.Read(ApiJson.Default.JobPage).Jobs
+            : (await shared.ListAsync("op", $"batch={batch}")).Where(job => job.Paused || job.State is "pulled" or "cancelled");
+        return (jobs.Any(job => job.Id == own), jobs.Any(job => job.Id == other)) switch
+        {
+            (true, true) => "both",
+            (true, false) => "own",
+            (false, true) => "bo",
+            _ => "none",
+        };
+    }
+}

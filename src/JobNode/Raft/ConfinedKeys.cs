@@ -1,0 +1,38 @@
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
+using JobNode.Protocol;
+
+namespace JobNode.Raft;
+
+/// <summary>
+/// Keeps another client's idempotency key from swallowing the job of a client with the scope "own", which could not even read
+/// the job that it got instead. The leader gives such a job a key of its own, but only if the plain one is taken. Every other
+/// retry therefore finds its job through nodes of any version.
+/// </summary>
+internal static class ConfinedKeys
+{
+    /// <summary>Returns the key under which a confined client's job is stored, or is to be.</summary>
+    public static UInt128 KeyOf(JobTables tables, UInt128 key, string client) =>
+        tables.Keys.Find(OwnKey(key, client)) >= 0
+        || (tables.Clients.AreNamed && tables.FindByKey(key) is { } job && tables.ClientNameOf(job) != client)
+            ? OwnKey(key, client)
+            : key;
+
+    /// <summary>Resolves the keys of an entry's confined enqueues before it is appended to the log.</summary>
+    public static void Resolve(JobTables tables, Entry entry)
+    {
+        Dictionary<UInt128, string>? claimed = null;
+        for (int i = 0; i < entry.Commands.Count; i++)
+        {
+            if (entry.Commands[i].IsConfined && LegacyKeys.JobOf(entry.Commands[i]) is { Key.IsEmpty: false } job)
+            {
+                UInt128 key = KeyOf(tables, job.Key.ToUInt128(), job.ClientName);
+                (claimed ??= []).TryAdd(key, job.ClientName);
+                job.Key = (claimed[key] == job.ClientName ? key : OwnKey(key, job.ClientName)).ToBytes();
+            }
+        }
+    }
+
+    private static UInt128 OwnKey(UInt128 key, string client) => TextKey.Of($"enqueue by {client}\0{key:x32}");
+}
