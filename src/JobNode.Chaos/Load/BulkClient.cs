@@ -31,6 +31,9 @@ internal sealed class BulkClient(
     /// <summary>Nodes up to 0.9 ignore the keys of changes, so an abandoned attempt could undo the next change.</summary>
     private static readonly TimeSpan UpgradeTimeout = TimeSpan.FromSeconds(60);
 
+    /// <summary>A node waits ten seconds for a leader before it refuses. A client that gives up sooner never sees that.</summary>
+    private static readonly TimeSpan RefusalTimeout = TimeSpan.FromSeconds(25);
+
     private readonly Queue<Func<Task>> _steps = new();
     private BulkModel _model = new();
     private BulkScope _scope;
@@ -173,8 +176,9 @@ internal sealed class BulkClient(
         bool mayHaveApplied = isUpgrading;
         await sender.RetryAsync($"{label} {key}", async (node, timeout) =>
         {
+            timeout = isUpgrading ? UpgradeTimeout : random.Next(4) == 0 ? timeout : RefusalTimeout;
             (Effect effect, string text, Attempt attempt) = await sender.RequestAsync(
-                $"{label} {key}", method, path, node, isUpgrading ? UpgradeTimeout : timeout, key);
+                $"{label} {key}", method, path, node, timeout, key);
             mayHaveApplied |= effect == Effect.Unknown;
             if (effect == Effect.Applied)
             {
