@@ -12,6 +12,7 @@ namespace JobNode.Api.Endpoints;
 
 /// <summary>Reads batches and clients, either whole or restricted to one client (<see cref="Ownership"/>).</summary>
 internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler, EtaService eta, SenderLeases leases)
+    : IDisposable
 {
     /// <summary>About a millisecond of work under the state lock.</summary>
     public const int BatchesPerRead = 1_000;
@@ -24,6 +25,11 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
 
     /// <summary>A read ends early after this many owners and senders.</summary>
     private const int OwnersPerRead = 10_000;
+
+    /// <summary>Building a list takes as much memory as the batches in it, so long ones are built one at a time.</summary>
+    private readonly SemaphoreSlim _longList = new(1);
+
+    public void Dispose() => _longList.Dispose();
 
     public async Task<IResult> ListAsync(HttpContext http, string? client)
     {
@@ -59,8 +65,23 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     }
 
     /// <summary>Builds and serializes a long list off the thread pool, which has only one thread per core.</summary>
-    private static async Task<IResult> RespondAsync(bool isLong, Func<object> build) =>
-        isLong ? new LongResponse(new JsonResponse(await DedicatedThread.RunAsync(build))) : new JsonResponse(build());
+    private async Task<IResult> RespondAsync(bool isLong, Func<object> build)
+    {
+        if (!isLong)
+        {
+            return new JsonResponse(build());
+        }
+
+        await _longList.WaitAsync();
+        try
+        {
+            return new LongResponse(new JsonResponse(await DedicatedThread.RunAsync(build)));
+        }
+        finally
+        {
+            _longList.Release();
+        }
+    }
 
     /// <summary>Merges the parts of a batch whose name or client older versions stored in several ways.</summary>
     private BatchView Merge(string name, Part[] parts)

@@ -170,8 +170,7 @@ internal sealed class BulkChanges(
         // A pause made before the caller's first job covers all clients, so the same request as a resume must too.
         UInt128 batch = selection.ParseBatch()?[^1] ?? 0;
         bool liftsSharedPause = kind == ChangeKind.Resume && selection.Search is null
-            && jobs.Read(tables => tables.Pauses.All.Any(
-                rule => rule is { HasClient: false, ClientName: "" } && (batch == 0 || rule.BatchKey.ToUInt128() == batch)));
+            && jobs.Read(tables => tables.Pauses.HasRuleForAllClients(batch));
         string? client = Ownership.Filter(http, jobs, selection, ignorePreference: allClients || liftsSharedPause);
         return selection with { Client = Ownership.Authorize(caller, action, client, allClients) };
     }
