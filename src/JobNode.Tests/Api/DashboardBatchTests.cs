@@ -83,7 +83,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await Expect(open.Dialog).ToContainTextAsync("Saved 3 of 6 jobs.");
         await Expect(open.Dialog.Locator(".names")).ToHaveTextAsync(
         [
-            "1 job is unfinishedslow", "2 jobs were cancelledunwantededited", "1 name was shortened to 255 bytes␛…tail",
+            "1 job is unfinishedslow", "2 jobs were cancelledunwanted\nedited", "1 name was shortened to 255 bytes␛…tail",
             "1 name has different results: the file or the settings changededited",
         ]);
         await Expect(open.Dialog).ToContainTextAsync("7 jobs have expired");
