@@ -23,8 +23,8 @@ internal static class FolderRace
         Dictionary<string, string> expected = [];
         string results = await run.MeasureAsync(
             """
-            `jobnode enqueue DIR --iterations N --wait`, at a node on the same machine, from the start of the command to its last
-            line. The files are in the page cache. A ratio above 1 means that jobnode is faster.
+            `jobnode enqueue DIR --iterations N --wait`, at a running node on the same machine, from the start of the command to
+            its last line. The files are in the page cache. A ratio above 1 means that jobnode is faster.
             """,
             [.. run.Binaries.Keys, Script, Sha512Sum],
             async (target, runDir, emit) =>
@@ -32,6 +32,12 @@ internal static class FolderRace
                 Uri? node = run.Binaries.TryGetValue(target, out string? binary)
                     ? (await Cluster.StartAsync(binary, runDir, nodes: 1)).Nodes[0]
                     : null;
+                if (node is not null)
+                {
+                    // A node is ready for jobs up to a second before it computes them.
+                    await Machine.RunAsync(binary!, "enqueue", $"{tiny}/000000.bin", "-i", "2", "-w", "-n", node.Authority);
+                }
+
                 foreach ((string row, string folder, int iterations) in cases)
                 {
                     string command = target switch
