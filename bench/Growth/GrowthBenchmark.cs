@@ -32,7 +32,8 @@ internal static class GrowthBenchmark
             hold of the state lock is the upper bound of its histogram bucket. It and the longest enqueue include the node's
             background work and one scrape, as the row of `/livez` shows.
 
-            {(slow.Length == 0 ? "No request" : $"**{string.Join("; ", slow)}**")} delayed an enqueue by over {MaxDelayMs} ms.
+            At the larger size, {(slow.Length == 0 ? "no request" : $"**{string.Join("; ", slow)}**")} delayed an enqueue by over
+            {MaxDelayMs} ms.
 
             | request | CPU, ms | memory, MB | longest hold, ms | longest enqueue, ms |
             | --- | --- | --- | --- | --- |
