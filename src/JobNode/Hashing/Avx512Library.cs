@@ -27,7 +27,7 @@ internal sealed partial class Avx512Library(Func<nint?> load)
     public static Avx512Library Embedded { get; } = new(() =>
         X86Base.IsSupported && !RuntimeFeature.IsDynamicCodeSupported
         && (IsSupported || Environment.GetEnvironmentVariable(TestVariable) is not null)
-            ? LoadFromMemory(Unpack(), ResourceLimits.FileBytes)
+            ? LoadFromMemory(Unpack(), (ulong)ResourceLimits.FileBytes)
             : null);
 
     /// <summary>Whether the CPU supports the required AVX-512 subsets and the OS has enabled their registers.</summary>

@@ -2,17 +2,20 @@ using System.Runtime.InteropServices;
 
 namespace JobNode.Hashing;
 
-/// <summary>This process's soft limits, as set by <c>ulimit</c>. The largest value means unlimited.</summary>
+/// <summary>This process's soft limits, as set by <c>ulimit</c>. <see cref="long.MaxValue"/> means unlimited.</summary>
 internal static unsafe partial class ResourceLimits
 {
-    public static ulong FileBytes => Read(resource: 1);
+    public static long FileBytes => Read(resource: 1);
 
-    public static ulong OpenFiles => Read(resource: 7);
+    /// <summary>.NET has already raised this one to the hard limit.</summary>
+    public static long OpenFiles => Read(resource: 7);
 
-    private static ulong Read(int resource)
+    public static long AddressSpaceBytes => Read(resource: 9);
+
+    private static long Read(int resource)
     {
         ulong* softAndHard = stackalloc ulong[2];
-        return GetLimit(resource, softAndHard) == 0 ? softAndHard[0] : ulong.MaxValue;
+        return GetLimit(resource, softAndHard) == 0 ? long.CreateSaturating(softAndHard[0]) : long.MaxValue;
     }
 
     [LibraryImport("libc", EntryPoint = "getrlimit")]

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Api;
+using JobNode.Hashing;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
@@ -17,7 +18,7 @@ internal sealed class ConnectionLimits(int? max, TimeProvider time, ILogger<Conn
     private static readonly TimeSpan OverflowLifetime = TimeSpan.FromSeconds(5);
     private static readonly object OverflowKey = new();
 
-    private readonly int _max = max ?? (int)Math.Min(4096, ProcessEnvironment.LimitOf("Max open files") / 3);
+    private readonly int _max = max ?? (int)Math.Min(4096, ResourceLimits.OpenFiles / 3);
     private readonly RejectionLog _rejections = new(logger, time);
     private readonly Lock _lock = new();
     private readonly Dictionary<IPAddress, int> _byAddress = [];

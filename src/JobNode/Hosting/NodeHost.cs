@@ -27,7 +27,7 @@ internal static partial class NodeHost
         Ports.RequireUsable(options);
 
         // Leave headroom: the last block of a segment may overshoot the segment size by a lot.
-        long maxSegmentBytes = ProcessEnvironment.LimitOf("Max file size") / 4;
+        long maxSegmentBytes = ResourceLimits.FileBytes / 4;
         options = options with { JournalSegmentBytes = Math.Min(options.JournalSegmentBytes, maxSegmentBytes) };
         ChainKernel kernel = ChainKernel.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using JobNode.Hashing;
 
 namespace JobNode.Hosting;
 
@@ -17,30 +18,20 @@ internal static partial class ProcessEnvironment
     /// <exception cref="IOException">A limit is too low. The message says how to raise it.</exception>
     public static void RequireLimits()
     {
-        foreach ((string name, long min, string remedy) in ((string, long, string)[])
+        foreach ((string name, long limit, long min, string remedy) in ((string, long, long, string)[])
         [
-            ("Max address space", 3_000_000_000, "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
-            ("Max open files", 64, "'ulimit -n', or LimitNOFILE= in systemd"),
-            ("Max file size", 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
+            ("Max address space", ResourceLimits.AddressSpaceBytes, 3_000_000_000,
+                "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
+            ("Max open files", ResourceLimits.OpenFiles, 64, "'ulimit -n', or LimitNOFILE= in systemd"),
+            ("Max file size", ResourceLimits.FileBytes, 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
         ])
         {
-            if (LimitOf(name) < min)
+            if (limit < min)
             {
                 throw new IOException(
-                    $"The process limit \"{name}\" is {LimitOf(name)}, but a node needs at least {min}. Raise it: "
-                    + $"{remedy}.");
+                    $"The process limit \"{name}\" is {limit}, but a node needs at least {min}. Raise it: {remedy}.");
             }
         }
-    }
-
-    /// <summary>Returns a soft resource limit. .NET has already raised the open file limit to the hard limit.</summary>
-    /// <param name="name">As in /proc/self/limits.</param>
-    public static long LimitOf(string name)
-    {
-        string line = File.ReadLines("/proc/self/limits").First(line => line.StartsWith(name, StringComparison.Ordinal));
-        return long.TryParse(line[name.Length..].Split(' ', StringSplitOptions.RemoveEmptyEntries)[0], out long limit)
-            ? limit
-            : long.MaxValue;
     }
 
     /// <summary>

@@ -251,7 +251,7 @@ internal sealed class NodeMetrics : IDisposable
     {
         using var self = Process.GetCurrentProcess();
         double started = new DateTimeOffset(self.StartTime).ToUnixTimeMilliseconds() / 1e3;
-        long limit = ProcessEnvironment.LimitOf("Max open files");
+        long limit = ResourceLimits.OpenFiles;
         double maxFiles = limit == long.MaxValue ? double.PositiveInfinity : limit;
         _meter.CreateObservableGauge("process.start_time_seconds", () => started);
         _meter.CreateObservableGauge("process.max_fds", () => maxFiles);
