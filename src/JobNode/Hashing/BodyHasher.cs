@@ -43,6 +43,18 @@ internal struct BodyHasher
         return hasher.Finish();
     }
 
+    /// <summary>Pads a message (FIPS 180-4, section 5.1) whose last <paramref name="filled"/> bytes start the buffer.</summary>
+    /// <returns>The number of bytes in the buffer, which is now a whole number of blocks.</returns>
+    public static int Pad(HashFunction function, Span<byte> buffer, int filled, ulong messageBytes)
+    {
+        int end = (filled + (2 * function.WordBytes) + function.BlockBytes) & -function.BlockBytes;
+        Span<byte> padding = buffer[filled..end];
+        padding.Clear();
+        padding[0] = 0x80;
+        BinaryPrimitives.WriteUInt64BigEndian(padding[^sizeof(ulong)..], messageBytes * 8);
+        return end;
+    }
+
     public void Append(ReadOnlySpan<byte> bytes)
     {
         ThrowIfFinished();
@@ -84,19 +96,15 @@ internal struct BodyHasher
         return digest;
     }
 
-    /// <summary>Pads the message (FIPS 180-4, section 5.1) and writes the digest. The hasher cannot be reused.</summary>
+    /// <summary>Pads the message and writes the digest. The hasher cannot be reused.</summary>
     public void Finish(Span<byte> digest64)
     {
         ThrowIfFinished();
         _finished = true;
 
-        int lengthBytes = 2 * Function.WordBytes;
-        Span<byte> tail = stackalloc byte[_partialBytes < BlockBytes - lengthBytes ? BlockBytes : 2 * BlockBytes];
-        tail.Clear();
+        Span<byte> tail = stackalloc byte[2 * BlockBytes];
         _partial[.._partialBytes].CopyTo(tail);
-        tail[_partialBytes] = 0x80;
-        BinaryPrimitives.WriteUInt64BigEndian(tail[^sizeof(ulong)..], _totalBytes * 8);
-        AbsorbBlocks(tail);
+        AbsorbBlocks(tail[..Pad(Function, tail, _partialBytes, _totalBytes)]);
         Function.WriteWords(_state, digest64);
     }
 

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using JobNode.Jobs;
@@ -147,15 +146,8 @@ internal sealed unsafe partial class FileLane
     [LibraryImport("libc", EntryPoint = "poll")]
     private static partial int Poll(int* requests, nuint count, int timeoutMs);
 
-    /// <summary>Appends the padding (FIPS 180-4, section 5.1), so that the last blocks also run in a lane.</summary>
+    /// <summary>Appends the padding, so that the last blocks also run in a lane.</summary>
     /// <returns>The new number of buffered bytes.</returns>
-    private int Pad(int filled)
-    {
-        int end = (filled + (2 * _function.WordBytes) + _function.BlockBytes) & -_function.BlockBytes;
-        var padding = new Span<byte>(_next + filled, end - filled);
-        padding.Clear();
-        padding[0] = 0x80;
-        BinaryPrimitives.WriteUInt64BigEndian(padding[^sizeof(ulong)..], (ulong)_length * 8);
-        return end;
-    }
+    private int Pad(int filled) =>
+        BodyHasher.Pad(_function, new Span<byte>(_next, _capacity + _function.BlockBytes), filled, (ulong)_length);
 }
