@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using JobNode.Settings;
 
 namespace JobNode.Storage;
@@ -33,6 +34,10 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
     public static UnixFile Of(string path) => Stat(path) is { } stat
         ? new(BitConverter.ToUInt32(stat, 20), BitConverter.ToUInt32(stat, 24), BitConverter.ToUInt16(stat, 28))
         : throw new IOException($"cannot determine the owner of {path} (error {Marshal.GetLastPInvokeError()})");
+
+    /// <returns>Zeros if there is no such file, or it is out of reach.</returns>
+    public static (ushort Mode, long Size) ModeAndSizeOf(byte[] path, bool followsLinks) =>
+        Stat(path, followsLinks) is { } stat ? (BitConverter.ToUInt16(stat, 28), BitConverter.ToInt64(stat, 40)) : default;
 
     /// <summary>
     /// Returns a string that changes whenever a file is modified or replaced, even if its mtime is preserved. Follows symlinks,
@@ -89,17 +94,20 @@ internal readonly partial record struct UnixFile(uint User, uint Group, ushort M
     private static IEnumerable<string> EnumerateEntries(string directory) =>
         Directory.EnumerateFileSystemEntries(directory, "*", Recursive).Where(path => Path.GetFileName(path) != "lost+found");
 
+    private static byte[]? Stat(string path) => Stat(Encoding.UTF8.GetBytes(path), followsLinks: true);
+
     /// <summary>Returns <c>struct statx</c>, which has the same layout on every architecture, or null on failure.</summary>
-    private static byte[]? Stat(string path)
+    private static byte[]? Stat(byte[] path, bool followsLinks)
     {
         const int AtFdCwd = -100;
+        const int NoFollow = 0x100;
         const uint StatxBasicStats = 0x7ff;
         byte[] stat = new byte[256];
-        return Statx(AtFdCwd, path, 0, StatxBasicStats, stat) == 0 ? stat : null;
+        return Statx(AtFdCwd, [.. path, 0], followsLinks ? 0 : NoFollow, StatxBasicStats, stat) == 0 ? stat : null;
     }
 
-    [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Statx(int directory, string path, int flags, uint wanted, byte[] stat);
+    [LibraryImport("libc", EntryPoint = "statx", SetLastError = true)]
+    private static partial int Statx(int directory, ReadOnlySpan<byte> path, int flags, uint wanted, byte[] stat);
 
     [LibraryImport("libc", EntryPoint = "access", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int CheckAccess(string path, int mode);

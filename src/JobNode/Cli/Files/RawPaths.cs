@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
+using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Cli.Files;
@@ -40,9 +41,9 @@ internal static unsafe partial class RawPaths
 
     /// <returns><see cref="FileType.Unknown"/> if there is no such file, or it is out of reach.</returns>
     public static FileType TypeOf(byte[] path, bool followsLinks = true) =>
-        (FileType)(Stat(path, followsLinks).Mode >> 12);
+        (FileType)(UnixFile.ModeAndSizeOf(path, followsLinks).Mode >> 12);
 
-    public static long SizeOf(byte[] path) => Stat(path, followsLinks: true).Size;
+    public static long SizeOf(byte[] path) => UnixFile.ModeAndSizeOf(path, followsLinks: true).Size;
 
     /// <summary>Returns the absolute path without symbolic links, or null if the path does not lead to a file.</summary>
     public static byte[]? Resolve(byte[] path)
@@ -89,24 +90,10 @@ internal static unsafe partial class RawPaths
         }
     }
 
-    private static (ushort Mode, long Size) Stat(byte[] path, bool followsLinks)
-    {
-        const int AtFdCwd = -100;
-        const int NoFollow = 0x100;
-        const uint TypeAndSize = 0x201;
-        byte* stat = stackalloc byte[256];
-        return Statx(AtFdCwd, [.. path, 0], followsLinks ? 0 : NoFollow, TypeAndSize, stat) == 0
-            ? (*(ushort*)(stat + 28), *(long*)(stat + 40))
-            : default;
-    }
-
     private static IOException LastError() => new(Marshal.GetLastPInvokeErrorMessage());
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true)]
     private static partial int OpenFile(ReadOnlySpan<byte> path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "statx")]
-    private static partial int Statx(int directory, ReadOnlySpan<byte> path, int flags, uint wanted, byte* stat);
 
     [LibraryImport("libc", EntryPoint = "realpath")]
     private static partial byte* RealPath(ReadOnlySpan<byte> path, byte* resolved);
