@@ -1,6 +1,13 @@
+using System.Runtime;
 using JobNode.Cli;
 using JobNode.Hosting;
 
 ProcessEnvironment.Normalize();
 StandardOutput.Install(throwOnError: args is not ["serve", ..]);
+if (args is ["enqueue", ..])
+{
+    // A background collection only helps latency, and takes a tenth of the time of a short run.
+    GCSettings.LatencyMode = GCLatencyMode.Batch;
+}
+
 return await new CommandLine(NodeHost.RunAsync).RunAsync(args);

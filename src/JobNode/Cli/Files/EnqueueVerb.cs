@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Runtime;
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
@@ -76,8 +75,6 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
             throw new CliException(ExitCode.Usage, usageError);
         }
 
-        // A background collection only helps latency, and takes a tenth of the time of a short run.
-        GCSettings.LatencyMode = GCLatencyMode.Batch;
         int total = _inputs.Files.Count + _inputs.Errors.Count + _inputs.Special.Count;
         (InputFile File, EnqueuedJob Job)[] sent = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(_inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
