@@ -35,7 +35,7 @@ internal sealed class ReplicatedJobs(
     /// voters sample the same indexes.</summary>
     private readonly Queue<(long Index, UInt128 Digest)> _recentDigests = new();
 
-    /// <summary>The digest at <see cref="AppliedIndex"/>, once somebody has asked. Computing it hashes every pause.</summary>
+    /// <summary>The digest at <see cref="AppliedIndex"/>, cached until the next entry is applied.</summary>
     private UInt128? _digest;
     private volatile SnapshotFile? _snapshot;
     private volatile bool _isSnapshotNew = true;
