@@ -133,7 +133,8 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
     {
         Make("a");
         await Shell.RunAsync($"mkfifo {PathOf("pipe")}");
-        Task<CliRun> sending = EnqueueAsync($"{PathOf("pipe")} {PathOf("a")} -i 1 -b piped --wait");
+        Task<CliRun> sending = node.RunAsync(
+            "ana", $"enqueue {PathOf("pipe")} {PathOf("a")} -i 1 -b piped --wait", clock: new(keepsLongDelays: true));
         await Cluster.ClusterUnderTest.UntilAsync(
             async () => LinesOf(await node.RunAsync("ana", "results -b piped")).Length == 1, () => "the file has its result");
         CliRun run = await node.RunAsync("ana", "wait -b piped --timeout 1ms");

@@ -34,8 +34,9 @@ public sealed class SharedNode : IAsyncLifetime
 
     internal static string[] LinesOf(CliRun run) => run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
-    internal Task<CliRun> RunAsync(string client, string line, TextReader? answers = null) => CliRun.OfAsync(
-        new LenientClock(), answers, line.Split(' '), ("JOBNODE_NODE", Address), ("JOBNODE_TOKEN", TokenOf(client)));
+    internal Task<CliRun> RunAsync(string client, string line, TextReader? answers = null, LenientClock? clock = null) =>
+        CliRun.OfAsync(
+            clock ?? new LenientClock(), answers, line.Split(' '), ("JOBNODE_NODE", Address), ("JOBNODE_TOKEN", TokenOf(client)));
 
     /// <summary>Creates a directory whose files are named 0, 1 and so on, and all differ from any other.</summary>
     internal string MakeFiles(int count)

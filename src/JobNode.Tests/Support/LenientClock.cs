@@ -4,7 +4,8 @@ namespace JobNode.Tests.Support;
 /// For tests that are not about time. Short retry delays run ten times faster. Timeouts and long delays take twenty times as
 /// long, so that a busy machine does not trigger them.
 /// </summary>
-internal sealed class LenientClock : TimeProvider
+/// <param name="keepsLongDelays">For a command that must renew a lease, which the node measures in real time.</param>
+internal sealed class LenientClock(bool keepsLongDelays = false) : TimeProvider
 {
     private static readonly TimeSpan MaxShortDelay = TimeSpan.FromSeconds(1);
 
@@ -14,7 +15,8 @@ internal sealed class LenientClock : TimeProvider
             callback,
             state,
             dueTime == Timeout.InfiniteTimeSpan ? dueTime
-                : state is CancellationTokenSource || dueTime > MaxShortDelay ? dueTime * 20
+                : state is CancellationTokenSource ? dueTime * 20
+                : dueTime > MaxShortDelay ? dueTime * (keepsLongDelays ? 1 : 20)
                 : dueTime / 10,
             period);
 }
