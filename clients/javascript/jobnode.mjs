@@ -1201,7 +1201,7 @@ export class Cluster {
       return { ...pages.at(-1), jobs: pages.flatMap(page => page.jobs) };
     };
     try {
-      return await list("/results", { limit: 4096 });
+      return await list("/results", {});
     } catch (error) {
       if (error.kind !== "path-unknown") throw error;
     }

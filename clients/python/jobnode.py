@@ -583,7 +583,7 @@ class Cluster:
         """Returns a batch's listed jobs, the number of those that are no longer retained, and its senders."""
         query = _to_query(batch=name)
         try:
-            pages = list(self._pages("/results", {**query, "limit": "4096"}, scope))
+            pages = list(self._pages("/results", query, scope))
             return [job for page in pages for job in page["jobs"]], pages[-1]["expired"], _to_senders(pages[-1])
         except Refused as rejection:
             if rejection.kind != "path-unknown":

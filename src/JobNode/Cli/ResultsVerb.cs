@@ -12,6 +12,9 @@ namespace JobNode.Cli;
 /// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
 internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
 {
+    /// <summary>About 250 KB, so that a page arrives within the request timeout on a slow link.</summary>
+    private const int PageSize = 1000;
+
     private readonly Sums _output = new(parsed);
     private readonly string? _outputFile = InputFiles.IdentityOf("/dev/stdout"u8.ToArray());
     private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? "/";
@@ -129,7 +132,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
         }
 
         Task<ResultPage> ReadAsync(string route) => client.GetAsync(
-            _selection.AppendTo($"{route}?limit={Limits.MaxJobsPerCommand}{cursor}"),
+            _selection.AppendTo($"{route}?limit={PageSize}{cursor}"),
             ApiJson.Default.ResultPage,
             cancellation,
             _selection.PrefersOwnJobs);
