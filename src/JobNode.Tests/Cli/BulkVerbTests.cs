@@ -90,6 +90,7 @@ public sealed class BulkVerbTests(SharedNode node) : IClassFixture<SharedNode>
     [InlineData("wait|--batch|")]
     [InlineData("jobs|--batch|")]
     [InlineData("batches|--client|")]
+    [InlineData("batches|--close|")]
     public async Task An_empty_value_never_selects_everything(string words)
     {
         CliRun run = await CliRun.OfAsync(words.Split('|'), ("JOBNODE_NODE", node.Address));

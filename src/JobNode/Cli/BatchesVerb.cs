@@ -17,7 +17,8 @@ internal static class BatchesVerb
     {
         JobSelection.ClientFlag("Count only jobs"),
         JobSelection.AllClientsFlag(),
-        Flags.Text("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."),
+        JobSelection.FilterFlag(
+            "--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."),
         Flags.Switch("--json", "Print the response of GET /batches, a line of JSON."),
     }
     .WithApiAction(RunAsync);

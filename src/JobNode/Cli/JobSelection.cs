@@ -76,6 +76,23 @@ internal sealed record JobSelection
     public static Option<bool> AllClientsFlag(string description = "The default is your own jobs, if you have any.") =>
         Flags.Switch(AllClientsName, $"Include the jobs of all clients. {description}");
 
+    /// <summary>Rejects an empty value, which usually comes from an unset shell variable and would match every job.</summary>
+    public static Option<string?> FilterFlag(string name, string valueName, string description)
+    {
+        Option<string?> flag = Flags.Text(name, valueName, description);
+        flag.Validators.Add(result =>
+        {
+            // Without quotes, the variable vanishes and the next flag becomes the value.
+            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
+            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
+                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
+            {
+                result.AddError($"{name} is empty. Specify a value, or omit the flag.");
+            }
+        });
+        return flag;
+    }
+
     /// <summary>Reads whichever of the selection's flags the command has. Arguments override environment variables.</summary>
     /// <exception cref="CliException">The flags contradict each other.</exception>
     public static JobSelection Of(ParseResult parsed)
@@ -145,22 +162,5 @@ internal sealed record JobSelection
         }
 
         return code;
-    }
-
-    /// <summary>Rejects an empty value, which usually comes from an unset shell variable and would match every job.</summary>
-    private static Option<string?> FilterFlag(string name, string valueName, string description)
-    {
-        Option<string?> flag = Flags.Text(name, valueName, description);
-        flag.Validators.Add(result =>
-        {
-            // Without quotes, the variable vanishes and the next flag becomes the value.
-            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
-            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
-                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
-            {
-                result.AddError($"{name} is empty. Specify a value, or omit the flag.");
-            }
-        });
-        return flag;
     }
 }
