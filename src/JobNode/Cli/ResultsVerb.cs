@@ -94,6 +94,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
             await PullAsync(parsed, client, _unpulled, cancellation);
         }
 
+        // Also fails if there is no such batch, which GET /results lists as empty.
         BatchView whole = await parsed.RetryAsync(
             () => Batches.ReadAsync(client, _selection.MayHideOthers ? _selection.OfAllClients : _selection, cancellation),
             cancellation);
