@@ -68,7 +68,7 @@ bench: publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=, ROUND
 		bash scripts/bench.sh
 
 kernels: ## regenerate the hash kernels (tools/KernelGenerator)
-	@dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing
+	@dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing/Kernels/Generated
 
 deb: publish ## build the Debian package, and a tar archive for other systems
 	@bash scripts/deb.sh

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using JobNode.Hashing;
+using JobNode.Hashing.Diagnostics;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;

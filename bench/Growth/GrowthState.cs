@@ -1,6 +1,9 @@
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Storage;
 

@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 using BenchmarkDotNet.Attributes;
-using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 
 namespace JobNode.Bench.Micro;
 

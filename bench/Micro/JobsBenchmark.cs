@@ -1,6 +1,7 @@
 using BenchmarkDotNet.Attributes;
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 
 namespace JobNode.Bench.Micro;

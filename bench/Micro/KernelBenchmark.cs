@@ -1,5 +1,6 @@
 using BenchmarkDotNet.Attributes;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Bench.Micro;
 
@@ -11,7 +12,7 @@ public class KernelBenchmark
     private LaneKernel? _kernel;
     private ulong[] _chains = [];
 
-    public static IEnumerable<string> SupportedPaths => ChainKernel.Create(null).Paths.Select(NameOf);
+    public static IEnumerable<string> SupportedPaths => KernelCatalog.Create(null).Paths.Select(NameOf);
 
     [ParamsSource(nameof(SupportedPaths))]
     public string Path { get; set; } = "";
@@ -19,7 +20,7 @@ public class KernelBenchmark
     [GlobalSetup]
     public void Setup()
     {
-        _kernel = ChainKernel.Create(null).Paths.Single(path => NameOf(path) == Path).Kernels[^1];
+        _kernel = KernelCatalog.Create(null).Paths.Single(path => NameOf(path) == Path).Kernels[^1];
         _chains = new ulong[_kernel.Lanes * HashFunction.DigestWords];
     }
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using JobNode.Hashing;
+using JobNode.Hashing.Diagnostics;
 
 namespace JobNode.Bench.Peers;
 

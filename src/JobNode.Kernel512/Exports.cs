@@ -1,9 +1,10 @@
 using System.Runtime.InteropServices;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Kernels.Generated;
 
 namespace JobNode.Kernel512;
 
-/// <summary>The entry points that Hashing/Sha512Paths.cs and Sha256Paths.cs resolve by name.</summary>
+/// <summary>The entry points that Hashing/Kernels/Sha512Paths.cs and Sha256Paths.cs resolve by name.</summary>
 internal static unsafe class Exports
 {
     [UnmanagedCallersOnly(EntryPoint = "advance4")]

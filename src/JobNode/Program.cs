@@ -1,5 +1,6 @@
 using System.Runtime;
 using JobNode.Cli;
+using JobNode.Cli.Output;
 using JobNode.Hosting;
 
 ProcessEnvironment.Normalize();

@@ -4,7 +4,7 @@ namespace JobNode.KernelGenerator;
 
 internal sealed record GeneratedFile(string Name, string Text);
 
-/// <summary>The generated files of src/JobNode/Hashing and the kernels in them.</summary>
+/// <summary>The generated files of src/JobNode/Hashing/Kernels/Generated and the kernels in them.</summary>
 internal static class KernelFiles
 {
     public static IReadOnlyList<GeneratedFile> All() => [.. Sha512Files(), .. Sha256Files()];
@@ -155,7 +155,7 @@ internal static class KernelFiles
         using System.Runtime.Intrinsics.Arm;
         using System.Runtime.Intrinsics.X86;
 
-        namespace JobNode.Hashing;
+        namespace JobNode.Hashing.Kernels.Generated;
 
         /// <summary>{{summary}}</summary>
         internal static unsafe class {{type}}

@@ -1,6 +1,6 @@
 using JobNode.KernelGenerator;
 
-// make kernels, or: dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing
+// make kernels, or: dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing/Kernels/Generated
 if (args.Length != 1 || !Directory.Exists(args[0]))
 {
     Console.Error.WriteLine("usage: KernelGenerator DIRECTORY   (writes the generated kernels there)");

@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
-using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 
 namespace JobNode.Tests.Api;
 

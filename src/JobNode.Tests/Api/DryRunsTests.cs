@@ -1,5 +1,6 @@
 using JobNode.Api.Endpoints;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Api;

@@ -42,7 +42,7 @@ public sealed class EventsEndpointTests
         await UntilListedAsync(cluster, $"{name} is unreachable");
         foreach (int node in cluster.Running)
         {
-            PastDay day = await ReadAsync(cluster, node);
+            EventHistoryView day = await ReadAsync(cluster, node);
             Assert.Single(day.Events, entry => entry is { Kind: "lost" } && entry.Text == $"{name} is unreachable");
             Assert.Equal([5, 6], day.Minutes.Where(minute => minute.Pending > 0).Select(minute => minute.Pending));
         }
@@ -71,7 +71,7 @@ public sealed class EventsEndpointTests
 
         foreach (int node in cluster.Running)
         {
-            PastDay day = await ReadAsync(cluster, node);
+            EventHistoryView day = await ReadAsync(cluster, node);
             string[] addresses = [name, cluster.OptionsOf(2).ClusterListen.ToString()];
             Assert.Single(day.Events, entry => entry.Kind == "lost" && addresses.Contains(entry.Text.Split(' ')[0]));
         }
@@ -95,12 +95,12 @@ public sealed class EventsEndpointTests
 
     private static long MinutesAgo(int minutes) => (DateTimeOffset.UtcNow.ToUnixTimeSeconds() / 60) - minutes;
 
-    private static async Task<PastDay> ReadAsync(ClusterUnderTest cluster, int node, string query = "")
+    private static async Task<EventHistoryView> ReadAsync(ClusterUnderTest cluster, int node, string query = "")
     {
         using var request = new HttpRequestMessage(HttpMethod.Get, cluster.Api(node, $"/events{query}"));
         request.Headers.Accept.Add(new MediaTypeWithQualityHeaderValue("*/*"));
         using HttpResponseMessage response = await cluster.Http.SendAsync(request);
-        return (await response.Content.ReadFromJsonAsync(ApiJson.Default.PastDay))!;
+        return (await response.Content.ReadFromJsonAsync(ApiJson.Default.EventHistoryView))!;
     }
 
     /// <summary>Waits until every running node lists an event with this prefix.</summary>

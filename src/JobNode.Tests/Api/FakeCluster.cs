@@ -49,7 +49,7 @@ internal sealed class FakeCluster : IAsyncDisposable
 
     public bool HasBatch { get; set; } = true;
 
-    public PastDay EventsResponse { get; set; } = new([], []);
+    public EventHistoryView EventsResponse { get; set; } = new([], []);
 
     /// <summary>Bodies of the jobs that were uploaded.</summary>
     public List<string> Bodies { get; } = [];

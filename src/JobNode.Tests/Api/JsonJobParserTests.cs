@@ -3,6 +3,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Api;

@@ -1,6 +1,8 @@
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Cluster;

@@ -3,6 +3,7 @@ using System.Text.RegularExpressions;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;

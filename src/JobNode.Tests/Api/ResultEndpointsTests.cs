@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 
 namespace JobNode.Tests.Api;
 

@@ -1,5 +1,6 @@
 using JobNode.Api;
-using JobNode.Cli;
+using JobNode.Cli.Operations;
+using JobNode.Cli.Output;
 using static JobNode.Tests.Api.TestStatus;
 
 namespace JobNode.Tests.Api;

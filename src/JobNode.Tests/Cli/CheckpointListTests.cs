@@ -1,5 +1,6 @@
-using JobNode.Cli;
+using JobNode.Cli.Chains;
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 
 namespace JobNode.Tests.Cli;
 

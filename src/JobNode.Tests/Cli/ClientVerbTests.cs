@@ -2,6 +2,8 @@ using System.Security.Cryptography;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Cli;
+using JobNode.Cli.Operations;
+using JobNode.Cli.Output;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
@@ -72,8 +74,8 @@ public sealed class ClientVerbTests
     public async Task Events_are_listed_with_their_time_and_the_node_that_saw_them()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => System.Text.Json.JsonSerializer.Serialize(
-            new PastDay([new("2026-12-21T03:00:00.000Z", "lost", "12ab", "c is unreachable", "a:5000")], []),
-            ApiJson.Default.PastDay));
+            new EventHistoryView([new("2026-12-21T03:00:00.000Z", "lost", "12ab", "c is unreachable", "a:5000")], []),
+            ApiJson.Default.EventHistoryView));
         string time = Terminal.ToLocalTime("2026-12-21T03:00:00.000Z", "yyyy-MM-dd HH:mm:ss");
         Assert.Equal(
             $"TIME                 SEEN BY  EVENT\n{time}  a:5000   c is unreachable\n",

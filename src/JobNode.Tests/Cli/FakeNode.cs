@@ -1,6 +1,6 @@
 using System.Text.Json;
 using JobNode.Api;
-using JobNode.Cli;
+using JobNode.Cli.Output;
 using JobNode.Tests.Api;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;

@@ -1,13 +1,15 @@
 using System.Security.Cryptography;
-using JobNode.Cli;
+using JobNode.Cli.Chains;
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 
 namespace JobNode.Tests.Cli;
 
 public sealed class LocalHasherTests
 {
-    private readonly LocalHasher _hasher = new(ChainKernel.Create(null), TimeProvider.System);
+    private readonly LocalHasher _hasher = new(KernelCatalog.Create(null), TimeProvider.System);
 
     [Theory]
     [InlineData(0, 1)]

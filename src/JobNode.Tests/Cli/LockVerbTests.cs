@@ -1,5 +1,8 @@
-using JobNode.Cli;
+using JobNode.Cli.Chains;
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;

@@ -1,5 +1,6 @@
 using JobNode.Api;
-using JobNode.Cli;
+using JobNode.Cli.Operations;
+using JobNode.Cli.Output;
 using Spectre.Console;
 using static JobNode.Tests.Api.TestStatus;
 

@@ -1,5 +1,7 @@
 using JobNode.Api;
-using JobNode.Cli;
+using JobNode.Cli.Operations;
+using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
 using JobNode.Tests.Api;
 using Spectre.Console;
 using Spectre.Console.Rendering;

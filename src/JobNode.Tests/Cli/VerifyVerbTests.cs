@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
-using JobNode.Cli;
+using JobNode.Cli.Output;
 using JobNode.Tests.Hashing;
 using Microsoft.AspNetCore.Http;
 

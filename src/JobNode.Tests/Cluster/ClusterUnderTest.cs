@@ -6,7 +6,7 @@ using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Forwarding;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting;
 using JobNode.Membership;
@@ -25,7 +25,7 @@ namespace JobNode.Tests.Cluster;
 /// </summary>
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
-    private static readonly ChainKernel Kernel = ChainKernel.Create("scalar");
+    private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
 
     private static int s_lastPort = Random.Shared.Next(22_000);
 

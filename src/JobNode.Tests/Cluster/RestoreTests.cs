@@ -1,4 +1,4 @@
-using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Storage;

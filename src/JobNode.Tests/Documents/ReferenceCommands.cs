@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.RegularExpressions;
 using JobNode.Cli;
+using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using static JobNode.Tests.Documents.ReferencePage;
 using CommandLine = JobNode.Cli.CommandLine;

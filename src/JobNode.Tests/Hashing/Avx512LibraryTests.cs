@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 
 namespace JobNode.Tests.Hashing;
 

@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
 using JobNode.Hashing;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 
@@ -18,7 +20,7 @@ public sealed class BurnInTests
     [Fact]
     public void The_known_answers_of_SHA256_match_the_kernels()
     {
-        ChainLanes lanes = ChainKernel.Create(null).CreateLanes(HashFunction.Sha256);
+        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes(HashFunction.Sha256);
         foreach (int[] seeds in Enumerable.Range(0, BurnIn.Seeds + 1).Chunk(lanes.Lanes))
         {
             Array.ForEach(seeds, seed => lanes.Load(seed - seeds[0], BurnIn.SeedOf(seed, lanes.Function).Bytes));
@@ -30,7 +32,7 @@ public sealed class BurnInTests
     [Fact]
     public async Task Every_core_is_tested_at_least_once_with_each_function()
     {
-        TestedCore[] cores = await BurnIn.RunAsync(ChainKernel.Create(null), TimeSpan.Zero, default);
+        TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.Zero, default);
         Assert.InRange(cores.DistinctBy(core => core.Core).Count(), Environment.ProcessorCount, cores.Length);
         Assert.All(cores, core => Assert.True(core is { Chains: 2, Wrong: 0 }));
     }
@@ -38,14 +40,14 @@ public sealed class BurnInTests
     [Fact]
     public async Task A_cancellation_does_not_wait_for_the_end_of_a_chain()
     {
-        TestedCore[] cores = await BurnIn.RunAsync(ChainKernel.Create(null), TimeSpan.FromDays(1), new(canceled: true));
+        TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.FromDays(1), new(canceled: true));
         Assert.All(cores, core => Assert.True(core is { Chains: 0, Wrong: 0 }));
     }
 
     [Fact]
     public async Task A_wrong_result_ends_the_test_and_names_the_core()
     {
-        ChainKernel broken = ChainKernel.Create("scalar", new KernelFault(1));
+        KernelCatalog broken = KernelCatalog.Create("scalar", new KernelFault(1));
         TestedCore[] cores = await BurnIn.RunAsync(broken, TimeSpan.FromDays(1), default);
         Assert.Contains(cores, core => core.Wrong > 0);
     }

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
-using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 
 namespace JobNode.Tests.Hashing;

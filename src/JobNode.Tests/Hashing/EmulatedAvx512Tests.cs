@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Runtime.InteropServices;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
@@ -18,7 +19,7 @@ public sealed unsafe class EmulatedAvx512Tests
         using V = System.Runtime.Intrinsics.Vector512<ulong>;
         using H = System.Runtime.Intrinsics.Vector256<ulong>;
 
-        namespace JobNode.Hashing;
+        namespace JobNode.Hashing.Kernels.Generated;
 
         static unsafe class Avx512F
         {
@@ -75,7 +76,7 @@ public sealed unsafe class EmulatedAvx512Tests
         using V = System.Runtime.Intrinsics.Vector128<uint>;
         using W = System.Runtime.Intrinsics.Vector128<ulong>;
 
-        namespace JobNode.Hashing;
+        namespace JobNode.Hashing.Kernels.Generated;
 
         static unsafe class AdvSimd
         {
@@ -145,7 +146,7 @@ public sealed unsafe class EmulatedAvx512Tests
 
     private static Type Compile(string type, string instructions)
     {
-        string source = File.ReadAllText(Repository.PathOf($"src/JobNode/Hashing/{type}.g.cs"));
+        string source = File.ReadAllText(Repository.PathOf($"src/JobNode/Hashing/Kernels/Generated/{type}.g.cs"));
         string[] libraries = ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator);
         var compilation = CSharpCompilation.Create(
             "emulated",
@@ -155,7 +156,7 @@ public sealed unsafe class EmulatedAvx512Tests
             new CSharpCompilationOptions(OutputKind.DynamicallyLinkedLibrary, allowUnsafe: true));
         using var assembly = new MemoryStream();
         Assert.DoesNotContain(compilation.Emit(assembly).Diagnostics, found => found.Severity == DiagnosticSeverity.Error);
-        return Assembly.Load(assembly.ToArray()).GetType($"JobNode.Hashing.{type}")!;
+        return Assembly.Load(assembly.ToArray()).GetType($"JobNode.Hashing.Kernels.Generated.{type}")!;
     }
 
     // The emulated kernels call other methods, so they must be entered as managed code.

@@ -4,6 +4,8 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Threading.Channels;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Messages;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;

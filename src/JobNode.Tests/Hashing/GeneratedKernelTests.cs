@@ -9,7 +9,7 @@ public sealed class GeneratedKernelTests
     [Fact]
     public void Checked_in_kernels_are_what_the_generator_writes()
     {
-        string directory = Repository.PathOf("src/JobNode/Hashing");
+        string directory = Repository.PathOf("src/JobNode/Hashing/Kernels/Generated");
         Dictionary<string, string> written = KernelFiles.All().ToDictionary(file => file.Name, file => file.Text);
         Dictionary<string, string> checkedIn =
             Directory.GetFiles(directory, "*.g.cs").ToDictionary(file => Path.GetFileName(file), File.ReadAllText);

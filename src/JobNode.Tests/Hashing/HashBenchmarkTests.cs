@@ -1,4 +1,6 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 
@@ -9,7 +11,7 @@ public sealed class HashBenchmarkTests
     {
         HashBenchmarkReport report = HashBenchmark.Run(TimeSpan.FromMilliseconds(20), threads: 2, progress: null);
         Assert.NotEmpty(report.Machine);
-        foreach (KernelPath path in ChainKernel.Create(null).Paths)
+        foreach (KernelPath path in KernelCatalog.Create(null).Paths)
         {
             HashBenchmarkRow row = Assert.Single(report.RowsOf(path.Function), row => row.Path == path.Name);
 

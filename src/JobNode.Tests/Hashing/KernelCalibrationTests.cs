@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

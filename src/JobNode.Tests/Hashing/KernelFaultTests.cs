@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 
@@ -12,7 +13,7 @@ public sealed class KernelFaultTests
     public void An_injected_fault_corrupts_its_share_of_the_chains_but_passes_the_self_test(
         string function, string text, int min, int max)
     {
-        ChainKernel kernel = ChainKernel.Create("scalar", KernelFault.Parse(text));
+        KernelCatalog kernel = KernelCatalog.Create("scalar", KernelFault.Parse(text));
         Assert.Empty(kernel.Warnings);
         ChainLanes lanes = kernel.CreateLanes(HashFunction.Find(function));
         byte[] loaded = new byte[64];

@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 

@@ -2,6 +2,9 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Kernels.Generated;
+using JobNode.Hashing.Messages;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Tests.Hashing;
 
@@ -22,7 +23,7 @@ public sealed class Sha256KernelTests
         "2b32db6c2c0a6235fb1397e8225ea85e0f0e6e8c7b126d0016ccbde0e667151e")]
     public void Published_chains_have_their_published_results(string data, int iterations, string result)
     {
-        ChainLanes lanes = ChainKernel.Create(null).CreateLanes(Function);
+        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes(Function);
         lanes.Load(0, Function.Hash(Convert.FromHexString(data)).Bytes);
         lanes.Advance(1, (ulong)iterations - 1);
         Assert.Equal(result, lanes.Format(0));
@@ -34,7 +35,7 @@ public sealed class Sha256KernelTests
         var random = new Random(52);
         foreach (KernelPath path in Function.FindPaths([]))
         {
-            ChainLanes lanes = ChainKernel.Create(path.Name).CreateLanes(Function);
+            ChainLanes lanes = KernelCatalog.Create(path.Name).CreateLanes(Function);
             byte[][] chains = [.. Enumerable.Range(0, lanes.Lanes).Select(lane => SHA256.HashData([(byte)lane]))];
             for (int lane = 0; lane < lanes.Lanes; lane++)
             {
@@ -59,7 +60,7 @@ public sealed class Sha256KernelTests
     public void A_stored_digest_is_padded_with_zeros()
     {
         byte[] digest = [.. Enumerable.Repeat((byte)7, 64)];
-        ChainLanes lanes = ChainKernel.Create("scalar").CreateLanes(Function);
+        ChainLanes lanes = KernelCatalog.Create("scalar").CreateLanes(Function);
         lanes.Load(0, digest);
         lanes.Store(0, digest);
         Assert.Equal([.. Enumerable.Repeat((byte)7, 32), .. new byte[32]], digest);

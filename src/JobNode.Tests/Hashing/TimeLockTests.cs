@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 
 namespace JobNode.Tests.Hashing;

@@ -1,5 +1,7 @@
 using System.Text.Json.Nodes;
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Tests.Support;
 
@@ -10,7 +12,7 @@ namespace JobNode.Tests.Hashing;
 /// </summary>
 internal static class Vectors
 {
-    private static readonly ChainKernel Kernel = ChainKernel.Create("scalar");
+    private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
 
     public static string PathOf(string file) => Repository.PathOf($"src/JobNode.Tests/Hashing/Vectors/{file}");
 

@@ -1,4 +1,7 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 

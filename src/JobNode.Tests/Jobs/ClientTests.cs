@@ -1,5 +1,8 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 

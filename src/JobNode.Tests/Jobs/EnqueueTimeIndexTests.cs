@@ -1,5 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Queries;
 
 namespace JobNode.Tests.Jobs;
 

@@ -1,4 +1,6 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;

@@ -1,5 +1,10 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 

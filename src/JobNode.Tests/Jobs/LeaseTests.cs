@@ -1,5 +1,8 @@
 using System.Text.Json;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Tests.Support;
 using static JobNode.Tests.Jobs.RandomCommands;

@@ -1,5 +1,7 @@
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;

@@ -1,5 +1,8 @@
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs;

@@ -1,5 +1,10 @@
 using System.Globalization;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;

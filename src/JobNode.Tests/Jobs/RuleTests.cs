@@ -7,6 +7,7 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Tests.Support;

@@ -1,4 +1,6 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 

@@ -1,6 +1,9 @@
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
 

@@ -1,6 +1,6 @@
 using Grpc.Core;
 using JobNode.Forwarding;
-using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;

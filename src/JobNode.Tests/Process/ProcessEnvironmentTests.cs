@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Runtime.Intrinsics.X86;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;

@@ -71,7 +71,7 @@ public sealed class SlowLinkTests
         DateTimeOffset stall = time.GetUtcNow().AddSeconds(100);
         using var voter = new Voter(() => reportsProgress ? $"{Math.Min(time.GetUtcNow().Ticks, stall.Ticks)}" : null);
         using var network = new ClusterNetwork(() => voter, cluster.Get<NodeAddress>(0), cluster.Get<AddressBook>(0), time);
-        var watcher = new TransferWatcher(network, new AdaptiveElectionTimeout(), time);
+        var watcher = new MessageProgressTimeout(network, new AdaptiveElectionTimeout(), time);
 
         // The fake voter responds synchronously, so everything runs on the thread that advances the clock.
         await Task.Run(async () =>

@@ -1,4 +1,6 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Tests.Jobs;

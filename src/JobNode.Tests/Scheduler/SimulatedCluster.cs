@@ -1,4 +1,7 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;

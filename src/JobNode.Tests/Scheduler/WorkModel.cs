@@ -1,5 +1,7 @@
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
 using JobNode.Tests.Jobs;

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Scheduler;
@@ -15,7 +16,7 @@ public sealed class LocalRunQueueTests
     private const int QuantumSteps = 50;
     private const ulong Endless = 1UL << 50;
 
-    private static readonly ChainKernel Kernel = ChainKernel.Create("avx2");
+    private static readonly KernelCatalog Kernel = KernelCatalog.Create("avx2");
     private static readonly int SliceTurns = (int)SchedulingPolicy.LaneSlice.TotalMilliseconds;
 
     private (ChainLanes Kernel, Lanes Lanes)[] _threads = [];

@@ -1,4 +1,6 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
 using JobNode.Worker;
 
 namespace JobNode.Tests.Worker;
@@ -8,7 +10,7 @@ public sealed class MixedFunctionsTests
 {
     private const int Turns = 10_000;
 
-    private static readonly ChainKernel Kernel = ChainKernel.Create(null);
+    private static readonly KernelCatalog Kernel = KernelCatalog.Create(null);
 
     private int _lastId;
 

@@ -2,7 +2,8 @@ using System.Text.Json.Serialization;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Messages;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -37,7 +38,7 @@ internal static class ApiServices
                 provider.GetRequiredService<TimeProvider>(),
                 provider.GetRequiredService<ILogger<ApiTokens>>()))
             .AddSingleton(provider =>
-                MessageLanes.Create(provider.GetRequiredService<ChainKernel>().MessagePlanOf, new WorkQueue()))
+                MessageLanes.Create(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<Enqueuer>()
@@ -82,7 +83,7 @@ internal static class ApiServices
         api.MapBulkChanges();
         api.MapResults();
         api.MapBatchResults();
-        api.MapBatch();
+        api.MapBulkEnqueue();
         api.MapSenders();
         api.MapCluster();
         api.MapEvents();

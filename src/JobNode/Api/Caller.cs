@@ -1,5 +1,7 @@
 using System.Net;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
 using JobNode.Settings.Legacy;

@@ -369,7 +369,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(ResultPage))]
 [JsonSerializable(typeof(List<PastStep>))]
 [JsonSerializable(typeof(ClusterStatus))]
-[JsonSerializable(typeof(PastDay))]
+[JsonSerializable(typeof(EventHistoryView))]
 [JsonSerializable(typeof(Done))]
 [JsonSerializable(typeof(CallerView))]
 [JsonSerializable(typeof(MemberList))]

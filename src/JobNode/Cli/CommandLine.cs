@@ -5,8 +5,13 @@ using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Runtime.InteropServices;
 using JobNode.Api;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Files;
+using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
+using JobNode.Cli.Operations;
+using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

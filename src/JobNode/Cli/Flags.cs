@@ -3,7 +3,8 @@ using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Numerics;
 using JobNode.Hashing;
-using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.Reflection;
 using System.Text;
+using JobNode.Cli.Output;
 
 namespace JobNode.Cli;
 

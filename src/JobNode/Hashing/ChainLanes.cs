@@ -1,3 +1,4 @@
+using JobNode.Hashing.Kernels;
 using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing;

@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Protocol;
 
@@ -83,7 +85,7 @@ internal sealed class HashFunction
 
     /// <summary>
     /// The kernel for a single message. It is self-tested on first use, because CLI commands use it without creating a
-    /// <see cref="ChainKernel"/>.
+    /// <see cref="KernelCatalog"/>.
     /// </summary>
     public MessageKernel Stream => _stream.Value;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Hashing;
 

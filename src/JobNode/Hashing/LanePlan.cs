@@ -1,3 +1,5 @@
+using JobNode.Hashing.Kernels;
+
 namespace JobNode.Hashing;
 
 /// <summary>The fastest sequence of kernels for each number of chains or messages, based on calibrated timings.</summary>

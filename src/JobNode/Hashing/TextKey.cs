@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using JobNode.Hashing.Messages;
 
 namespace JobNode.Hashing;
 

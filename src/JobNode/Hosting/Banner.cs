@@ -1,4 +1,4 @@
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Runtime;
 using JobNode.Settings;
@@ -9,7 +9,7 @@ namespace JobNode.Hosting;
 /// <summary>What a node prints when it starts.</summary>
 internal static partial class Banner
 {
-    public static void Write(IServiceProvider node, ChainKernel kernel)
+    public static void Write(IServiceProvider node, KernelCatalog kernel)
     {
         var options = node.GetRequiredService<NodeOptions>();
         string? exposure = DescribeExposure(options);

@@ -2,7 +2,7 @@ using System.Net;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Forwarding;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry;
 using JobNode.Membership;
@@ -33,7 +33,7 @@ internal static class NodeApp
     public static WebApplication Create(
         NodeOptions options,
         DataDirectory directory,
-        ChainKernel kernel,
+        KernelCatalog kernel,
         NetworkHooks? hooks = null)
     {
         NodeAddress self = NodeAddress.Of(options);

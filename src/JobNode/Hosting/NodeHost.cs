@@ -1,6 +1,7 @@
 using DotNext.IO.Log;
 using JobNode.Forwarding;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Membership;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -29,7 +30,7 @@ internal static partial class NodeHost
         // Leave headroom: the last block of a segment may overshoot the segment size by a lot.
         long maxSegmentBytes = ResourceLimits.FileBytes / 4;
         options = options with { JournalSegmentBytes = Math.Min(options.JournalSegmentBytes, maxSegmentBytes) };
-        ChainKernel kernel = ChainKernel.Create(
+        KernelCatalog kernel = KernelCatalog.Create(
             options.Isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
         bool isFirstRun = true;
         string? failure = null;
@@ -75,7 +76,7 @@ internal static partial class NodeHost
             if (isFirstRun && lifetime.FatalError is null)
             {
                 Banner.Write(app.Services, kernel);
-                WarnOfDisabledKernels(kernel, app.Services.GetRequiredService<ILogger<ChainKernel>>());
+                WarnOfDisabledKernels(kernel, app.Services.GetRequiredService<ILogger<KernelCatalog>>());
                 isFirstRun = false;
             }
 
@@ -118,7 +119,7 @@ internal static partial class NodeHost
         return 0;
     }
 
-    internal static void WarnOfDisabledKernels(ChainKernel kernel, ILogger logger)
+    internal static void WarnOfDisabledKernels(KernelCatalog kernel, ILogger logger)
     {
         foreach (string warning in kernel.Warnings)
         {

@@ -1,4 +1,6 @@
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,4 +1,7 @@
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,5 +1,10 @@
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs;

@@ -1,4 +1,5 @@
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs;
 

@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 
 namespace JobNode.Membership;

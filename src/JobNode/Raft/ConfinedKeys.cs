@@ -1,6 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 
 namespace JobNode.Raft;

@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;

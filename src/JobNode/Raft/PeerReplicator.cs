@@ -10,7 +10,7 @@ namespace JobNode.Raft;
 /// <exception cref="IOException">The voter is unreachable.</exception>
 internal delegate FramedConnection EntryConnector(string voter, CancellationToken token);
 
-/// <summary>Waits for the reply to a message (<see cref="TransferWatcher.WatchAsync"/>).</summary>
+/// <summary>Waits for the reply to a message (<see cref="MessageProgressTimeout.WatchAsync"/>).</summary>
 /// <returns>False if the transfer has stalled.</returns>
 internal delegate Task<bool> TransferWatch(string voter, Task reply, long bytes, CancellationToken token);
 

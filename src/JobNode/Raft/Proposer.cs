@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft.DotNext;

@@ -33,7 +33,7 @@ internal static class RaftServices
             .AddSingleton<Proposer>()
             .AddSingleton<FollowerEndpoint>()
             .AddSingleton<IPeerHandler>(provider => provider.GetRequiredService<FollowerEndpoint>())
-            .AddSingleton<TransferWatcher>()
+            .AddSingleton<MessageProgressTimeout>()
             .AddSingleton<StallTracker>()
             .AddLeaderService<Replicator>()
             .AddLeaderService<ClockCorrection>()

@@ -26,7 +26,7 @@ internal sealed class Replicator : ILeaderService
         VoterSet voters,
         LogApplier applier,
         PeerDialer dialer,
-        TransferWatcher watcher,
+        MessageProgressTimeout watcher,
         TimeProvider time,
         ILogger<Replicator> logger)
     {

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
+using JobNode.Jobs.Queries;
 
 namespace JobNode.Scheduler;
 

@@ -1,4 +1,5 @@
 using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Protocol;
 

@@ -1,4 +1,4 @@
-using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 
 namespace JobNode.Settings;
 

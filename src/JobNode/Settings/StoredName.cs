@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Globalization;
 using System.Text;
-using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 
 namespace JobNode.Settings;
 

@@ -1,7 +1,9 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 
 namespace JobNode.Settings;
 

@@ -3,6 +3,8 @@ using System.IO.Compression;
 using System.IO.Pipelines;
 using DotNext.IO.Log;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 using JobNode.Settings;
 using JobNode.Storage.Legacy;
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 
 namespace JobNode.Worker;
 
@@ -17,12 +18,12 @@ internal sealed partial class HashPool : LocalRunQueue, IDisposable
     /// <summary>The timestamp at which each thread began its current kernel call; 0 between calls.</summary>
     private readonly long[] _calledAt;
 
-    private readonly ChainKernel _kernel;
+    private readonly KernelCatalog _kernel;
     private readonly ILogger _logger;
     private readonly Thread[] _threads;
     private volatile bool _isStopping;
 
-    public HashPool(int threads, ChainKernel kernel, ILogger<HashPool> logger)
+    public HashPool(int threads, KernelCatalog kernel, ILogger<HashPool> logger)
         : base(threads)
     {
         _calledAt = new long[threads];

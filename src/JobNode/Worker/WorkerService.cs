@@ -2,6 +2,7 @@ using Google.Protobuf.Collections;
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Membership.Legacy;
@@ -21,7 +22,7 @@ internal sealed partial class WorkerService(
     LeaderClient leaderClient,
     SchedulerService scheduler,
     HashPool pool,
-    ChainKernel kernel,
+    KernelCatalog kernel,
     NodeHealth health,
     ClusterJoiner joiner,
     TimeProvider time,
@@ -89,7 +90,7 @@ internal sealed partial class WorkerService(
         yield return chunk;
     }
 
-    private static RateMeter CreateMeter(ChainKernel kernel, int threads)
+    private static RateMeter CreateMeter(KernelCatalog kernel, int threads)
     {
         ChainLanes lanes = kernel.CreateLanes();
         return new RateMeter(lanes.FullIterationsPerSecond * threads, lanes.ChainIterationsPerSecond, Math.Max(1, threads));

@@ -1,4 +1,4 @@
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Runtime;
 
@@ -6,7 +6,7 @@ namespace JobNode.Worker;
 
 internal static class WorkerServices
 {
-    public static IServiceCollection AddWorker(this IServiceCollection services, ChainKernel kernel) => services
+    public static IServiceCollection AddWorker(this IServiceCollection services, KernelCatalog kernel) => services
         .AddSingleton(kernel)
         .AddSingleton(provider => new HashPool(
             provider.GetRequiredService<NodeHealth>().Threads, kernel, provider.GetRequiredService<ILogger<HashPool>>()))

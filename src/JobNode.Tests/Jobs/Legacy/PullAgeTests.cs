@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 
 namespace JobNode.Tests.Jobs.Legacy;

@@ -1,5 +1,6 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
 using JobNode.Settings;

@@ -1,4 +1,5 @@
-using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;

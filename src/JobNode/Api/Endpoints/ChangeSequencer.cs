@@ -2,6 +2,7 @@ using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

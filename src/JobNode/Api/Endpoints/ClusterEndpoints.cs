@@ -1,7 +1,7 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
-using JobNode.Jobs;
+using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;

@@ -1,4 +1,4 @@
-using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 
 namespace JobNode.Api.Endpoints;
 

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;

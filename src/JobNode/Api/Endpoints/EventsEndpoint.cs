@@ -9,7 +9,7 @@ namespace JobNode.Api.Endpoints;
 /// <summary>The response to <c>GET /events</c>, oldest first.</summary>
 /// <param name="Events">The most recent cluster events, up to 500.</param>
 /// <param name="Minutes">Per-minute load over the last day. Minutes without a leader are omitted.</param>
-internal sealed record PastDay(IReadOnlyList<EventView> Events, IReadOnlyList<MinuteView> Minutes);
+internal sealed record EventHistoryView(IReadOnlyList<EventView> Events, IReadOnlyList<MinuteView> Minutes);
 
 /// <summary>A cluster event or an operator action.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
@@ -37,7 +37,7 @@ internal static class EventsEndpoint
         .WithName("ReadEvents")
         .WithSummary("Get recent cluster events and load history")
         .WithDescription("Works on any node, even without a leader. Use last=12h to get only the last twelve hours.")
-        .Produces<PastDay>();
+        .Produces<EventHistoryView>();
 
     private static async Task<IResult> ReadAsync(
         HttpContext http,
@@ -65,7 +65,7 @@ internal static class EventsEndpoint
         await sync.SyncAsync(isFull: true, http.RequestAborted);
         EventHistoryData data = history.Read(
             last is null ? 0 : (long)Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - window.TotalMilliseconds));
-        return new JsonResponse(new PastDay(
+        return new JsonResponse(new EventHistoryView(
             [.. data.Events.Select(entry => new EventView(
                 Query.ToIso(entry.TimeMs), entry.Kind, entry.Node, entry.Text, entry.SeenBy))],
             [.. data.Minutes.Select(minute => new MinuteView(

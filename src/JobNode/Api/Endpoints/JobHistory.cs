@@ -1,5 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;

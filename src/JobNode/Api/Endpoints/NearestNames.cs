@@ -1,5 +1,5 @@
 using JobNode.Api.Parsing;
-using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Raft;
 using JobNode.Settings;
 

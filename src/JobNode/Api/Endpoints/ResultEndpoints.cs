@@ -5,6 +5,8 @@ using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;

@@ -1,6 +1,8 @@
 using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Jobs;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;

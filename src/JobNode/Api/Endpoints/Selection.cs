@@ -1,6 +1,7 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;

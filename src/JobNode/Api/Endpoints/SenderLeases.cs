@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using JobNode.Api.Parsing;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Text;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Legacy;

@@ -1,6 +1,7 @@
 // Needed for leaders of versions 0.10 to 0.13, and the keys that they recorded.
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 
 namespace JobNode.Api.Legacy;
 

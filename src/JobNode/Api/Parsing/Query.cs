@@ -5,6 +5,9 @@ using System.Text.Json;
 using DotNext.Buffers;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Text;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http.Features;
 

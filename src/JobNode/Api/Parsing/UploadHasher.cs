@@ -1,5 +1,6 @@
 using System.Buffers;
 using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 
 namespace JobNode.Api.Parsing;

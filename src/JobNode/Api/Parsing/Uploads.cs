@@ -3,6 +3,7 @@ using System.IO.Compression;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Runtime;
 using JobNode.Settings;

@@ -1,6 +1,6 @@
 using System.Net;
 using JobNode.Forwarding;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Protocol;
@@ -23,7 +23,7 @@ internal sealed class StatusView(
     ClusterMonitor monitor,
     Backpressure backpressure,
     WorkerService worker,
-    ChainKernel kernel,
+    KernelCatalog kernel,
     NodeOptions options)
 {
     public string NotReadyReason => joiner.NotReadyReason ?? worker.NotReadyReason ?? (discovery.Current, health.Warnings) switch

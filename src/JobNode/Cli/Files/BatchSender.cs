@@ -1,3 +1,4 @@
+using JobNode.Cli.Http;
 using JobNode.Runtime;
 
 namespace JobNode.Cli.Files;

@@ -3,7 +3,11 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 using JobNode.Api;
-using JobNode.Jobs;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Sharing;
 using JobNode.Runtime;
 using JobNode.Settings;
 using Spectre.Console;
@@ -146,7 +150,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>Prints a line per file, in order. With --wait, each line waits for its result.</summary>
     private async Task PrintAsync((InputFile File, EnqueuedJob Job)[] files, ProgressTask bar, CancellationToken cancellation)
     {
-        var waiter = new JobWaiter(parsed, client, [.. files.Select(file => file.Job.Id)], bar, timeout: null);
+        var waiter = new JobPoller(parsed, client, [.. files.Select(file => file.Job.Id)], bar, timeout: null);
         var output = new Sums(parsed);
         bool asJson = parsed.AsJson;
         bool isTerminal = Terminal.IsTerminal(parsed.Out);

@@ -2,8 +2,10 @@ using System.Buffers;
 using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
-using JobNode.Hashing;
+using JobNode.Cli.Output;
+using JobNode.Hashing.Messages;
 using JobNode.Settings;
 using Spectre.Console;
 

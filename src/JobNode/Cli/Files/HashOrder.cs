@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 
 namespace JobNode.Cli.Files;
 

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
 using JobNode.Hashing;
 
 namespace JobNode.Cli.Files;

@@ -1,5 +1,6 @@
 // Needed for scripts written for version 0.1, and for flags renamed since.
 using System.CommandLine;
+using JobNode.Cli.Output;
 
 namespace JobNode.Cli.Legacy;
 

@@ -1,7 +1,7 @@
 using System.Collections.Frozen;
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Membership;
 using JobNode.Raft;
@@ -24,7 +24,7 @@ internal static class LogCategories
     {
         [typeof(ApiTokens)] = "JobNode.Hosting.ApiTokens",
         [typeof(Certificates)] = "JobNode.Hosting.Certificates",
-        [typeof(ChainKernel)] = "JobNode.Hashing.ChainKernel",
+        [typeof(KernelCatalog)] = "JobNode.Hashing.ChainKernel",
         [typeof(ClockCorrection)] = "JobNode.Cluster.ClusterTime",
         [typeof(ClusterJoiner)] = "JobNode.Cluster.Formation",
         // Split off from SchedulerService, whose category its event must keep.

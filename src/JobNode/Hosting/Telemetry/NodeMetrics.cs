@@ -4,9 +4,10 @@ using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
 using JobNode.Hashing;
+using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;
-using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -37,7 +38,7 @@ internal sealed class NodeMetrics : IDisposable
         StatusView view,
         NodeHealth health,
         HashPool pool,
-        ChainKernel kernel,
+        KernelCatalog kernel,
         Certificates certificates,
         IServiceProvider node)
     {

@@ -1,4 +1,6 @@
 using System.Numerics;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs.Collections;
 

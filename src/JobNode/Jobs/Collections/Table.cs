@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
+using JobNode.Jobs.Sharing;
 
 namespace JobNode.Jobs.Collections;
 

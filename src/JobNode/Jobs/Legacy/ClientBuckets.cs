@@ -1,4 +1,5 @@
 // Needed for data of versions up to 0.11, and while such a voter is in the cluster.
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;

@@ -1,4 +1,5 @@
 // Needed for jobs and pulls stored by versions 0.1 to 0.5.
+using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;

@@ -1,4 +1,5 @@
 // Needed for pulls served by versions up to 0.9 during a rolling upgrade.
+using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;

@@ -12,7 +12,7 @@ namespace JobNode.Raft.DotNext;
 /// leader. And a node that is told to resign just after it has lost leadership forwards that request to the next leader.
 /// </remarks>
 internal sealed class RaftHttpTransport(
-    ClusterNetwork network, VoterSet voters, TransferWatcher watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
+    ClusterNetwork network, VoterSet voters, MessageProgressTimeout watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
     : IHttpMessageHandlerFactory
 {
     public const string TypeHeader = "X-Raft-Message-Type";
@@ -49,7 +49,7 @@ internal sealed class RaftHttpTransport(
     /// <summary>DotNext creates one for each voter.</summary>
     private sealed class VoterHandler(
         ClusterNetwork network,
-        TransferWatcher watcher,
+        MessageProgressTimeout watcher,
         AdaptiveElectionTimeout electionTimeout,
         ConcurrentDictionary<string, long> repliedAt,
         TimeProvider time) : DelegatingHandler(network.CreateHandler())

@@ -2,6 +2,7 @@
 using System.Text;
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Settings;
 

@@ -1,6 +1,7 @@
 // Needed for data of versions up to 0.11, even if 0.12 or 0.13 has migrated it.
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
 using JobNode.Settings.Legacy;

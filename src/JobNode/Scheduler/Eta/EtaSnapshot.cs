@@ -1,5 +1,7 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Scheduler.Eta;

@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using JobNode.Hashing;
+using JobNode.Hashing.Messages;
 using JobNode.Jobs.Legacy;
 
 namespace JobNode.Settings.Legacy;

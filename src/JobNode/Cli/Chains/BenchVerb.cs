@@ -1,0 +1,73 @@
+using System.CommandLine;
+using System.Globalization;
+using System.Text.Json;
+using JobNode.Cli.Output;
+using JobNode.Hashing;
+using JobNode.Hashing.Diagnostics;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary><c>jobnode bench</c>.</summary>
+internal static class BenchVerb
+{
+    public static Verb Create() => new("bench", "Benchmark this machine.", "jobnode bench hash")
+    {
+        new Verb(
+            "hash",
+            "Measure this machine's hash rate.",
+            "jobnode bench hash --seconds 2",
+            "jobnode bench hash --json --threads 4")
+        {
+            Flags.Seconds("--seconds", "Seconds per kernel (default 1).", 3600),
+            Flags.Number("--threads", "Number of threads (default 1).", 1, 4096),
+            Flags.Switch("--json", "Print a line of JSON."),
+        }
+        .WithAction(RunAsync),
+    };
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        var duration = TimeSpan.FromSeconds(parsed.GetValue<int?>("--seconds") ?? 1);
+        int threads = parsed.GetValue<int?>("--threads") ?? 1;
+        HashBenchmarkReport report = await Task
+            .Run(() => HashBenchmark.Run(duration, threads, parsed.Error.WriteLine), cancellation)
+            .WaitAsync(cancellation);
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(JsonSerializer.Serialize(report, CliJson.Default.HashBenchmarkReport));
+            return;
+        }
+
+        await parsed.Out.WriteLineAsync(
+            $"{report.Machine}, {HumanFormat.Count(report.Threads, "thread")}, all figures per core");
+        foreach (HashFunction function in HashFunction.All)
+        {
+            await parsed.Out.WriteLineAsync($"\n{function.Title}");
+            Terminal.Open(parsed.Out).Write(CreateTable(report.RowsOf(function)));
+        }
+    }
+
+    private static ResponsiveTable CreateTable(IEnumerable<HashBenchmarkRow> rows)
+    {
+        var table = new ResponsiveTable("KERNEL", ">LANES", ">HASHES/S", ">TO OPENSSL", ">OF LIMIT", ">GB/S", "~NOTE");
+        foreach (HashBenchmarkRow row in rows)
+        {
+            table.AddRow(
+                Style.Plain,
+                row.Path,
+                $"{row.Lanes}",
+                row.IterationsPerSecond is { } rate ? HumanFormat.Compact(rate) : "-",
+                Format(row.RatioToOpenSsl, "0.00"),
+                Format(row.ShareOfLimit, "P0"),
+                Format(row.BytesPerSecond / 1e9, "0.00"),
+                row.Note);
+        }
+
+        return table;
+    }
+
+    private static string Format(double? value, string format) =>
+        value?.ToString(format, CultureInfo.InvariantCulture) ?? "-";
+}

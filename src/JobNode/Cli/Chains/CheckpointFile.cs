@@ -1,0 +1,60 @@
+using System.CommandLine;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using JobNode.Storage;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>Persists the progress of a long computation so that it can resume. Readable only by its owner.</summary>
+internal sealed class CheckpointFile(string path, ParseResult parsed)
+{
+    private readonly long _startedAt = parsed.Time.GetTimestamp();
+    private long _savedAt;
+    private bool _hasWarned;
+
+    /// <summary>Returns null if no checkpoint exists yet.</summary>
+    public string? Read() => File.Exists(path) ? TextFile.Read(path, FileLimit.Progress) : null;
+
+    /// <summary>Writes the first checkpoint, so that an unwritable path fails before any work is done.</summary>
+    public void SaveInitial(string state, string advice)
+    {
+        if (TrySave(state) is { } reason)
+        {
+            throw new CliException($"cannot save progress to {path}: {reason}. {advice}");
+        }
+    }
+
+    /// <summary>Call frequently. The save interval is 5% of the elapsed time, clamped to between 1 and 60 seconds.</summary>
+    public void SaveIfDue(Func<string> getState)
+    {
+        double interval = Math.Clamp(parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20, 1, 60);
+        if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= interval && TrySave(getState()) is { } reason && !_hasWarned)
+        {
+            parsed.Error.WriteLine($"jobnode: cannot save progress to {path}: {reason}. Will keep trying.");
+            _hasWarned = true;
+        }
+    }
+
+    /// <summary>Writes a final checkpoint and returns the error to report for the interruption.</summary>
+    public CliException SaveOnInterrupt(string state, double progress) => new(
+        ExitCode.Interrupted,
+        $"stopped at {HumanFormat.Percent(progress)}. "
+        + (TrySave(state) is { } reason ? $"Progress could not be saved: {reason}." : "Run it again to resume."));
+
+    public void Delete() => File.Delete(path);
+
+    /// <summary>Returns null on success, otherwise the reason for the failure.</summary>
+    private string? TrySave(string state)
+    {
+        _savedAt = parsed.Time.GetTimestamp();
+        try
+        {
+            DurableFile.WriteText(path, state);
+            return null;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return error.Message.TrimEnd('.');
+        }
+    }
+}

@@ -1,0 +1,219 @@
+using System.CommandLine;
+using System.Text;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Cli.Queues;
+using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+using JobNode.Runtime;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>Computes a chain's pieces on the cluster, as one batch of ordinary jobs whose bodies are the checkpoints.</summary>
+/// <remarks>
+/// The batch name and the idempotency keys follow from the client and the pieces, so a repeated command finds the same jobs.
+/// Results are read by ID, which works whoever has pulled them. They are also pulled as they complete, only to keep them away
+/// from other consumers.
+/// </remarks>
+internal sealed class ClusterHasher
+{
+    /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
+    private const int ChunkJobs = 100;
+
+    private static readonly TimeSpan PullRetryDelay = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The verdict is known by then, so tidying up is not worth a long wait.</summary>
+    private static readonly TimeSpan CleanUpTimeout = TimeSpan.FromSeconds(10);
+
+    private readonly ParseResult _parsed;
+    private readonly ApiClient _client;
+    private readonly WaitRetries _retries;
+    private readonly ChainPart[] _parts;
+    private readonly HashFunction _function;
+    private readonly string _batch;
+
+    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPart[] parts, string caller)
+    {
+        (_parsed, _client, _parts, _function) = (parsed, client, parts, HashFunction.Of(parts[0].Hash));
+        _retries = new WaitRetries(parsed, client.Time, timeout: null);
+        string pieces = string.Join(' ', parts.Select(part => $"{_function.Format(part.Digest)} {part.Iterations - part.Done}"));
+        _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{pieces}"):x16}";
+    }
+
+    /// <summary>Computes the final digest of each part, in order, and stops after the first that is not as expected.</summary>
+    public static async Task<Digest512[]> ComputeAsync(
+        ParseResult parsed,
+        ApiClient client,
+        ChainPart[] parts,
+        IReadOnlyList<Digest512> expected,
+        ProgressTask bar,
+        CancellationToken cancellation)
+    {
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
+        await client.GetStatusAsync(cancellation);
+        CallerView caller = await new WaitRetries(parsed, client.Time, timeout: null).RunAsync(
+            () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
+        return await new ClusterHasher(parsed, client, parts, caller.Name).RunAsync(expected, bar, cancellation);
+    }
+
+    private async Task<Digest512[]> RunAsync(IReadOnlyList<Digest512> expected, ProgressTask bar, CancellationToken cancellation)
+    {
+        _parsed.Remark($"checking {HumanFormat.Count(_parts.Length, "piece")} on the cluster, as the batch {_batch}.");
+        using var stopPulling = new CancellationTokenSource();
+        Task pulling = PullContinuouslyAsync(stopPulling.Token);
+        List<Digest512> ends = [];
+        try
+        {
+            var waiter = new JobPoller(_parsed, _client, await SubmitAsync(bar, cancellation), bar, timeout: null);
+            do
+            {
+                ends.Add(await WaitAsync(waiter, ends.Count, cancellation));
+            }
+            while (ends.Count < _parts.Length && ends[^1] == expected[ends.Count - 1]);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            _parsed.Remark("stopped waiting, but the cluster continues. Repeat the command to resume. To give up, run: "
+                + $"jobnode cancel --batch {_batch}");
+            throw;
+        }
+        finally
+        {
+            await stopPulling.CancelAsync();
+            await pulling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await CleanUpAsync(cancelsRest: ends.Count < _parts.Length, cancellation);
+        return [.. ends];
+    }
+
+    /// <returns>The job ID of each piece.</returns>
+    private async Task<string[]> SubmitAsync(ProgressTask bar, CancellationToken cancellation)
+    {
+        string[] ids = new string[_parts.Length];
+        foreach (int[] chunk in Enumerable.Range(0, ids.Length).Chunk(ChunkJobs))
+        {
+            bar.Show($"Sending piece {chunk[0] + 1} of {ids.Length}", 0, etaSeconds: null);
+
+            // A piece that was cancelled before this run is sent again, under a key that follows from the cancelled job.
+            for (int[] pieces = chunk; pieces.Length > 0;)
+            {
+                string[] sent = await _retries.RunAsync(() => EnqueueAsync(pieces, ids, cancellation), cancellation);
+                foreach ((int piece, string id) in pieces.Zip(sent))
+                {
+                    ids[piece] = id;
+                }
+
+                string path = $"/jobs?limit={ChunkJobs}&id={string.Join(',', sent)}";
+                JobPage page = await _retries.RunAsync(
+                    () => _client.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
+                HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == "cancelled").Select(job => job.Id)];
+                pieces = Array.FindAll(pieces, piece => cancelled.Contains(ids[piece]));
+            }
+        }
+
+        return ids;
+    }
+
+    private async Task<string[]> EnqueueAsync(int[] pieces, string?[] cancelledIds, CancellationToken cancellation)
+    {
+        IEnumerable<string> lines = pieces.Select(piece => (Number: piece + 1, Part: _parts[piece], After: cancelledIds[piece]))
+            .Select(job => $$"""
+                {"data":"{{Convert.ToBase64String(BodyOf(job.Part))}}","iterations":{{job.Part.Iterations - job.Part.Done}},
+                "name":"piece {{job.Number}} of {{_parts.Length}}","idempotencyKey":"{{_batch}}-{{job.Number}}-{{job.After}}"}
+                """.ReplaceLineEndings(""));
+        var jobs = new EnqueuedJob?[pieces.Length];
+        try
+        {
+            string path = $"/jobs?batch={_batch}{ApiClient.HashParameter(_function)}";
+            await _client.EnqueueManyAsync(path, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
+            return Array.ConvertAll(jobs, job => job!.Id);
+        }
+        catch (CliException failure) when (failure is
+        {
+            Code: ExitCode.Failed,
+            Problem.Status: StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage,
+        })
+        {
+            // These pass, and pulling finished pieces frees quota for the next.
+            _client.FailOver();
+            throw new CliException(ExitCode.NoLeader, failure.Message);
+        }
+    }
+
+    private byte[] BodyOf(ChainPart part) => Convert.FromHexString(_function.Format(part.Digest));
+
+    private async Task<Digest512> WaitAsync(JobPoller waiter, int piece, CancellationToken cancellation)
+    {
+        ListedResult job;
+        try
+        {
+            job = await waiter.WaitAsync(piece, cancellation);
+        }
+        catch (CliException failure)
+        {
+            throw new CliException(
+                failure.Code, $"piece {piece + 1} was not checked: {failure.Message} Repeat the command to resume.");
+        }
+
+        ChainPart part = _parts[piece];
+        return job.Iterations == part.Iterations - part.Done && _function.TryParse(job.Result, out Digest512 end)
+            ? end
+            : throw new CliException($"piece {piece + 1} was not checked: job {job.Id} has another function or length.");
+    }
+
+    /// <summary>Ends when cancelled, or at once if the token may not pull.</summary>
+    private async Task PullContinuouslyAsync(CancellationToken cancellation)
+    {
+        while (true)
+        {
+            try
+            {
+                await PullAsync("&wait=10s", cancellation);
+            }
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
+            {
+                await Task.Delay(PullRetryDelay, _client.Time, cancellation);
+            }
+        }
+    }
+
+    /// <returns>The number of results.</returns>
+    private async Task<int> PullAsync(string extraQuery, CancellationToken cancellation)
+    {
+        string path = $"/pullCompleted?top={Limits.MaxJobsPerCommand}&batch={_batch}{extraQuery}";
+        string json = await _client.SendAsync(HttpMethod.Post, path, cancellation);
+        return ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob).Count;
+    }
+
+    /// <summary>Leaves no job of the batch to compute or to pull.</summary>
+    private async Task CleanUpAsync(bool cancelsRest, CancellationToken cancellation)
+    {
+        using var timeout = new TimeoutTokenSource(CleanUpTimeout, _client.Time, cancellation);
+        string remedy = $"jobnode cancel --batch {_batch}";
+        try
+        {
+            if (cancelsRest)
+            {
+                await _retries.RunAsync(
+                    () => _client.SendAsync(HttpMethod.Post, $"/jobs/cancel?batch={_batch}", timeout.Token), timeout.Token);
+            }
+
+            remedy = $"jobnode pull --batch {_batch} --all";
+            for (bool hasMore = true; hasMore;)
+            {
+                hasMore = await _retries.RunAsync(() => PullAsync("", timeout.Token), timeout.Token) == Limits.MaxJobsPerCommand;
+            }
+        }
+        catch (Exception error) when (error is CliException or OperationCanceledException)
+        {
+            _parsed.Remark($"{(error as CliException)?.Message} Pieces may be left in the queue. To remove them, run: {remedy}"
+                .TrimStart());
+        }
+    }
+}

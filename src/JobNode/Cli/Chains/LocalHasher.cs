@@ -1,0 +1,172 @@
+using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
+using JobNode.Jobs;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>
+/// Computes chains on all local lanes for a foreground command. Unlike a node's hash threads, these run at normal priority,
+/// because a user is waiting.
+/// </summary>
+/// <param name="kernel">The kernels to use.</param>
+/// <param name="time">The clock.</param>
+/// <param name="function">The function of all chains; SHA-512 by default.</param>
+internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashFunction? function = null)
+{
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>CPU time per kernel call, which bounds the cancellation latency.</summary>
+    private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
+
+    private readonly ChainLanes _threadLanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
+    private readonly long _startedAt = time.GetTimestamp();
+    private ulong _iterations;
+
+    /// <summary>The number of chains computed concurrently.</summary>
+    public int TotalLanes => _threadLanes.Lanes * Environment.ProcessorCount;
+
+    /// <summary>Throughput with all lanes busy, as calibrated at startup.</summary>
+    public double FullIterationsPerSecond => _threadLanes.FullIterationsPerSecond * Environment.ProcessorCount;
+
+    /// <summary>Rate of a single chain, as calibrated at startup.</summary>
+    public double ChainIterationsPerSecond => _threadLanes.ChainIterationsPerSecond;
+
+    /// <summary>Total iterations computed so far.</summary>
+    public ulong Iterations => Volatile.Read(ref _iterations);
+
+    /// <param name="isa">Forces an instruction set; null picks the fastest.</param>
+    public static KernelCatalog CreateKernel(string? isa = null) =>
+        KernelCatalog.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
+
+    /// <summary>Computes the final digest of each part.</summary>
+    /// <param name="parts">Updated in place with the current progress before each report.</param>
+    /// <param name="report">Called about ten times per second and once at the end, even after cancellation.</param>
+    /// <param name="cancellation">Stops the threads within a time slice.</param>
+    public async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Action report, CancellationToken cancellation)
+    {
+        var scheduler = new PartScheduler([.. parts]);
+        Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
+            () => Compute(scheduler, cancellation),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default)));
+        for (bool isDone = false; !isDone;)
+        {
+            isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
+            scheduler.CopyTo(parts);
+            report();
+        }
+
+        await threads;
+        cancellation.ThrowIfCancellationRequested();
+        return [.. parts.Select(part => part.Digest)];
+    }
+
+    /// <summary>
+    /// Updates a progress bar measured in iterations. Spectre's own ETA is capped at 99 hours and would count resumed progress as
+    /// if it had been made instantly.
+    /// </summary>
+    public void UpdateProgress(ProgressTask progress, string label, double done)
+    {
+        progress.Value = done;
+        double seconds = (progress.MaxValue - done) / (Iterations / time.GetElapsedTime(_startedAt).TotalSeconds);
+        progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{label}, {HumanFormat.Duration(seconds)} left" : label);
+    }
+
+    private void Compute(PartScheduler scheduler, CancellationToken cancellation)
+    {
+        ChainLanes lanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
+        List<(int Index, ChainPart Part)> running = [];
+        while (scheduler.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
+        {
+            if (running.Count == 0)
+            {
+                Thread.Sleep(TimeSlice);
+                continue;
+            }
+
+            ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(running.Count, 1));
+            for (int lane = 0; lane < running.Count; lane++)
+            {
+                (Digest512 digest, ulong done, ulong iterations, _) = running[lane].Part;
+                lanes.Load(lane, digest.Bytes);
+                steps = Math.Min(steps, iterations - done);
+            }
+
+            lanes.Advance(running.Count, steps);
+            Interlocked.Add(ref _iterations, steps * (ulong)running.Count);
+            for (int lane = 0; lane < running.Count; lane++)
+            {
+                (int index, ChainPart part) = running[lane];
+                Digest512 digest = default;
+                lanes.Store(lane, digest.Bytes);
+                running[lane] = (index, part with { Digest = digest, Done = part.Done + steps });
+            }
+        }
+    }
+
+    /// <summary>
+    /// Schedules parts round-robin, so that parts of equal length finish together and no lane idles early, even if some cores are
+    /// slower.
+    /// </summary>
+    private sealed class PartScheduler
+    {
+        /// <summary>Guards all fields. Nothing is called under it.</summary>
+        private readonly Lock _lock = new();
+        private readonly ChainPart[] _parts;
+        private readonly Queue<int> _runnable;
+        private int _unfinished;
+
+        public PartScheduler(ChainPart[] parts)
+        {
+            _parts = parts;
+            _runnable = new(Enumerable.Range(0, parts.Length).Where(index => parts[index].Done < parts[index].Iterations));
+            _unfinished = _runnable.Count;
+            Threads = Math.Min(_unfinished, Environment.ProcessorCount);
+        }
+
+        public int Threads { get; }
+
+        /// <summary>Records the progress of a thread's parts and replaces them with its next ones, possibly none.</summary>
+        /// <returns>False once all parts are finished.</returns>
+        public bool Exchange(List<(int Index, ChainPart Part)> running, int lanes)
+        {
+            lock (_lock)
+            {
+                foreach ((int index, ChainPart part) in running)
+                {
+                    _parts[index] = part;
+                    if (part.Done < part.Iterations)
+                    {
+                        _runnable.Enqueue(index);
+                    }
+                    else
+                    {
+                        _unfinished--;
+                    }
+                }
+
+                // Spread across threads before filling lanes: a chain runs fastest alone on its thread.
+                int share = Math.Min(lanes, (_unfinished + Threads - 1) / Threads);
+                running.Clear();
+                while (running.Count < share && _runnable.TryDequeue(out int next))
+                {
+                    running.Add((next, _parts[next]));
+                }
+
+                return _unfinished > 0;
+            }
+        }
+
+        public void CopyTo(ChainPart[] parts)
+        {
+            lock (_lock)
+            {
+                _parts.CopyTo(parts, 0);
+            }
+        }
+    }
+}

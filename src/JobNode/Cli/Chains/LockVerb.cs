@@ -1,0 +1,182 @@
+using System.CommandLine;
+using System.Text;
+using JobNode.Cli.Output;
+using JobNode.Hashing.Chains;
+using JobNode.Jobs;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary><c>jobnode lock</c>: time-locks a secret behind hash chains, which this machine computes in parallel.</summary>
+internal static class LockVerb
+{
+    /// <summary>The hash rate of a fast core, so that few machines can open a lock early.</summary>
+    private const double IterationsPerSecond = 20e6;
+
+    /// <summary>A miscalculation while unlocking costs one chain, so at most 1% of the work is repeated.</summary>
+    private const int MinChains = 100;
+
+    /// <summary>Suggest --checkpoint for work that takes longer than this.</summary>
+    private const double CheckpointHintSeconds = 600;
+
+    public static Verb Create() => new Verb(
+        "lock",
+        "Time-lock a secret: opening it takes a given time.",
+        "jobnode lock --for 30d <key.txt >lock.json",
+        "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt")
+    {
+        new Argument<string>("FILE")
+        {
+            Description = "The secret (at most 4 KiB), such as a password or an 'age' key; - is standard input.",
+            DefaultValueFactory = _ => "-",
+        },
+        Flags.Duration("--for", "Minimum time to open the lock, at 20 million iterations per second.", needsUnit: true)
+            .Required(),
+        Flags.Path(
+            "--checkpoint", "FILE", "Save progress here, and resume from it. Anyone who can read this file can open the lock."),
+        Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."),
+    }
+    .WithAction(RunAsync);
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        var duration = (TimeSpan)parsed.GetRequiredValue<TimeSpan?>("--for")!;
+        if (duration < TimeSpan.FromSeconds(1))
+        {
+            throw new CliException(ExitCode.Usage, "--for must be at least 1s.");
+        }
+
+        byte[] secret = await ReadSecretAsync(parsed.GetRequiredValue<string>("FILE"), cancellation);
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
+        string? path = parsed.GetValue<string>("--checkpoint");
+        CheckpointFile? checkpoint = path is null ? null : new CheckpointFile(path, parsed);
+        int copies = parsed.GetValue<bool>("--twice") ? 2 : 1;
+        LockBuilder state = checkpoint?.Read() is { } saved
+            ? TryResume(saved, duration, copies) ?? throw new CliException(
+                $"{path} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start over.")
+            : CreateState(duration, copies, hasher.TotalLanes);
+        checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
+        double totalIterations = (double)state.Iterations * state.Parts.Length;
+        double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
+        await parsed.Error.WriteLineAsync(
+            $"jobnode: creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
+            + $"{HumanFormat.Duration(duration.TotalSeconds)} at 20 million iterations per second, about "
+            + $"{HumanFormat.Duration(totalIterations / copies / hasher.ChainIterationsPerSecond)} on this machine, and "
+            + "less on a faster core."
+            + (checkpoint is null && seconds > CheckpointHintSeconds ? " Use --checkpoint to make this resumable." : ""));
+        Digest512[] ends = await ComputeAsync(state, copies, hasher, checkpoint, parsed, cancellation);
+        string json = TimeLock.Create(secret, state.Starts, ends, state.Iterations).ToJson();
+        try
+        {
+            parsed.WriteOrThrow(Encoding.ASCII.GetBytes(json + "\n"));
+            checkpoint?.Delete();
+        }
+        catch (IOException error)
+        {
+            // The lock may have taken days to compute, so fall back to stderr.
+            await parsed.Error.WriteLineAsync(json);
+            throw new IOException($"the lock could not be written, so it is printed here: {error.Message}", error);
+        }
+    }
+
+    /// <summary>Returns each chain's final digest.</summary>
+    private static async Task<Digest512[]> ComputeAsync(
+        LockBuilder state,
+        int copies,
+        LocalHasher hasher,
+        CheckpointFile? checkpoint,
+        ParseResult parsed,
+        CancellationToken cancellation)
+    {
+        const string Label = "creating the lock";
+        double totalIterations = (double)state.Iterations * state.Parts.Length;
+        try
+        {
+            return await parsed.WithProgressAsync(
+                Label,
+                totalIterations,
+                async progress =>
+                {
+                    Task<Digest512[]> RunAsync(ChainPart[] parts) => hasher.ComputeAsync(
+                        parts,
+                        () =>
+                        {
+                            hasher.UpdateProgress(progress, Label, state.Done);
+                            checkpoint?.SaveIfDue(() => $"{state}");
+                        },
+                        cancellation);
+                    Digest512[] ends = await RunAsync(state.Parts);
+                    return copies == 1 ? ends : await ReconcileAsync(
+                        state.Starts, ends, starts => RunAsync([.. starts.Select(state.CreatePart)]));
+                },
+                showEta: false);
+        }
+        catch (OperationCanceledException) when (checkpoint is not null)
+        {
+            throw checkpoint.SaveOnInterrupt($"{state}", state.Done / totalIterations);
+        }
+    }
+
+    /// <summary>Returns each chain's final digest. A chain whose two results differ is recomputed until a pair agrees.</summary>
+    internal static async Task<Digest512[]> ReconcileAsync(
+        Digest512[] starts, Digest512[] results, Func<IEnumerable<Digest512>, Task<Digest512[]>> compute)
+    {
+        Digest512[] ends = results[..starts.Length];
+        int[] mismatched = [.. Enumerable.Range(0, starts.Length).Where(i => ends[i] != results[starts.Length + i])];
+        if (mismatched.Length > 0)
+        {
+            Digest512[] retry = [.. mismatched.Select(i => starts[i])];
+            Digest512[] confirmed = await ReconcileAsync(retry, await compute(retry.Concat(retry)), compute);
+            foreach ((int i, int chain) in mismatched.Index())
+            {
+                ends[chain] = confirmed[i];
+            }
+        }
+
+        return ends;
+    }
+
+    private static LockBuilder CreateState(TimeSpan duration, int copies, int lanes)
+    {
+        // Round up to a multiple of the lane count so that all lanes finish together.
+        int count = (MinChains + lanes - 1) / lanes * lanes;
+
+        // RandomNumberGenerator requires OpenSSL, which may not be installed.
+        using FileStream random = File.OpenRead("/dev/urandom");
+        byte[] bytes = new byte[count * Digest512.SizeBytes];
+        random.ReadExactly(bytes);
+        Digest512[] starts = [.. bytes.Chunk(Digest512.SizeBytes).Select(start => Digest512.From(start))];
+        return new LockBuilder(starts, IterationsPerChain(duration, count), copies);
+    }
+
+    /// <summary>Returns null if the checkpoint is corrupt or was made with different parameters.</summary>
+    private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies) =>
+        LockBuilder.Parse(saved) is { } state
+        && state.Parts.Length == copies * state.Starts.Length
+        && state.Iterations == IterationsPerChain(duration, state.Starts.Length) ? state : null;
+
+    private static ulong IterationsPerChain(TimeSpan duration, int chains) =>
+        (ulong)Math.Ceiling(duration.TotalSeconds * IterationsPerSecond / chains);
+
+    private static async Task<byte[]> ReadSecretAsync(string file, CancellationToken cancellation)
+    {
+        if (file == "-" && !Console.IsInputRedirected)
+        {
+            throw new CliException(ExitCode.Usage, "specify the secret's file, or redirect standard input: <key.txt");
+        }
+
+        try
+        {
+            // Pipe reads ignore cancellation.
+            byte[] secret = await Task.Run(() => TextFile.ReadBytes(file, FileLimit.Secret), cancellation)
+                .WaitAsync(cancellation);
+            return secret.Length > 0 ? secret
+                : throw new CliException(ExitCode.Usage, "there is no secret: the file or standard input is empty.");
+        }
+        catch (FileTooLargeException error)
+        {
+            throw new CliException(ExitCode.Usage, error.Message);
+        }
+    }
+}

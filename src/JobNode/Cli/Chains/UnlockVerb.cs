@@ -1,0 +1,82 @@
+using System.CommandLine;
+using JobNode.Cli.Output;
+using JobNode.Hashing.Chains;
+using JobNode.Jobs;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary><c>jobnode unlock</c>: computes a lock's chains sequentially, checkpointing to FILE.place.</summary>
+internal static class UnlockVerb
+{
+    /// <summary>About 3,000 years, which keeps the ETA below <see cref="DateTime.MaxValue"/>.</summary>
+    private const double MaxEtaSeconds = 1e11;
+
+    public static Verb Create() => new Verb(
+        "unlock",
+        "Open a time lock, resuming if it was interrupted.",
+        "jobnode unlock lock.json >key.txt")
+    {
+        new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." },
+    }
+    .WithAction(RunAsync);
+
+    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        string path = parsed.GetRequiredValue<string>("FILE");
+        var checkpoint = new CheckpointFile($"{path}.place", parsed);
+        var timeLock = TimeLock.Parse(
+            await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));
+        UnlockState state = checkpoint.Read() is not { } saved
+            ? new UnlockState(timeLock)
+            : UnlockState.Parse(saved, timeLock) ?? throw new CliException(
+                $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
+        checkpoint.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
+
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
+        double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
+        double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
+        await parsed.Error.WriteLineAsync(
+            $"jobnode: {path} will be open in about {HumanFormat.Duration(seconds)}, on "
+            + $"{DateTime.Now.AddSeconds(seconds):yyyy-MM-dd 'at' HH:mm}. If interrupted, run it again to resume.");
+        try
+        {
+            parsed.WriteOrThrow(await parsed.WithProgressAsync(path, totalIterations, OpenAsync, showEta: false));
+        }
+        catch (OperationCanceledException)
+        {
+            throw checkpoint.SaveOnInterrupt($"{state}", state.Progress);
+        }
+
+        checkpoint.Delete();
+
+        async Task<byte[]> OpenAsync(ProgressTask progress)
+        {
+            while (true)
+            {
+                ChainPart[] copies = [.. Enumerable.Repeat(state.Remaining, state.IsRetrying ? Environment.ProcessorCount : 1)];
+                Digest512[] ends = await hasher.ComputeAsync(
+                    copies,
+                    () =>
+                    {
+                        state.Remaining = copies[0];
+                        hasher.UpdateProgress(progress, path, state.Progress * progress.MaxValue);
+                        checkpoint.SaveIfDue(() => $"{state}");
+                    },
+                    cancellation);
+                if (state.CompleteChain(ends) is { } secret)
+                {
+                    return secret;
+                }
+
+                if (state.IsRetrying)
+                {
+                    await parsed.Error.WriteLineAsync(
+                        "jobnode: a chain ended in the wrong digest; recomputing it on every core. To test whether this "
+                        + "machine miscalculates, run 'jobnode burnin'.");
+                }
+            }
+        }
+    }
+}

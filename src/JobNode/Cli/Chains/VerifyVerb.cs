@@ -1,0 +1,199 @@
+using System.CommandLine;
+using System.Text;
+using JobNode.Api;
+using JobNode.Api.Parsing;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Hashing;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
+using JobNode.Hashing.Messages;
+using JobNode.Jobs;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>
+/// <c>jobnode verify</c>: checks a result. With a proof or a list of checkpoints, the pieces are checked in parallel, on all
+/// local lanes or on the cluster; otherwise the whole chain is recomputed on a single lane.
+/// </summary>
+internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
+{
+    private readonly string _file = parsed.GetRequiredValue<string>("FILE");
+    private readonly string? _id = parsed.GetValue<string?>("ID");
+    private readonly string? _proofFile = parsed.GetValue<string>("--proof-file");
+    private readonly ulong? _step = parsed.GetValue<ulong?>("--step");
+    private readonly bool _usesCluster = parsed.GetValue<bool>("--cluster");
+
+    public static Verb Create() => new Verb(
+        "verify",
+        "Verify a result or a chain, here or on the cluster.",
+        "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
+        "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
+        "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline",
+        "jobnode verify beacon.txt --step 2^32 --cluster     # a list of checkpoints")
+    {
+        new Argument<string>("FILE") { Description = "The file that was sent, or with --step the list; - is standard input." },
+        new Argument<string?>("ID") { Description = "The job ID, as printed by enqueue.", Arity = ArgumentArity.ZeroOrOne },
+        Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."),
+        Flags.Iterations("--step", "Read FILE as a list of hex checkpoints, one per line, this many iterations apart, such as "
+            + "2^32. The first is the input of the chain."),
+        Flags.Iterations("--iterations", "Without an ID: how many iterations to check."),
+        Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."),
+        Flags.Hash("Without an ID: the expected function (default: that of the digests)."),
+        Flags.Switch("--cluster", "Send the pieces to the cluster as one batch, and trust its results. If you interrupt it, "
+            + "repeat the command to continue."),
+        Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names),
+        Flags.Switch("--json", "Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
+            + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong, and the number of its first wrong \"piece\"."),
+    }
+    .WithApiAction((parsed, client, cancellation) => new VerifyVerb(parsed, client).RunAsync(cancellation));
+
+    private async Task<int> RunAsync(CancellationToken cancellation)
+    {
+        if (_step is not null && (_id ?? _proofFile) is not null)
+        {
+            throw new CliException(ExitCode.Usage, "with --step, FILE is the list of checkpoints: omit the ID and --proof-file.");
+        }
+
+        FileLimit limit = _step is null ? FileLimit.Proof : FileLimit.Checkpoints;
+        string? text = (_step is null ? _proofFile : _file) is { } path
+            ? await Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation)
+            : null;
+        VerifiedFile claim = _id is null ? ReadClaim(hasProof: text is not null) : await ReadJobAsync(_id, cancellation);
+        HashFunction? function = claim.Hash is null ? null : HashFunction.Find(claim.Hash)
+            ?? throw new CliException($"job {claim.Id} uses {claim.Hash}, which this version of jobnode lacks: upgrade it.");
+        text ??= claim.Id is null ? null : await ReadProofAsync(claim.Id, function!, cancellation);
+        (VerifiedFile verified, string report) = text is null
+            ? await RecomputeAsync(claim, function!, cancellation)
+            : await CheckProofAsync(claim, function, text, cancellation);
+        await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
+        return verified.Equal ? 0 : ExitCode.Failed;
+    }
+
+    private async Task<VerifiedFile> ReadJobAsync(string id, CancellationToken cancellation)
+    {
+        JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
+        return job.Result is not null
+            ? new VerifiedFile(_file, job.Id, job.Iterations, job.Result, null, false, job.Hash)
+            : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run 'jobnode wait {id}'.");
+    }
+
+    /// <returns>A claim of 0 iterations if a list is to tell their number.</returns>
+    private VerifiedFile ReadClaim(bool hasProof)
+    {
+        string? result = parsed.GetValue<string>("--result")?.ToLowerInvariant();
+        ulong? iterations = parsed.GetValue<ulong?>("--iterations");
+        if ((iterations ?? _step) is null || (!hasProof && result is null))
+        {
+            throw new CliException(
+                ExitCode.Usage,
+                "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of checkpoints.");
+        }
+
+        HashFunction? named = parsed.GetValue<HashFunction>("--hash");
+        HashFunction? function = result is null ? named : HashFunction.OfDigest(result);
+        if (result is not null && (function is null || function != (named ?? function)))
+        {
+            IEnumerable<string> lengths = HashFunction.All.Where(each => each == (named ?? each))
+                .Select(each => $"{2 * each.DigestBytes} hex digits for {each.Title}");
+            throw new CliException(
+                ExitCode.Usage, $"--result must have {string.Join(" or ", lengths)}, as 'jobnode wait' prints it.");
+        }
+
+        return new VerifiedFile(_file, null, iterations ?? 0, result, null, false, function?.Name);
+    }
+
+    /// <returns>Null if the job has no proof, or the node predates proofs.</returns>
+    private async Task<string?> ReadProofAsync(string id, HashFunction function, CancellationToken cancellation)
+    {
+        using var proof = new MemoryStream();
+        try
+        {
+            await client.DownloadAsync($"/jobs/{id}/proof", proof, cancellation);
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            return null;
+        }
+
+        string text = Encoding.UTF8.GetString(proof.ToArray());
+        return text.StartsWith(ChainProof.HeaderOf(function), StringComparison.Ordinal) ? text : null;
+    }
+
+    private async Task<(VerifiedFile, string Report)> RecomputeAsync(
+        VerifiedFile claim, HashFunction function, CancellationToken cancellation)
+    {
+        Digest512 end = await HashFileAsync(function, cancellation);
+        if (function.TryParse(claim.Result, out Digest512 expected) && claim.Iterations > 1)
+        {
+            end = (await ComputeAsync([new ChainPart(end, 1, claim.Iterations, function.Kind)], [expected], cancellation))[0];
+        }
+
+        VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
+        return (verified, VerifyReport.OfResult(verified, function, _file));
+    }
+
+    private async Task<(VerifiedFile, string Report)> CheckProofAsync(
+        VerifiedFile claim, HashFunction? function, string text, CancellationToken cancellation)
+    {
+        ChainProof? proof = null;
+        Digest512[] ends = [];
+        try
+        {
+            proof = _step is { } step ? CheckpointList.Parse(text, step, function) : ChainProof.Parse(Tidy(text), function);
+            function = proof.Function;
+            claim = claim with
+            {
+                Hash = function.Name,
+                Iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position,
+            };
+            ChainPart[] parts = proof.GetParts(
+                _step is null ? await HashFileAsync(function, cancellation) : null,
+                claim.Iterations,
+                function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
+            ends = await ComputeAsync(parts, [.. proof.Points.Skip(1).Select(point => point.Digest)], cancellation);
+            proof.Verify(ends);
+            string result = function.Format(proof.Result);
+            claim = claim with { Result = result, Computed = result, Equal = true };
+            string input = _step is null ? _file : function.Format(proof.Points[0].Digest);
+            return (claim, VerifyReport.OfResult(claim, function, input));
+        }
+        catch (ProofException invalid)
+        {
+            claim = claim with { Error = invalid.Message, Piece = invalid.Part + 1 };
+            string piece = invalid.Part is { } part ? VerifyReport.OfPiece(proof!, part, ends[part], _usesCluster) : "";
+            return (claim, $"WRONG: {invalid.Message}.{piece}{(_step is null ? VerifyReport.AdviceFor(claim) : "")}");
+        }
+    }
+
+    /// <summary>Undoes what editors and clipboards do to white space.</summary>
+    private static string Tidy(string proof) =>
+        string.Concat(proof.Trim().ReplaceLineEndings("\n").Split('\n').Select(line => $"{line.Trim()}\n"));
+
+    private async Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation)
+    {
+        await using Stream content = _file == "-" ? Console.OpenStandardInput() : File.OpenRead(_file);
+
+        // Pipe reads ignore cancellation.
+        return await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation, function).AsTask().WaitAsync(cancellation);
+    }
+
+    /// <summary>Returns the final digest of each part, at least up to the first that is not as expected.</summary>
+    private async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Digest512[] expected, CancellationToken cancellation) =>
+        parts.Length == 0 ? [] : await parsed.WithProgressAsync(
+            _file,
+            parts[^1].Iterations - parts[0].Done,
+            bar =>
+            {
+                if (_usesCluster)
+                {
+                    return ClusterHasher.ComputeAsync(parsed, client, parts, expected, bar, cancellation);
+                }
+
+                KernelCatalog kernel = LocalHasher.CreateKernel(parsed.GetValue<string>("--isa"));
+                var hasher = new LocalHasher(kernel, parsed.Time, HashFunction.Of(parts[0].Hash));
+                return hasher.ComputeAsync(parts, () => hasher.UpdateProgress(bar, _file, hasher.Iterations), cancellation);
+            },
+            showEta: false);
+}

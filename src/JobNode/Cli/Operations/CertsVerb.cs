@@ -1,0 +1,214 @@
+using System.CommandLine;
+using System.Net;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary><c>jobnode certs</c>: creates a cluster CA and node certificates (ECDSA P-256).</summary>
+internal static class CertsVerb
+{
+    private const int DefaultCaDays = 3650;
+    private const int DefaultNodeDays = 825;
+    private const int MaxNameLength = 63;
+
+    /// <summary>Certificates are backdated by this much so that hosts with slow clocks accept them immediately.</summary>
+    private static readonly TimeSpan ClockSkew = TimeSpan.FromMinutes(5);
+
+    public static Verb Create() => new(
+        "certs",
+        "Create certificates for a cluster.",
+        "jobnode certs init",
+        "jobnode certs node a --address 10.0.0.1")
+    {
+        new Verb(
+            "init",
+            "Create the cluster's CA: ca.pem and ca-key.pem.",
+            "jobnode certs init",
+            "jobnode certs init --dir /etc/jobnode --days 365")
+        {
+            DirFlag(),
+            DaysFlag(DefaultCaDays),
+            JsonFlag(),
+        }
+        .WithAction(InitAsync),
+        new Verb(
+            "node",
+            "Create a node's certificate: NAME.pem, NAME-key.pem.",
+            "jobnode certs node a --address 10.0.0.1 --address a.example.org")
+        {
+            new Argument<string>("NAME") { Description = "The node's host name, also used to name the files." },
+            DirFlag(),
+            Flags.Addresses(
+                "--address",
+                "HOST",
+                HostPort.DefaultApiPort,
+                "Another host name or IP address of the node; may be repeated."),
+            DaysFlag(DefaultNodeDays),
+            Flags.Switch("--replace", "Replace existing files. A running node picks up the new ones."),
+            JsonFlag(),
+        }
+        .WithAction(IssueNodeAsync),
+    };
+
+    private static Option<string?> DirFlag() =>
+        Flags.Path("--dir", "DIR", "Directory for the files (default ./jobnode-certs).");
+
+    private static Option<int?> DaysFlag(int defaultDays) =>
+        Flags.Number("--days", $"Days until the certificate expires (default {defaultDays}).", 1, 36_500);
+
+    private static Option<bool> JsonFlag() => Flags.Switch("--json", "Print a line of JSON: {\"certificate\", \"key\"}.");
+
+    private static string GetDirectory(ParseResult parsed) => parsed.GetValue<string>("--dir") ?? "jobnode-certs";
+
+    private static async Task InitAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        CertificateFile.RequireOpenSsl();
+        string dir = GetDirectory(parsed);
+        System.IO.Directory.CreateDirectory(dir);
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+
+        // A unique subject lets the log show which cluster a rejected certificate belongs to.
+        var request = new CertificateRequest(
+            $"CN=jobnode cluster CA {Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(4))}",
+            key,
+            HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, true, 0, critical: true));
+        request.CertificateExtensions.Add(new X509KeyUsageExtension(
+            X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, critical: true));
+        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        using X509Certificate2 ca = request.CreateSelfSigned(
+            now - ClockSkew, now.AddDays(parsed.GetValue<int?>("--days") ?? DefaultCaDays));
+        Write(dir, "ca", ca, key, overwrite: false);
+        await parsed.WriteAsync(
+            $"""
+            Created {dir}/ca.pem and {dir}/ca-key.pem.
+            Copy ca.pem to every node. Keep ca-key.pem secret: anyone who has it can add nodes to this cluster.
+            Next, for each node: jobnode certs node NAME --dir {InputParser.ShellQuote(dir)} --address HOST-OR-IP
+            """,
+            new CreatedCertificate($"{dir}/ca.pem", $"{dir}/ca-key.pem"),
+            CliJson.Default.CreatedCertificate);
+    }
+
+    private static async Task IssueNodeAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        string dir = GetDirectory(parsed);
+        string name = parsed.GetRequiredValue<string>("NAME");
+        string[] names = [name, .. (parsed.GetValue<HostPort[]>("--address") ?? []).Select(endpoint => endpoint.Host)];
+        ValidateNames(names);
+        using X509Certificate2 ca = LoadCa(dir);
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        var request = new CertificateRequest($"CN={name}", key, HashAlgorithmName.SHA256);
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, critical: true));
+        request.CertificateExtensions.Add(
+            new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, critical: true));
+        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension(
+            [new Oid(TlsFiles.ServerAuthOid), new Oid(TlsFiles.ClientAuthOid)], critical: false));
+        request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
+        request.CertificateExtensions.Add(
+            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(ca, true, false));
+        request.CertificateExtensions.Add(SubjectAltNames(names));
+
+        // The validity period must lie within the CA's.
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        DateTimeOffset[] notBefore = [now - ClockSkew, new(ca.NotBefore)];
+        DateTimeOffset[] notAfter = [now.AddDays(parsed.GetValue<int?>("--days") ?? DefaultNodeDays), new(ca.NotAfter)];
+        using X509Certificate2 certificate = request.Create(
+            ca, notBefore.Max(), notAfter.Min(), RandomNumberGenerator.GetBytes(16));
+        Write(dir, name, certificate, key, parsed.GetValue<bool>("--replace"));
+        await parsed.WriteAsync(
+            $"""
+            Created {dir}/{name}.pem and {dir}/{name}-key.pem for {string.Join(", ", names)}.
+            Copy both and ca.pem, but not ca-key.pem, to that machine, and start the node with
+              jobnode serve --cluster-ca ca.pem --cluster-cert {name}.pem --cluster-key {name}-key.pem
+            For HTTPS, add --api-cert {name}.pem --api-key {name}-key.pem; clients then need --ca ca.pem.
+            """,
+            new CreatedCertificate($"{dir}/{name}.pem", $"{dir}/{name}-key.pem"),
+            CliJson.Default.CreatedCertificate);
+    }
+
+    private static void ValidateNames(string[] names)
+    {
+        if (names[0] == "ca" || names[0].Length > MaxNameLength || names[0].StartsWith('-'))
+        {
+            throw new CliException(
+                ExitCode.Usage, $"'{names[0]}' cannot be a node's name: use up to {MaxNameLength} characters, and not 'ca'.");
+        }
+
+        if (names.FirstOrDefault(name => Uri.CheckHostName(name) == UriHostNameType.Unknown) is { } invalid)
+        {
+            throw new CliException(ExitCode.Usage, $"'{invalid}' is not a host name or IP address. Omit the port.");
+        }
+    }
+
+    private static X509Certificate2 LoadCa(string dir)
+    {
+        string certificate = Path.Combine(dir, "ca.pem");
+        if (!File.Exists(certificate))
+        {
+            throw new CliException(
+                $"there is no CA in {dir}: create one with: jobnode certs init --dir {InputParser.ShellQuote(dir)}");
+        }
+
+        X509Certificate2 ca = CertificateFile.ReadPair(certificate, Path.Combine(dir, "ca-key.pem")).Leaf;
+        return new DateTimeOffset(ca.NotAfter) > DateTimeOffset.UtcNow ? ca : throw new CliException(
+            $"the CA in {dir} expired on {ca.NotAfter:yyyy-MM-dd}. Create another one in a new directory, and give all "
+            + "nodes certificates from it.");
+    }
+
+    private static X509Extension SubjectAltNames(string[] names)
+    {
+        var builder = new SubjectAlternativeNameBuilder();
+        foreach (string name in names.Distinct(StringComparer.OrdinalIgnoreCase))
+        {
+            if (IPAddress.TryParse(name, out IPAddress? address))
+            {
+                builder.AddIpAddress(address);
+            }
+            else
+            {
+                builder.AddDnsName(name);
+            }
+        }
+
+        return builder.Build();
+    }
+
+    /// <summary>
+    /// Writes the certificate and its key, the latter readable only by its owner. Each file is replaced atomically because a
+    /// running node may reload it at any time.
+    /// </summary>
+    private static void Write(string dir, string name, X509Certificate2 certificate, ECDsa key, bool overwrite)
+    {
+        string path = Path.Combine(dir, name);
+        if (!overwrite && (File.Exists($"{path}.pem") || File.Exists($"{path}-key.pem")))
+        {
+            throw new CliException(ExitCode.Failed, name == "ca"
+                ? $"{dir} already has a CA. A new one would lock out every node with a certificate from it."
+                : $"{path}.pem already exists: add --replace to replace it.");
+        }
+
+        Write($"{path}-key.pem", key.ExportPkcs8PrivateKeyPem(), UnixFileMode.None);
+        Write($"{path}.pem", certificate.ExportCertificatePem(), UnixFileMode.GroupRead | UnixFileMode.OtherRead);
+
+        static void Write(string path, string pem, UnixFileMode extraMode)
+        {
+            File.Delete($"{path}.new");
+            var options = new FileStreamOptions
+            {
+                Mode = FileMode.CreateNew,
+                Access = FileAccess.Write,
+                UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | extraMode,
+            };
+            using (var file = new StreamWriter($"{path}.new", options))
+            {
+                file.WriteLine(pem);
+            }
+
+            File.Move($"{path}.new", path, overwrite: true);
+        }
+    }
+}

@@ -1,0 +1,186 @@
+using System.CommandLine;
+using System.Net.Http.Headers;
+using JobNode.Api.Endpoints;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Storage;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary><c>jobnode backup</c> and the offline commands that operate on a stopped node's data.</summary>
+internal static class DataVerbs
+{
+    public static Verb CreateBackup() => new Verb(
+        "backup",
+        "Save the state of the running cluster to a file.",
+        "jobnode backup jobs.backup",
+        "jobnode backup /mnt/nightly.backup --node 10.0.0.2:5000")
+    {
+        new Argument<string>("FILE")
+        {
+            Description = "An existing file is replaced once the new backup is complete; - writes to standard output.",
+        },
+        Flags.Switch("--json", "Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}."),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        string file = parsed.GetRequiredValue<string>("FILE");
+        if (file is "-" or "/dev/stdout" or "/dev/fd/1" or "/proc/self/fd/1")
+        {
+            if (!Console.IsOutputRedirected)
+            {
+                throw new CliException(ExitCode.Usage, "a backup is binary data: specify a file, or redirect the output.");
+            }
+
+            await StreamAsync(new StandardOutput(), client, cancellation);
+            return;
+        }
+
+        string path = Path.GetFullPath(file);
+        if (Directory.Exists(path))
+        {
+            throw new CliException(ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup.");
+        }
+
+        if (Path.Exists(path) && !UnixFile.Of(path).IsRegular)
+        {
+            await StreamAsync(
+                new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), client, cancellation);
+            return;
+        }
+
+        string target = File.Exists(path) ? File.ResolveLinkTarget(path, returnFinalTarget: true)?.FullName ?? path : path;
+        SavedBackup saved = await SaveAsync(target, client, cancellation);
+        await parsed.WriteAsync(
+            $"Saved {saved.Bytes} bytes to {path}.", saved with { File = path }, CliJson.Default.SavedBackup);
+    });
+
+    public static Verb CreateRestore() => new Verb(
+        "restore",
+        "Create a single-node cluster from a backup.",
+        "jobnode restore jobs.backup --data-dir /var/lib/jobnode",
+        "jobnode serve --data-dir /var/lib/jobnode")
+    {
+        new Argument<string>("FILE") { Description = "A backup from any version of jobnode; - is standard input." },
+        Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required(),
+        Flags.JsonDetail(),
+    }
+    .WithAction((parsed, _) => RunOfflineAsync(
+        parsed,
+        parsed.GetRequiredValue<string>("--data-dir"),
+        dir => OfflineData.RestoreAsync(parsed.GetRequiredValue<string>("FILE"), dir)));
+
+    public static Verb CreateRecover() => new Verb(
+        "recover",
+        "Rebuild a cluster from the last surviving voter.",
+        "jobnode recover --data-dir /var/lib/jobnode")
+    {
+        Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required(),
+        Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen."),
+        Flags.JsonDetail(),
+    }
+    .WithAction((parsed, cancellation) => RunOfflineAsync(
+        parsed,
+        parsed.GetRequiredValue<string>("--data-dir"),
+        dir => OfflineData.RecoverAsync(dir, parsed.GetValue<bool>("--yes"), cancellation)));
+
+    public static Verb CreateCheck() => new Verb(
+        "check",
+        "Check a stopped node's data for corruption.",
+        "jobnode check /var/lib/jobnode")
+    {
+        new Argument<string>("DIR") { Description = "The node's data directory." },
+        Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."),
+        Flags.JsonDetail(),
+    }
+    .WithAction((parsed, cancellation) => RunOfflineAsync(
+        parsed,
+        parsed.GetRequiredValue<string>("DIR"),
+        dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue<bool>("--yes"))));
+
+    /// <summary>Streams the backup to a pipe. Prints nothing, because standard output may be that pipe.</summary>
+    private static async Task StreamAsync(Stream pipe, ApiClient client, CancellationToken cancellation)
+    {
+        try
+        {
+            await using (pipe)
+            {
+                await client.DownloadAsync("/backup", pipe, cancellation);
+            }
+        }
+        catch (IOException error)
+        {
+            throw new IOException($"what was written is not a complete backup: {error.Message}", error);
+        }
+    }
+
+    /// <summary>Downloads to a unique temporary file and renames it, so concurrent backups cannot interleave.</summary>
+    private static async Task<SavedBackup> SaveAsync(string path, ApiClient client, CancellationToken cancellation)
+    {
+        string tempPath = $"{path}.{Path.GetRandomFileName()}";
+        try
+        {
+            HttpResponseHeaders headers;
+            await using (FileStream file = DurableFile.Create(tempPath))
+            {
+                headers = await client.DownloadAsync("/backup", file, cancellation);
+                DurableFile.Sync(file);
+            }
+
+            File.Move(tempPath, path, overwrite: true);
+            DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
+            string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
+            return new SavedBackup(
+                path,
+                new FileInfo(path).Length,
+                long.TryParse(GetHeader(ClusterEndpoints.IndexHeader), out long index) ? index : null,
+                GetHeader(ClusterEndpoints.DigestHeader),
+                int.TryParse(GetHeader(ClusterEndpoints.JobsHeader), out int jobs) ? jobs : null);
+        }
+        catch (IOException error)
+        {
+            throw new IOException(
+                $"no backup was saved to {path}: {error.Message.TrimEnd('.')}. Free some space there, or choose another file.",
+                error);
+        }
+        finally
+        {
+            if (File.Exists(tempPath))
+            {
+                File.Delete(tempPath);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Runs an offline operation on a data directory and prints the result. Root often does this for a service account, so the
+    /// files are chowned to the owner of the directory, or of its nearest existing parent.
+    /// </summary>
+    private static async Task RunOfflineAsync(ParseResult parsed, string dir, Func<string, Task<string>> action)
+    {
+        string root = Path.GetFullPath(dir);
+        string existing = root;
+        while (!Directory.Exists(existing))
+        {
+            (root, existing) = (existing, Path.GetDirectoryName(existing)!);
+        }
+
+        if (existing == root)
+        {
+            UnixFile.RequireAccess(existing);
+        }
+
+        UnixFile owner = UnixFile.Of(existing);
+        try
+        {
+            await parsed.WriteDetailAsync(await action(dir));
+        }
+        finally
+        {
+            if (Environment.IsPrivilegedProcess && DataDirectory.Exists(dir))
+            {
+                owner.ChownTree(root);
+            }
+        }
+    }
+}

@@ -1,0 +1,47 @@
+using System.Globalization;
+using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using Spectre.Console;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary><c>jobnode events</c>: prints the cluster's event history.</summary>
+internal static class EventsVerb
+{
+    public static Verb Create() => new Verb(
+        "events",
+        "Show the cluster's event history, oldest first.",
+        "jobnode events",
+        "jobnode events --last 12h",
+        "jobnode events --json                    # includes the load per minute")
+    {
+        Flags.Duration("--last", "How far back to look, such as 12h (default: the last 500 events).", needsUnit: true),
+        Flags.Switch("--json", "Print the response of GET /events, a line of JSON."),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        string query = parsed.GetValue<TimeSpan?>("--last") is { } last
+            ? string.Create(CultureInfo.InvariantCulture, $"?last={last.TotalSeconds}s")
+            : "";
+        string json = await client.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(json);
+            return;
+        }
+
+        var table = new ResponsiveTable("TIME", "?SEEN BY", "~EVENT");
+        foreach (EventView entry in ApiClient.Deserialize(json, ApiJson.Default.EventHistoryView).Events)
+        {
+            table.AddRow(
+                entry.Kind is "lost" or "refusing" ? new Style(Color.Yellow) : Style.Plain,
+                Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
+                entry.SeenBy,
+                entry.Text);
+        }
+
+        Terminal.Open(parsed.Out).Write(table);
+    });
+}

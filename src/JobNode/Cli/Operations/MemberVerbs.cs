@@ -1,0 +1,153 @@
+using System.CommandLine;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary><c>jobnode members</c>, <c>jobnode transfer</c> and <c>jobnode drain</c>.</summary>
+internal static class MemberVerbs
+{
+    /// <summary>A drain takes at most 10 seconds, so reaching this timeout means that the node is stuck.</summary>
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(1);
+
+    public static Verb CreateMembers() => new Verb(
+        "members",
+        "List or manage the cluster's nodes.",
+        "jobnode members",
+        "jobnode members remove 10.0.0.4:5000")
+    {
+        Flags.Switch("--json", "Print the nodes of GET /status, a line of JSON."),
+        CreateChange("remove", "Remove a node that is permanently gone.", HttpMethod.Delete, "/members/{0}"),
+        CreateChange(
+            "release", "Release a node from quarantine so it gets work again.", HttpMethod.Post, "/members/{0}/release"),
+    }
+    .WithApiAction(ListAsync);
+
+    public static Verb CreateTransfer() => new Verb(
+        "transfer",
+        "Transfer leadership to another voter.",
+        "jobnode transfer",
+        "jobnode transfer --to 10.0.0.2:5000")
+    {
+        Flags.Text("--to", "ID", "ID, ID prefix or address of the next leader (default: any voter)."),
+        Flags.JsonDetail(),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        string path = parsed.GetValue<string>("--to") is { } to
+            ? $"/transfer?to={FindMember((await client.GetStatusAsync(cancellation)).Status.Nodes, to).Id}"
+            : "/transfer";
+        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
+    });
+
+    public static Verb CreateDrain() => new Verb(
+        "drain",
+        "Stop a node gracefully, handing over its work first.",
+        "jobnode drain --node 10.0.0.3:5000              # for maintenance",
+        "jobnode drain --leave --node 10.0.0.3:5000      # permanently")
+    {
+        Flags.Switch("--leave", "Also remove the node from the cluster."),
+        Flags.JsonDetail(),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        bool isLeaving = parsed.GetValue<bool>("--leave");
+        NodeStatus node = (await client.GetStatusAsync(cancellation)).Status.Node;
+        await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
+        await WaitUntilStoppedAsync(client, cancellation);
+        if (isLeaving && (await client.GetStatusAsync(cancellation)).Status.Nodes.Any(
+            other => other.Id == node.Id && other.Role != "worker"))
+        {
+            throw new CliException(
+                $"{node.ApiAddress} has stopped but is still a voter: run 'jobnode members remove {node.Id} --node "
+                + $"{client.Node}'.");
+        }
+
+        await parsed.Error.WriteLineAsync($"{node.ApiAddress} has stopped.");
+    });
+
+    /// <summary>Finds the one node that matches an ID, ID prefix or address.</summary>
+    public static MemberStatus FindMember(IReadOnlyList<MemberStatus> nodes, string text)
+    {
+        string name = text.Trim();
+        string? address =
+            HostPort.TryParse(name, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? endpoint.ToString() : null;
+        MemberStatus[] found =
+        [
+            .. nodes.Where(node => new[] { node.Address, node.ApiAddress }.Any(known => known == name || known == address)
+                || (name.Length > 0 && node.Id.StartsWith(name, StringComparison.OrdinalIgnoreCase))),
+        ];
+        return found.Length == 1 ? found[0] : throw new CliException(
+            (found.Length == 0 ? $"no node has the ID or address '{text}'" : $"'{text}' matches {found.Length} nodes")
+            + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
+    }
+
+    private static Verb CreateChange(string name, string description, HttpMethod method, string path) => new Verb(
+        name,
+        description,
+        $"jobnode members {name} 10.0.0.4:5000",
+        $"jobnode members {name} 1f2e                     # an ID prefix")
+    {
+        new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." },
+        Flags.JsonDetail(),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+        MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue<string>("ID"));
+        string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
+        await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
+    });
+
+    private static async Task WaitUntilStoppedAsync(ApiClient client, CancellationToken cancellation)
+    {
+        long started = client.Time.GetTimestamp();
+        try
+        {
+            while (client.Time.GetElapsedTime(started) < DrainTimeout)
+            {
+                await client.SendAsync(HttpMethod.Get, "/livez", cancellation);
+                await Task.Delay(TimeSpan.FromMilliseconds(200), client.Time, cancellation);
+            }
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Unreachable)
+        {
+            return;
+        }
+
+        throw new CliException(
+            $"{client.Node} is still running after {DrainTimeout.TotalSeconds} s. Its log says what it is waiting for.");
+    }
+
+    private static async Task ListAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
+        if (parsed.AsJson)
+        {
+            using JsonDocument document = JsonDocument.Parse(json);
+            await parsed.Out.WriteLineAsync(document.RootElement.GetProperty("nodes").GetRawText());
+            return;
+        }
+
+        var table = new ResponsiveTable("ID", "NODE", "ROLE", "?ZONE", "?VERSION", "?>THREADS", ">BEHIND");
+        foreach (MemberStatus node in status.Nodes)
+        {
+            table.AddRow(
+                Style.Plain,
+                node.Id,
+                Verdict.NameOf(node),
+                node.ComputeOnly ? "compute-only" : node.Role,
+                node.Zone.Length > 0 ? node.Zone : "-",
+                node.Version,
+                $"{node.HashThreads}",
+                node.EntriesBehind is { } behind ? $"{behind}" : "-");
+        }
+
+        Terminal.Open(parsed.Out).Write(table);
+    }
+}

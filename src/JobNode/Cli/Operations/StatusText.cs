@@ -1,0 +1,255 @@
+using JobNode.Api;
+using JobNode.Api.Status;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary>Renders the <c>status</c> and <c>top</c> screens: a summary for terminals, and the full form for scripts.</summary>
+internal static class StatusText
+{
+    private const int BarWidth = 16;
+
+    /// <summary>Only the clients with the most pending jobs are shown.</summary>
+    private const int MaxClients = 10;
+
+    /// <summary>The summary lists this many nodes, and counts the rest.</summary>
+    private const int MaxNodes = 7;
+
+    private static readonly Style Green = new(Color.Green);
+    private static readonly Style Yellow = new(Color.Yellow);
+    private static readonly Style Red = new(Color.Red);
+
+    /// <summary>Answers whether the cluster is healthy and when its work is done.</summary>
+    public static IRenderable RenderSummary(ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView> clients)
+    {
+        Verdict verdict = status.Verdict;
+        List<IRenderable> parts =
+        [
+            new Text($"{verdict.Headline}.", StyleOf(verdict)),
+            new Text(verdict.Detail),
+            .. verdict.Findings.Select(finding => new Text($"- {finding}")),
+            .. SummarizeQueue(status).Select(line => new Text(line)),
+        ];
+        if (status.Nodes.Count > 0)
+        {
+            parts.AddRange([new Text(""), .. SummarizeNodes(status)]);
+        }
+
+        return new Rows([.. parts, .. WorkTables(jobs, clients, isSummary: true)]);
+    }
+
+    /// <summary>The full form. Scripts parse it, so its lines and columns must stay.</summary>
+    public static IRenderable Render(
+        ClusterStatus status, IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView>? clients = null)
+    {
+        Verdict verdict = status.Verdict;
+        List<IRenderable> parts =
+        [
+            new Text($"{verdict.Headline}. {verdict.Detail}", StyleOf(verdict)),
+            .. verdict.Findings.Select(finding => new Text($"- {finding}")),
+            new Text(""),
+            new Text($"leader  {status.Leader ?? "none"}, term {status.Term}, log index {status.AppliedIndex}"),
+            .. DescribeWork(status).Select(line => new Text(line)),
+        ];
+        if (!status.Queue.LastKnown && status.Nodes.Count > 0 && status.NodesWanted > status.Nodes.Count)
+        {
+            parts.Add(new Text(
+                $"target  {status.NodesWanted} nodes would finish each job within --drain-target, or give it a lane"));
+        }
+
+        parts.Add(new Text(""));
+        parts.Add(NodeTable(status));
+        return new Rows([.. parts, .. WorkTables(jobs, clients ?? [], isSummary: false)]);
+    }
+
+    private static IEnumerable<string> SummarizeQueue(ClusterStatus status)
+    {
+        QueueStatus queue = status.Queue;
+        (long Count, string State)[] unfinished = queue.LastKnown
+            ? [(queue.Pending + queue.Running, "unfinished")]
+            : [(queue.Running, "running"), (queue.Pending - queue.Paused, "pending"), (queue.Paused, "paused")];
+        (long Count, string State)[] all =
+            [.. unfinished, (queue.Completed, "completed"), (queue.Pulled, "pulled"), (queue.Cancelled, "cancelled")];
+        string counts = string.Join(", ", all.Where(jobs => jobs.Count > 0).Select(jobs => $"{jobs.Count} {jobs.State}"));
+        if (counts.Length > 0)
+        {
+            yield return $"Jobs{(queue.LastKnown ? ", as last known" : "")}: {counts}.";
+        }
+
+        if (queue.PausedWork is not null)
+        {
+            yield return $"New jobs {queue.PausedWork} will be paused.";
+        }
+    }
+
+    /// <summary>In a large cluster, nodes in trouble and voters come first.</summary>
+    private static IEnumerable<IRenderable> SummarizeNodes(ClusterStatus status)
+    {
+        IReadOnlyList<MemberStatus> nodes = status.Nodes.Count <= MaxNodes
+            ? status.Nodes
+            : [.. status.Nodes.OrderBy(node => StateOf(node) == "alive").ThenBy(node => node.Role == "worker")];
+        var table = new ResponsiveTable("NODE", "ROLE", "STATE", "?>ITERATIONS/S");
+        foreach (MemberStatus node in nodes.Take(MaxNodes))
+        {
+            // Without a leader, the figures are as old as its last report.
+            bool isCurrent = node is { Alive: true, Version.Length: > 0 } && !status.Queue.LastKnown;
+            table.AddRow(
+                StyleOf(node),
+                Verdict.NameOf(node),
+                node.Role,
+                StateOf(node),
+                isCurrent ? HumanFormat.Compact(node.IterationsPerSecondNow) : "");
+        }
+
+        yield return table;
+        if (nodes.Count > MaxNodes)
+        {
+            IEnumerable<string> rest = nodes.Skip(MaxNodes).CountBy(StateOf).Select(state => $"{state.Value} more {state.Key}");
+            yield return new Text($"and {string.Join(", ", rest)}; --verbose lists all nodes");
+        }
+    }
+
+    private static Style StyleOf(Verdict verdict) => verdict.Health switch
+    {
+        "well" => Green,
+        "concern" => Yellow,
+        _ => Red,
+    };
+
+    private static Style StyleOf(MemberStatus node) => StateOf(node) switch
+    {
+        "alive" => Style.Plain,
+        "unreachable" or "quarantined" => Red,
+        _ => Yellow,
+    };
+
+    private static string StateOf(MemberStatus node) => node switch
+    {
+        { Alive: false, Draining: true } => "drained",
+        { Alive: false } => "unreachable",
+        { Quarantine: not null } => "quarantined",
+        { Failure: not null } => "failing",
+        { Draining: true } => "draining",
+        _ => "alive",
+    };
+
+    private static IEnumerable<IRenderable> WorkTables(
+        IReadOnlyList<JobView> jobs, IReadOnlyList<ClientView> clients, bool isSummary)
+    {
+        ClientView[] busy = [.. clients.Where(client => client.Pending > 0)];
+        if (busy.Length > 1)
+        {
+            yield return new Text("");
+            yield return ClientTable(busy, isSummary);
+        }
+
+        if (jobs.Count > 0)
+        {
+            yield return new Text("");
+            yield return JobTable(jobs, isSummary);
+        }
+    }
+
+    private static IEnumerable<string> DescribeWork(ClusterStatus status)
+    {
+        QueueStatus queue = status.Queue;
+        if (queue.Pending < 0)
+        {
+            yield return "queue   not known to this node yet";
+            yield break;
+        }
+
+        string remaining = $"{HumanFormat.Compact(status.IterationsRemaining)} iterations left";
+        if (queue.LastKnown)
+        {
+            yield return $"queue   {queue.Pending + queue.Running} unfinished, {queue.Completed} completed, "
+                + $"{queue.Pulled} pulled, {queue.Cancelled} cancelled, as last known to this node";
+            yield return $"work    {remaining}";
+            yield break;
+        }
+
+        yield return $"queue   {queue.Pending} pending, {queue.Running} running, {queue.Completed} completed, "
+            + $"{queue.Pulled} pulled, {queue.Cancelled} cancelled";
+        if (queue.Paused > 0 || queue.PausedWork is not null)
+        {
+            yield return $"paused  {HumanFormat.Count(queue.Paused, "job")}"
+                + (queue.PausedWork is null ? "" : $", and later jobs {queue.PausedWork}");
+        }
+
+        yield return $"work    {remaining}, {HumanFormat.Compact(status.IterationsPerSecondNow)}/s now, "
+            + $"{HumanFormat.Compact(status.IterationsPerSecond)}/s at full load";
+    }
+
+    private static ResponsiveTable NodeTable(ClusterStatus status)
+    {
+        var table = new ResponsiveTable(
+            "NODE", "ROLE", "STATE", "?KERNEL", ">LANES", ">JOBS", ">NOW/S", "?>FULL/S", "+?VERSION", "+?ZONE");
+        foreach (MemberStatus node in status.Nodes)
+        {
+            // The version is empty for a voter that has not reported since the leader started.
+            string IfKnown(string text) => node.Version.Length > 0 ? text : "";
+            table.AddRow(
+                StyleOf(node),
+                Verdict.NameOf(node),
+                node.Role,
+                StateOf(node),
+                node.Isa,
+                IfKnown($"{node.LanesBusy}/{node.Lanes}"),
+                IfKnown($"{node.JobsHeld}"),
+                IfKnown(HumanFormat.Compact(node.IterationsPerSecondNow)),
+                IfKnown(HumanFormat.Compact(node.IterationsPerSecond)),
+                node.Version,
+                node.Zone);
+        }
+
+        return table;
+    }
+
+    private static ResponsiveTable ClientTable(IEnumerable<ClientView> clients, bool isSummary)
+    {
+        ResponsiveTable table = isSummary
+            ? new("~CLIENT", ">UNFINISHED", ">COMPLETED", ">LEFT")
+            : new("~CLIENT", ">TO DO", ">TO PULL", ">LEFT");
+        foreach (ClientView client in clients.OrderByDescending(client => client.Pending).Take(MaxClients))
+        {
+            table.AddRow(
+                Style.Plain,
+                client.Name ?? "unknown",
+                $"{client.Pending}",
+                $"{client.Completed}",
+                client.EtaSeconds switch
+                {
+                    _ when isSummary && client.Paused == client.Pending => "paused",
+                    { } seconds => isSummary ? HumanFormat.Estimate(seconds) : $"about {HumanFormat.Duration(seconds)}",
+                    null => "",
+                });
+        }
+
+        return table;
+    }
+
+    private static ResponsiveTable JobTable(IReadOnlyList<JobView> jobs, bool isSummary)
+    {
+        var table = new ResponsiveTable("?JOB", "PROGRESS", isSummary ? ">ITERATIONS" : ">OF", ">LEFT", "+?BATCH", "+~NAME");
+        foreach (JobView job in jobs)
+        {
+            int filled = (int)(job.Progress * BarWidth);
+            table.AddRow(
+                Style.Plain,
+                job.Id,
+                job.State == "running"
+                    ? $"{new string('#', filled)}{new string('.', BarWidth - filled)} {HumanFormat.Percent(job.Progress),6}"
+                    : isSummary && job.Paused ? "paused" : job.State,
+                HumanFormat.Compact(job.Iterations),
+                job.EtaSeconds is not { } seconds ? ""
+                    : isSummary ? HumanFormat.Estimate(seconds) : HumanFormat.Duration(seconds),
+                job.Batch ?? "",
+                job.Name ?? job.Id);
+        }
+
+        return table;
+    }
+}

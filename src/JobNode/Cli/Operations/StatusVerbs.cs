@@ -1,0 +1,206 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Runtime;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+
+namespace JobNode.Cli.Operations;
+
+/// <summary><c>jobnode status</c> and <c>jobnode top</c>.</summary>
+internal static class StatusVerbs
+{
+    private const int DefaultRefreshSeconds = 2;
+    private const int MaxRefreshSeconds = 86_400;
+    private const int MaxJobs = 40;
+
+    /// <summary>Lines that <c>top</c> uses in addition to the node and job rows.</summary>
+    private const int ReservedLines = 15;
+
+    private sealed record Frame(ClusterStatus Status, IReadOnlyList<JobView> Jobs, string Json)
+    {
+        public IReadOnlyList<ClientView> Clients { get; init; } = [];
+
+        public IRenderable Render(ParseResult parsed) =>
+            new AnsiConsoleOutput(parsed.Out).IsTerminal && !parsed.GetValue<bool>("--verbose")
+                ? StatusText.RenderSummary(Status, Jobs, Clients)
+                : StatusText.Render(Status, Jobs, Clients);
+    }
+
+    public static Verb CreateStatus() => new Verb(
+        "status",
+        "Show the cluster's health and the time left.",
+        "jobnode status",
+        "jobnode status --watch                   # every 2 seconds, until Ctrl-C",
+        "jobnode status --json --node 10.0.0.2:5000")
+    {
+        Flags.Seconds(
+            "--watch",
+            $"Keep refreshing; without a value, every {DefaultRefreshSeconds} seconds.",
+            MaxRefreshSeconds,
+            implicitValue: DefaultRefreshSeconds),
+        VerboseFlag(),
+        Flags.Switch("--json", "Print the response of GET /status, a line of JSON; with --watch, a line each time."),
+    }
+    .WithApiAction((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
+        ? WatchAsync(parsed, client, seconds, () => FetchAsync(client, null, cancellation), cancellation)
+        : ShowAsync(parsed, FetchAsync(client, null, cancellation)));
+
+    public static Verb CreateTop() => new Verb(
+        "top",
+        "Show the status and the running jobs, live.",
+        "jobnode top",
+        "jobnode top --every 5 --node 10.0.0.2:5000")
+    {
+        Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds),
+        VerboseFlag(),
+        Flags.Switch("--json", "Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}."),
+    }
+    .WithApiAction((parsed, client, cancellation) => new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal
+            && !parsed.AsJson
+        ? WatchAsync(
+            parsed,
+            client,
+            parsed.GetValue<int?>("--every") ?? DefaultRefreshSeconds,
+            () => FetchAsync(client, terminal.Height, cancellation),
+            cancellation)
+        : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
+
+    private static Option<bool> VerboseFlag() =>
+        Flags.Switch("--verbose", "Also show the raft term, log index, kernels, lanes and capacity, as piped output does.");
+
+    /// <summary>Fetches one frame. Jobs are included only if <paramref name="lines"/> gives the screen height.</summary>
+    private static async Task<Frame> FetchAsync(ApiClient client, int? lines, CancellationToken cancellation)
+    {
+        (ClusterStatus status, string json) = await client.GetStatusAsync(cancellation);
+        if (lines is null)
+        {
+            return new Frame(status, [], json) { Clients = await ReadClientsAsync(client, status, cancellation) };
+        }
+
+        if (status.Leader is null)
+        {
+            // Only the leader can list jobs.
+            return new Frame(status, [], $"{{\"status\":{json},\"jobs\":{{\"jobs\":[],\"nextCursor\":null}}}}");
+        }
+
+        int limit = Math.Clamp(lines.Value - ReservedLines - status.Nodes.Count, 1, MaxJobs);
+        string page = await client.SendAsync(HttpMethod.Get, $"/jobs?state=pending&limit={limit}", cancellation);
+        return new Frame(
+            status,
+            [.. ApiClient.Deserialize(page, ApiJson.Default.JobPage).Jobs.OrderBy(job => job.State != "running")],
+            $"{{\"status\":{json},\"jobs\":{page}}}");
+    }
+
+    /// <summary>Best effort: this must not delay the status, and older nodes lack the route.</summary>
+    private static async Task<IReadOnlyList<ClientView>> ReadClientsAsync(
+        ApiClient client, ClusterStatus status, CancellationToken cancellation)
+    {
+        using var timeout = new TimeoutTokenSource(TimeSpan.FromSeconds(1), client.Time, cancellation);
+        try
+        {
+            return status.Leader is null || status.Queue.Pending + status.Queue.Running <= 0
+                ? []
+                : await client.GetAsync("/clients", ApiJson.Default.ListClientView, timeout.Token);
+        }
+        catch (Exception error) when (error is CliException or OperationCanceledException
+            && !cancellation.IsCancellationRequested)
+        {
+            return [];
+        }
+    }
+
+    private static async Task<int> ShowAsync(ParseResult parsed, Task<Frame> fetch)
+    {
+        Frame frame = await fetch;
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(frame.Json);
+        }
+        else
+        {
+            Terminal.Open(parsed.Out).Write(frame.Render(parsed));
+        }
+
+        return frame.Status.Leader is null ? ExitCode.NoLeader : 0;
+    }
+
+    /// <summary>
+    /// Redraws the screen on a terminal, or prints a line per refresh. Fails over if the node stops responding.
+    /// </summary>
+    private static async Task<int> WatchAsync(
+        ParseResult parsed, ApiClient client, int seconds, Func<Task<Frame>> fetch, CancellationToken cancellation)
+    {
+        IAnsiConsole console = Terminal.Open(parsed.Out);
+        if (!console.Profile.Out.IsTerminal || parsed.AsJson)
+        {
+            return await PollAsync(
+                (header, frame) => parsed.Out.WriteLine(
+                    parsed.AsJson ? frame.Json : $"{header}  {frame.Status.Verdict}"),
+                parsed.Error.WriteLine);
+        }
+
+        using var quit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        cancellation = quit.Token;
+        _ = WatchQuitKeyAsync(quit, client.Time);
+        return await console.Live(new Text("")).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom)
+            .StartAsync(live =>
+            {
+                // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
+                console.Cursor.Show();
+
+                // An error replaces the last frame, whose "All is well" may no longer be true.
+                return PollAsync(
+                    (header, frame) => live.UpdateTarget(new Rows(new Text(header), frame.Render(parsed))),
+                    error => live.UpdateTarget(new Text(error, new Style(Color.Red))));
+            });
+
+        async Task<int> PollAsync(Action<string, Frame> show, Action<string> showError)
+        {
+            Frame? last = null;
+            while (!cancellation.IsCancellationRequested)
+            {
+                string node = client.Node;
+                string now = $"{DateTime.Now:HH:mm:ss}";
+                try
+                {
+                    last = await fetch();
+                    show($"{now}  {node}", last);
+                    if (last.Status.Leader is null)
+                    {
+                        // This node may be partitioned from a healthy majority.
+                        client.FailOver();
+                    }
+                }
+                catch (CliException failure) when (last is not null && failure.Code != ExitCode.Failed)
+                {
+                    showError($"{now}  {node} is unreachable, trying {(client.Node == node ? "again" : $"{client.Node} next")}");
+                }
+                catch (OperationCanceledException)
+                {
+                    break;
+                }
+
+                await Task.Delay(TimeSpan.FromSeconds(seconds), client.Time, cancellation)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
+            return 0;
+        }
+    }
+
+    /// <summary>Ends the live view when q is pressed.</summary>
+    private static async Task WatchQuitKeyAsync(CancellationTokenSource quit, TimeProvider time)
+    {
+        while (!Console.IsInputRedirected && !quit.IsCancellationRequested)
+        {
+            if (Console.KeyAvailable && Console.ReadKey(intercept: true).KeyChar == 'q')
+            {
+                await quit.CancelAsync();
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(100), time);
+        }
+    }
+}

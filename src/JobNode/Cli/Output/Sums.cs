@@ -1,0 +1,60 @@
+using System.Buffers;
+using System.CommandLine;
+using System.Text;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Output;
+
+/// <summary>
+/// Buffers lines for standard output, and formats results as sha512sum does. A name is written as the bytes of its path, whatever
+/// the locale.
+/// </summary>
+internal sealed class Sums(ParseResult parsed)
+{
+    private static readonly SearchValues<byte> Escaped = SearchValues.Create("\\\n\r"u8);
+
+    private readonly ArrayBufferWriter<byte> _lines = new();
+
+    public bool IsFull => _lines.WrittenCount >= 1 << 16;
+
+    /// <summary>Says that a job's name does not lead to its file. Returns null if the name is whole.</summary>
+    public static string? WarnOfShortened(string? name) => !StoredName.IsShortened(name) ? null
+        : $"{name} is only the end of a path that was too long to store, so its line cannot be checked.";
+
+    /// <param name="result">In hex.</param>
+    /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
+    public void Add(string result, string name)
+    {
+        ReadOnlySpan<byte> path = StoredName.Unescape(name);
+        _lines.Write(path.ContainsAny(Escaped) ? "\\"u8 : default);
+        Encoding.UTF8.GetBytes(result, _lines);
+        _lines.Write("  "u8);
+        for (int special; (special = path.IndexOfAny(Escaped)) >= 0; path = path[(special + 1)..])
+        {
+            _lines.Write(path[..special]);
+            _lines.Write(path[special] switch { (byte)'\n' => @"\n"u8, (byte)'\r' => @"\r"u8, _ => @"\\"u8 });
+        }
+
+        _lines.Write(path);
+        _lines.Write("\n"u8);
+    }
+
+    /// <summary>Adds a line that is not a sum.</summary>
+    public void AddLine(string line)
+    {
+        Encoding.UTF8.GetBytes(line, _lines);
+        _lines.Write("\n"u8);
+    }
+
+    /// <exception cref="IOException">The pipe is broken or the disk is full.</exception>
+    public void Flush()
+    {
+        byte[] lines = _lines.WrittenSpan.ToArray();
+        _lines.ResetWrittenCount();
+        if (lines.Length > 0)
+        {
+            parsed.EraseBar();
+            parsed.WriteOrThrow(lines);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+using System.CommandLine;
+using System.Globalization;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using JobNode.Api;
+using JobNode.Hashing;
+using JobNode.Settings;
+using Spectre.Console;
+using Spectre.Console.Rendering;
+
+namespace JobNode.Cli.Output;
+
+/// <summary>Output helpers: tables, colors and progress bars on a terminal, plain lines otherwise.</summary>
+internal static class Terminal
+{
+    /// <summary>Wide enough that no table row wraps.</summary>
+    public const int RedirectedWidth = 1000;
+
+    /// <summary>The key of a flag in a <see cref="ProgressTask.State"/>.</summary>
+    private const string HasOwnEta = "hasOwnEta";
+
+    extension(ParseResult parsed)
+    {
+        public TextWriter Out => parsed.InvocationConfiguration.Output;
+
+        public TextWriter Error => parsed.InvocationConfiguration.Error;
+
+        public TimeProvider Time => parsed.Invocation.Time;
+
+        /// <summary>Where to read the answer to a prompt; null if nobody is there to answer.</summary>
+        public TextReader? Answers => parsed.Invocation.Answers
+            ?? (!Console.IsInputRedirected && IsTerminal(parsed.Error) ? Console.In : null);
+
+        public bool AsJson => parsed.GetValue<bool>("--json");
+
+        /// <summary>The value of <see cref="Flags.Hash"/>, or the default function.</summary>
+        public HashFunction Function => parsed.GetValue<HashFunction>("--hash") ?? HashFunction.Sha512;
+
+        private VerbInvocation Invocation => (VerbInvocation)parsed.InvocationConfiguration;
+
+        public bool IsFromVariable(string flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
+
+        /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
+        public void Remark(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
+
+        /// <summary>Prints a message for each of many things. A terminal gets only the first few, and a count.</summary>
+        public void RemarkEach(IReadOnlyList<string> messages)
+        {
+            const int MaxOnTerminal = 20;
+            int shown = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error) ? MaxOnTerminal : messages.Count;
+            for (int i = 0; i < shown; i++)
+            {
+                parsed.Remark(messages[i]);
+            }
+
+            if (shown < messages.Count)
+            {
+                parsed.Remark($"and {messages.Count - shown} more. To list them all, add 2>FILE.");
+            }
+        }
+
+        /// <summary>Makes room for standard output, if that shares the terminal with a progress bar.</summary>
+        public void EraseBar()
+        {
+            if (parsed.Invocation.EraseBar.Length > 0 && IsTerminal(parsed.Out))
+            {
+                parsed.Out.Write(parsed.Invocation.EraseBar);
+            }
+        }
+
+        /// <summary>Prints a line on standard output, above the progress bar.</summary>
+        public void PrintLine(string line)
+        {
+            parsed.EraseBar();
+            parsed.Out.WriteLine(line);
+        }
+
+        /// <summary>Writes to standard output, throwing on a broken pipe or a full disk.</summary>
+        public void WriteOrThrow(byte[] bytes)
+        {
+            if (parsed.Out == Console.Out)
+            {
+                new StandardOutput().Write(bytes);
+            }
+            else
+            {
+                parsed.Out.Write(Encoding.UTF8.GetString(bytes));
+            }
+        }
+
+        /// <summary>Prints the text, or with --json the value as one line of JSON.</summary>
+        public Task WriteAsync<T>(string text, T value, JsonTypeInfo<T> type) =>
+            parsed.Out.WriteLineAsync(parsed.AsJson ? JsonSerializer.Serialize(value, type) : text);
+
+        /// <summary>Prints a message, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonDetail"/>).</summary>
+        public Task WriteDetailAsync(string detail) =>
+            parsed.WriteAsync(detail, new Done(detail), ApiJson.Default.Done);
+
+        /// <summary>
+        /// Shows a progress bar while <paramref name="action"/> runs, if standard error is a terminal. Callers with a better
+        /// estimate turn off <paramref name="showEta"/> and put theirs in the description.
+        /// </summary>
+        public Task<T> WithProgressAsync<T>(
+            string description, double total, Func<ProgressTask, Task<T>> action, bool showEta = true)
+        {
+            IAnsiConsole console = Open(parsed.Error);
+            return new Progress(console.Profile.Out.IsTerminal ? console : Open(TextWriter.Null))
+                .AutoClear(true)
+                .ExcludeVerticalPadding()
+                .Columns(
+                [
+                    new TaskDescriptionColumn(),
+                    new ProgressBarColumn(),
+                    new PercentageColumn(),
+                    .. showEta ? [new TimeLeftColumn()] : Array.Empty<ProgressColumn>(),
+                ])
+                .StartAsync(async progress =>
+                {
+                    // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
+                    console.Cursor.Show();
+                    parsed.Invocation.EraseBar = console.Profile.Capabilities.Ansi ? "\r\e[2K" : "";
+                    try
+                    {
+                        return await action(progress.AddTask(Markup.Escape(description), maxValue: total));
+                    }
+                    finally
+                    {
+                        parsed.Invocation.EraseBar = "";
+                    }
+                });
+        }
+    }
+
+    public static bool IsTerminal(TextWriter writer) => new AnsiConsoleOutput(writer).IsTerminal;
+
+    /// <summary>Updates a progress bar with the cluster's estimate, which replaces the one extrapolated from the bar.</summary>
+    public static void Show(this ProgressTask bar, string description, double fraction, double? etaSeconds)
+    {
+        bar.State.Update<bool>(HasOwnEta, _ => true);
+        bar.Description = Markup.Escape(description + (etaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : ""));
+        bar.Value = fraction * bar.MaxValue;
+    }
+
+    /// <summary>Formats an estimate for a narrow column, such as ~3 h; empty if there is none.</summary>
+    public static string ShortEstimate(double? seconds) =>
+        seconds is null ? "" : HumanFormat.Estimate(seconds.Value).Replace("about ", "~", StringComparison.Ordinal);
+
+    /// <summary>Respects NO_COLOR. Redirected output is neither colored nor wrapped.</summary>
+    public static IAnsiConsole Open(TextWriter writer)
+    {
+        var output = new AnsiConsoleOutput(writer);
+        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
+        {
+            Out = output,
+            Ansi = output.IsTerminal ? AnsiSupport.Detect : AnsiSupport.No,
+            ColorSystem = output.IsTerminal ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
+
+            // Auto-detection would print a progress bar on stderr as many lines when stdout is redirected.
+            Interactive = output.IsTerminal ? InteractionSupport.Yes : InteractionSupport.No,
+        });
+        if (!output.IsTerminal)
+        {
+            console.Profile.Width = RedirectedWidth;
+        }
+
+        return console;
+    }
+
+    /// <summary>Formats an API timestamp in the local time zone.</summary>
+    public static string ToLocalTime(string time, string format) =>
+        DateTimeOffset.Parse(time, CultureInfo.InvariantCulture).ToLocalTime().ToString(format, CultureInfo.InvariantCulture);
+
+    private sealed class TimeLeftColumn : ProgressColumn
+    {
+        protected override bool NoWrap => true;
+
+        public override IRenderable Render(RenderOptions options, ProgressTask task, TimeSpan deltaTime) => new Text(
+            !task.State.Get<bool>(HasOwnEta) && task.RemainingTime is { TotalSeconds: > 0 and var left }
+                ? $"{HumanFormat.Estimate(left)} left"
+                : "");
+    }
+}

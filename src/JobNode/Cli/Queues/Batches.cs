@@ -1,0 +1,89 @@
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Jobs;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Text;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>Reads and describes one batch.</summary>
+internal static class Batches
+{
+    private const string UnknownType = "/problems/batch-unknown";
+
+    /// <summary>The name as the cluster stores it.</summary>
+    public static string Normalize(string name) => UnicodeNfc.Compose(name.Trim());
+
+    public static bool IsUnknown(CliException failure) => failure.Problem?.Type == UnknownType;
+
+    /// <summary>Reads the selected clients' part of the selected batch.</summary>
+    /// <exception cref="CliException">There is no such batch; the message suggests the nearest name.</exception>
+    public static async Task<BatchView> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
+        string name = Normalize(selection.Batch!);
+        var clients = new JobSelection { Client = selection.Client };
+        try
+        {
+            // A URL cannot have . or .. as a path segment.
+            if (name is not ("." or ".."))
+            {
+                string path = clients.AppendTo($"/batches/{Uri.EscapeDataString(name)}");
+                return await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
+            }
+        }
+        catch (CliException failure) when (failure.IsUnsupported)
+        {
+            // Nodes before 0.12 only list all batches, and not by client.
+            clients = new JobSelection();
+        }
+
+        // The preference hides a batch in which the caller has no jobs from the list, although not from a read by name.
+        List<BatchView> batches = [];
+        foreach (bool ownJobs in (bool[])[selection.PrefersOwnJobs, false])
+        {
+            batches = await client.GetAsync(clients.AppendTo("/batches"), ApiJson.Default.ListBatchView, cancellation, ownJobs);
+            if (batches.Find(batch => batch.Name == name) is { } found)
+            {
+                return found;
+            }
+        }
+
+        string detail = $"there is no batch {name}."
+            + (Spelling.FindNearest(name, batches.Select(batch => batch.Name)) is { } near ? $" Did you mean {near}?" : "");
+        throw new CliException(detail) { Problem = new ProblemView(UnknownType, "", 404, detail, client.Node) };
+    }
+
+    /// <summary>The number of jobs that were computed, whatever became of their results.</summary>
+    public static long DoneOf(BatchView batch) => batch.Completed + batch.Pulled + batch.Expired;
+
+    /// <summary>Nodes before 0.12 report only the counts.</summary>
+    public static string StateOf(BatchView batch) => batch.State
+        ?? (batch.Pending > 0 ? batch.Paused == batch.Pending ? "paused" : "running" : DoneOf(batch) > 0 ? "done" : "cancelled");
+
+    /// <summary>Says of each sender that more is coming, or that it has stopped. The last sentence says what to do.</summary>
+    public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch)
+    {
+        foreach (SenderView sender in senders ?? [])
+        {
+            yield return $"{sender.Client} {(sender.Stopped ? "stopped before it had sent all of" : "is still sending")} "
+                + $"{sender.Source}{(sender.Files > 0 ? $" ({HumanFormat.Count(sender.Files, "file")})" : "")}.";
+        }
+
+        if (senders?.Any(sender => sender.Stopped) == true)
+        {
+            yield return "To finish the batch, repeat the enqueue command, or send the folder from the page again. To accept it "
+                + $"as it is, run: jobnode batches --close {InputParser.ShellQuote(batch)}";
+        }
+    }
+
+    /// <summary>A line with the batch's progress. Scripts parse it, so new counts go at the end.</summary>
+    public static string Describe(BatchView batch) =>
+        $"{batch.Name}: {HumanFormat.Percent(batch.Progress)}, {DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done, "
+        + $"{batch.Completed} to pull, {batch.Pending} to do, {batch.Cancelled} cancelled"
+        + (batch.Paused > 0 ? $", {batch.Paused} paused" : "")
+        + (batch.Expired > 0 ? $", {batch.Expired} expired" : "")
+        + (batch.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "");
+}

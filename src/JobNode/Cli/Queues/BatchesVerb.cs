@@ -1,0 +1,84 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode batches</c>.</summary>
+internal static class BatchesVerb
+{
+    public static Verb Create() => new Verb(
+        "batches",
+        "List batches with their progress and time left.",
+        "jobnode batches",
+        "jobnode batches --all-clients",
+        "jobnode batches --close photos  # its sender has stopped for good")
+    {
+        JobSelection.ClientFlag("Count only jobs"),
+        JobSelection.AllClientsFlag(),
+        JobSelection.FilterFlag(
+            "--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."),
+        Flags.Switch("--json", "Print the response of GET /batches, a line of JSON."),
+    }
+    .WithApiAction(RunAsync);
+
+    internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches)
+    {
+        var table = new ResponsiveTable("~/NAME", "STATE", ">DONE", ">JOBS", ">LEFT", "?>TO PULL", "?OWNERS");
+        foreach (BatchView batch in batches)
+        {
+            IReadOnlyList<string> owners = batch.Owners ?? (batch.Client is null ? [] : [batch.Client]);
+            table.AddRow(
+                Style.Plain,
+                batch.Name,
+                Batches.StateOf(batch),
+                HumanFormat.Percent(batch.Progress),
+                $"{Batches.DoneOf(batch)}/{batch.Total}",
+                Terminal.ShortEstimate(batch.EtaSeconds),
+                $"{batch.Completed}",
+                owners.Count > 2 ? $"{owners[0]} and {owners.Count - 1} others" : string.Join(", ", owners));
+        }
+
+        return table;
+    }
+
+    private static async Task RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        if (parsed.GetValue<string>("--close") is { } name)
+        {
+            await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
+            await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
+            return;
+        }
+
+        var selection = JobSelection.Of(parsed);
+        string json = await client.SendAsync(
+            HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(json);
+            return;
+        }
+
+        List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
+        Terminal.Open(parsed.Out).Write(BuildTable(batches));
+        parsed.RemarkEach([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
+            $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name))}")]);
+        if (selection.PrefersOwnJobs
+            && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
+        {
+            parsed.Remark("other clients have jobs in batches too; --all-clients counts everybody's.");
+        }
+    }
+
+    /// <summary>Compares the totals of shared batches only, because the caller's own may grow between the two requests.</summary>
+    private static bool HasMore(List<BatchView> all, List<BatchView> shown)
+    {
+        return all.Count > shown.Count || SharedJobs(all) > SharedJobs(shown);
+
+        static long SharedJobs(List<BatchView> batches) => batches.Sum(batch => batch.Owners?.Count > 1 ? batch.Total : 0L);
+    }
+}

@@ -1,0 +1,167 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Sharing;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>
+/// <c>jobnode cancel</c>, <c>pause</c>, <c>resume</c> and <c>prioritize</c>. Each takes job IDs or the filters of <c>jobnode
+/// jobs</c>.
+/// </summary>
+internal static class BulkVerbs
+{
+    public static Verb CreateCancel() => Create(
+        "cancel",
+        "Cancel unfinished jobs, by ID or by filter.",
+        "jobnode cancel 0198c0de-0000-7000-8000-000000000000",
+        "jobnode cancel --batch photos                # your jobs in it",
+        "jobnode cancel --batch photos --all-clients  # everybody's",
+        "jobnode cancel --client ana --search draft");
+
+    public static Verb CreatePause() => Create(
+        "pause",
+        "Pause unfinished jobs until they are resumed.",
+        "jobnode pause --batch photos",
+        "jobnode pause --client ana");
+
+    public static Verb CreateResume() => Create(
+        "resume",
+        "Resume paused jobs.",
+        "jobnode resume --batch photos",
+        "jobnode resume --state paused            # all of yours");
+
+    public static Verb CreatePrioritize()
+    {
+        Verb verb = Create(
+            "prioritize",
+            "Change the priority of unfinished jobs.",
+            "jobnode prioritize --batch photos --priority 9");
+        verb.Add(Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required());
+        return verb;
+    }
+
+    private static Verb Create(string name, string summary, params string[] examples) => new Verb(name, summary, examples)
+    {
+        JobSelection.IdsArgument(),
+        JobSelection.BatchFlag("Select jobs in this batch."),
+        JobSelection.ClientFlag("Select jobs"),
+        JobSelection.AllClientsFlag(),
+        JobSelection.SearchFlag("Select jobs whose name contains this text."),
+        Flags.Choice("--state", "Select jobs in this state; pending means all unfinished ones.", "pending", "running", "paused"),
+        Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."),
+        Flags.Switch("--json", "Print the node's responses, a line of JSON each."),
+    }
+    .WithApiAction((parsed, client, cancellation) => RunAsync(name, parsed, client, cancellation));
+
+    private static async Task<int> RunAsync(string verb, ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        var selection = JobSelection.Of(parsed);
+        string route = verb == "prioritize" ? $"/jobs/priority?priority={parsed.GetRequiredValue<int?>("--priority")}"
+            : $"/jobs/{verb}";
+        if (selection.Ids.Count > 0)
+        {
+            // Cancelling a single job is idempotent, so it needs no key.
+            return await (selection with { Ids = [.. selection.Ids.Distinct()] }).ForEachIdAsync(parsed, (id, _) =>
+                verb == "cancel"
+                    ? client.ChangeAsync(parsed, HttpMethod.Delete, $"/jobs/{Uri.EscapeDataString(id)}", cancellation)
+                    : client.ChangeAsync(
+                        parsed,
+                        HttpMethod.Post,
+                        $"{route}{(route.Contains('?') ? '&' : '?')}id={JobSelection.ParseId(id)}",
+                        cancellation,
+                        ApiClient.NewKey()));
+        }
+
+        if (!selection.HasFilter)
+        {
+            throw new CliException(
+                ExitCode.Usage, "specify either job IDs or a filter: --batch, --client, --search or --state.");
+        }
+
+        if (verb == "cancel" && selection is { Batch: not null, Client: null, Search: null, State: null })
+        {
+            await RequireBatchAsync(selection, client, cancellation);
+        }
+
+        string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
+        TextReader? answers = parsed.GetValue<bool>("--yes") ? null : parsed.Answers;
+        if (answers is not null)
+        {
+            await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, client, cancellation);
+            return 0;
+        }
+
+        try
+        {
+            await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
+        }
+        catch (CliException failure) when (failure.IsUnsupported && verb == "cancel"
+            && selection is { IsAllClients: true, Batch: { } batch, Search: null, State: null })
+        {
+            // Nodes before 0.12 cancel a whole batch only by this route.
+            await client.ChangeAsync(
+                parsed, HttpMethod.Delete, $"/batches/{Uri.EscapeDataString(batch)}", cancellation, ApiClient.NewKey());
+        }
+
+        return 0;
+    }
+
+    /// <summary>Fails if a batch does not exist, or if none of it would be selected because it belongs to others.</summary>
+    /// <remarks>Scripts rely on this exit code of <c>cancel --batch</c>, as they do on the 200 of the route behind it.</remarks>
+    private static async Task RequireBatchAsync(JobSelection selection, ApiClient client, CancellationToken cancellation)
+    {
+        if (await Batches.ReadAsync(client, selection, cancellation) is { Owners: { } owners } batch
+            && selection.PrefersOwnJobs
+            && await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation) is { MayChangeOthers: false } caller
+            && !owners.Contains(caller.Name))
+        {
+            throw new CliException($"the batch {batch.Name} has only jobs of other clients. To cancel those, add --all-clients.");
+        }
+    }
+
+    /// <summary>Shows a dry run, asks for confirmation, and changes only the jobs that the dry run counted.</summary>
+    private static async Task ConfirmAndChangeAsync(
+        string verb,
+        string path,
+        bool ownJobs,
+        TextReader answers,
+        ParseResult parsed,
+        ApiClient client,
+        CancellationToken cancellation)
+    {
+        while (true)
+        {
+            ChangedJobs dryRun = ApiClient.Deserialize(
+                await client.SendAsync(HttpMethod.Post, $"{path}&dryRun=true", cancellation, ownJobs: ownJobs),
+                ApiJson.Default.ChangedJobs);
+
+            // A pause also holds future jobs, so it is worth a question even if it matches none now.
+            if (dryRun is not { Jobs: 0, DryRunId: not null } || verb == "pause")
+            {
+                await parsed.Error.WriteAsync($"{dryRun.Detail} Continue? (y/n) ");
+
+                // Reading from a terminal is not cancellable.
+                string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);
+                if (answer?.Trim() is not ['y' or 'Y', ..])
+                {
+                    parsed.Remark("nothing was changed.");
+                    return;
+                }
+            }
+
+            try
+            {
+                string counted = dryRun.DryRunId is { } id ? $"&dryRunId={Uri.EscapeDataString(id)}" : "";
+                await client.ChangeAsync(parsed, HttpMethod.Post, path + counted, cancellation, ApiClient.NewKey(), ownJobs);
+                return;
+            }
+            catch (CliException failure) when (failure.Problem?.Type == "/problems/dry-run-expired" && dryRun.Jobs > 0)
+            {
+                parsed.Remark("that count has expired, so the jobs are counted again.");
+            }
+        }
+    }
+}

@@ -1,0 +1,28 @@
+using JobNode.Api;
+using JobNode.Cli.Http;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>How many of the selected jobs are unfinished, paused (and so unfinished too), or ready to pull.</summary>
+internal readonly record struct JobCounts(long Pending, long Paused, long Completed)
+{
+    /// <summary>Null unless a batch is selected.</summary>
+    public BatchView? Batch { get; init; }
+
+    /// <summary>Counts by batch and client; the other filters do not apply.</summary>
+    /// <exception cref="CliException">The batch does not exist, or the request failed.</exception>
+    public static async Task<JobCounts> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
+        if (selection.Batch is not null)
+        {
+            BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+            return new JobCounts(batch.Pending, batch.Paused, batch.Completed) { Batch = batch };
+        }
+
+        // The route has no "client" parameter, but the preference spares it the rows of all others.
+        List<ClientView> rows = await client.GetAsync(
+            "/clients", ApiJson.Default.ListClientView, cancellation, selection.PrefersOwnJobs || selection.MayHideOthers);
+        rows.RemoveAll(row => selection.Client is not null && row.Name != selection.Client);
+        return new JobCounts(rows.Sum(row => row.Pending), rows.Sum(row => row.Paused), rows.Sum(row => row.Completed));
+    }
+}

@@ -1,0 +1,217 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>Waits for any number of jobs by ID, and shows their combined progress.</summary>
+/// <remarks>
+/// Jobs finish roughly in order. A round therefore reads pages of unfinished jobs from the front for as long as it finds finished
+/// ones, plus one page in rotation for the exceptions. A long poll for the last job paces the rounds, and its estimate is that of
+/// the whole. Waiting costs three requests per second, and one per page of results, however many jobs there are.
+/// </remarks>
+internal sealed class JobPoller(
+    ParseResult parsed, ApiClient client, IReadOnlyList<string> ids, ProgressTask bar, TimeSpan? timeout)
+{
+    /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
+    private const int PageSize = 100;
+
+    /// <summary>Enough single reads to hide round-trip latency.</summary>
+    private const int MaxConcurrentReads = 16;
+    private const int MaxConcurrentPages = 8;
+
+    private readonly WaitRetries _retries = new(parsed, client.Time, timeout);
+    private readonly Entry[] _jobs = [.. ids.Select(id => new Entry(id))];
+
+    private int _rounds;
+    private bool _readsPages = true;
+    private bool _readsResults = true;
+    private bool _hasReportedPause;
+    private bool _hasGivenUp;
+
+    /// <summary>The result of the job at this index, if it has been read.</summary>
+    public string? ResultOf(int index) => _jobs[index].Done?.Result;
+
+    /// <summary>Waits until the job at this index has its result.</summary>
+    /// <exception cref="CliException">The job is unknown or cancelled, or the wait has timed out.</exception>
+    public async Task<ListedResult> WaitAsync(int index, CancellationToken cancellation)
+    {
+        if (_rounds == 0)
+        {
+            Report();
+        }
+
+        Entry job = _jobs[index];
+        while (!job.IsSettled && !_hasGivenUp)
+        {
+            _hasGivenUp = await _retries.RunAsync(() => ReadRoundAsync(cancellation), cancellation);
+            Report();
+        }
+
+        return job.Done ?? throw job.Failure ?? new CliException(job.View! switch
+        {
+            { State: "cancelled" } => $"job {job.Id} was cancelled.",
+            var view =>
+                $"job {job.Id} is not finished yet: {HumanFormat.Percent(view.Progress)} done{(view.Paused ? ", paused" : "")}.",
+        });
+    }
+
+    /// <returns>Whether the wait has timed out. That round reads every job, so that no finished one is missed.</returns>
+    private async Task<bool> ReadRoundAsync(CancellationToken cancellation)
+    {
+        Entry[] unsettled = Array.FindAll(_jobs, job => !job.IsSettled);
+        await ReadOneAsync(unsettled[^1], "?wait=1s", cancellation);
+        bool hasTimedOut = _retries.HasTimedOut;
+        Entry[][] pages = [.. unsettled[..^1].Chunk(PageSize)];
+        int read = 0;
+        for (bool hasMore = true; read < pages.Length && (hasMore || hasTimedOut);)
+        {
+            // If the last job has finished, so have most others.
+            bool expectsResults = unsettled[^1].IsSettled;
+            Entry[][] next = pages[read..Math.Min(pages.Length, read + (expectsResults ? MaxConcurrentPages : 1))];
+            await Task.WhenAll(next.Select(page => ReadPageAsync(page, expectsResults, cancellation)));
+            read += next.Length;
+            hasMore = Array.Exists(next[^1], job => job.IsSettled);
+        }
+
+        if (read < pages.Length)
+        {
+            await ReadPageAsync(pages[read + (_rounds % (pages.Length - read))], expectsResults: false, cancellation);
+        }
+
+        _rounds++;
+        return hasTimedOut;
+    }
+
+    private async Task ReadPageAsync(Entry[] jobs, bool expectsResults, CancellationToken cancellation)
+    {
+        if (expectsResults && _readsResults && jobs.Length > 1)
+        {
+            await ReadResultsAsync(jobs, cancellation);
+            jobs = Array.FindAll(jobs, job => !job.IsSettled);
+        }
+
+        Dictionary<string, JobView> found = new(StringComparer.OrdinalIgnoreCase);
+        try
+        {
+            if (_readsPages && jobs.Length > 1)
+            {
+                string path = $"/jobs?{QueryOf(jobs)}";
+                foreach (JobView view in (await client.GetAsync(path, ApiJson.Default.JobPage, cancellation)).Jobs)
+                {
+                    found[view.Id] = view;
+                }
+            }
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            // The node is older than 0.12, or an ID is malformed.
+            _readsPages = false;
+        }
+
+        List<Entry> missing = [];
+        foreach (Entry job in jobs)
+        {
+            if (found.TryGetValue(job.Id, out JobView? view))
+            {
+                job.Update(view, _rounds);
+            }
+            else
+            {
+                missing.Add(job);
+            }
+        }
+
+        // A single read says why a job is missing from the page.
+        foreach (Entry[] some in missing.Chunk(MaxConcurrentReads))
+        {
+            await Task.WhenAll(some.Select(job => ReadOneAsync(job, "", cancellation)));
+        }
+    }
+
+    /// <summary>Reads only results, which costs both sides less than half as much as reading whole jobs.</summary>
+    private async Task ReadResultsAsync(Entry[] jobs, CancellationToken cancellation)
+    {
+        try
+        {
+            ResultPage page = await client.GetAsync($"/results?{QueryOf(jobs)}", ApiJson.Default.ResultPage, cancellation);
+            Dictionary<string, ListedResult> found = page.Jobs.ToDictionary(job => job.Id, StringComparer.OrdinalIgnoreCase);
+            Array.ForEach(jobs, job => job.Done = found.GetValueOrDefault(job.Id) is { Result: not null } done ? done : null);
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            // The node is older than 0.14, or an ID is malformed.
+            _readsResults = false;
+        }
+    }
+
+    private static string QueryOf(Entry[] jobs) =>
+        $"limit={PageSize}&id={string.Join(',', jobs.Select(job => Uri.EscapeDataString(job.Id)))}";
+
+    private async Task ReadOneAsync(Entry job, string query, CancellationToken cancellation)
+    {
+        try
+        {
+            string path = $"/jobs/{Uri.EscapeDataString(job.Id)}{query}";
+            job.Update(await client.GetAsync(path, ApiJson.Default.JobView, cancellation), _rounds);
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            job.Failure = failure;
+        }
+    }
+
+    /// <summary>Updates the progress bar, and says once per pause how to resume.</summary>
+    private void Report()
+    {
+        Entry[] unsettled = Array.FindAll(_jobs, job => !job.IsSettled);
+        JobView[] paused = [.. unsettled.Select(job => job.View).OfType<JobView>().Where(view => view.Paused)];
+
+        // What was read in earlier rounds is stale: those estimates are too long, and those jobs may have been resumed.
+        JobView[] fresh = [.. unsettled.Where(job => job.Round == _rounds - 1).Select(job => job.View).OfType<JobView>()];
+        bool isPaused = Array.Exists(fresh, view => view.Paused);
+        int settled = _jobs.Length - unsettled.Length;
+        bar.Show(
+            _jobs.Length > 1 ? $"{settled} of {_jobs.Length} jobs done{(isPaused ? ", paused" : "")}"
+                : isPaused ? "Paused"
+                : _jobs[0].View?.State == "running" ? "Running" : "Waiting",
+            (settled + unsettled.Sum(job => job.View?.Progress ?? 0)) / _jobs.Length,
+            fresh.Max(view => view.EtaSeconds));
+        if (isPaused && !_hasReportedPause)
+        {
+            string? batch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch) ? paused[0].Batch : null;
+            parsed.Remark(paused is [var only] ? PausedJobs.Describe(only)
+                : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = batch })}");
+        }
+
+        _hasReportedPause = isPaused || (_hasReportedPause && paused.Length > 0);
+    }
+
+    private sealed class Entry(string id)
+    {
+        public string Id => id;
+
+        /// <summary>The latest that is known of a job without a result; null before the first read.</summary>
+        public JobView? View { get; private set; }
+
+        /// <summary>The round in which <see cref="View"/> was read.</summary>
+        public int Round { get; private set; }
+
+        /// <summary>Why the job cannot be read.</summary>
+        public CliException? Failure { get; set; }
+
+        /// <summary>Set once the job has its result.</summary>
+        public ListedResult? Done { get; set; }
+
+        public bool IsSettled => Done is not null || Failure is not null || View is { State: "cancelled" };
+
+        public void Update(JobView view, int round)
+        {
+            Done = view.Result is null ? null : new(view.Id, view.Name, view.State, view.Result, view.Iterations, view.Hash);
+            (View, Round) = (Done is null ? view : null, round);
+        }
+    }
+}

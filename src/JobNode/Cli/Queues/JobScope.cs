@@ -1,0 +1,75 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Api.Endpoints;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>
+/// Whose jobs a command with several requests is about. A node decides "your own, if you have any" anew for each request, so one
+/// job that arrives or expires would silently switch a running command. This asks once, and names the answer from then on.
+/// </summary>
+internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelection selection)
+{
+    private bool _isFixed = !selection.PrefersOwnJobs;
+    private bool _hasRemarked;
+
+    public JobSelection Selection { get; private set; } = selection;
+
+    /// <summary>Fixes the scope on the first call that reaches the leader.</summary>
+    public async Task<JobSelection> FixAsync(CancellationToken cancellation)
+    {
+        if (_isFixed)
+        {
+            return Selection;
+        }
+
+        try
+        {
+            // The cheapest list: only the running jobs are scanned.
+            bool hasJobs = false;
+            await client.SendAsync(
+                HttpMethod.Get,
+                new JobSelection { State = "running", Batch = Selection.Batch }.AppendTo("/jobs?limit=1"),
+                cancellation,
+                ownJobs: true,
+                onHeaders: headers => hasJobs = headers.Contains(Ownership.AppliedHeader));
+            CallerView caller = await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation);
+            Selection = caller.OwnJobsOnly ? Selection
+                : Selection with { Client = hasJobs ? caller.Name : null, IsAllClients = !hasJobs, IsDefaultScope = true };
+        }
+        catch (CliException failure) when (failure.Code == ExitCode.Failed)
+        {
+            // The command's own request explains the refusal better.
+        }
+
+        _isFixed = true;
+        return Selection;
+    }
+
+    /// <summary>Falls back to the preference, for a cluster with a node before 0.12, where a pull cannot name a client.</summary>
+    /// <returns>False if a flag named the client, or there is none.</returns>
+    public bool TryRelease()
+    {
+        if (!Selection.MayHideOthers)
+        {
+            return false;
+        }
+
+        Selection = Selection with { Client = null, IsDefaultScope = false };
+        parsed.Remark("this command covers the jobs of all clients as long as a node is too old to tell them apart.");
+        return true;
+    }
+
+    /// <summary>Call once the command has found jobs. Says, once, if they may be other clients' although no flag asks.</summary>
+    public void RemarkOnOthers()
+    {
+        if (!_hasRemarked && Selection is { IsDefaultScope: true, IsAllClients: true })
+        {
+            _hasRemarked = true;
+            parsed.Remark("this command covers the jobs of all clients, as it does if you have none"
+                + $"{(Selection.Batch is null ? "" : " in the batch")} when it starts. --client NAME would restrict it.");
+        }
+    }
+}

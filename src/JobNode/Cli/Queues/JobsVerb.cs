@@ -1,0 +1,230 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Hashing;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode jobs</c>: lists jobs, or describes those that are named by ID.</summary>
+internal static class JobsVerb
+{
+    private const int DefaultLimit = 50;
+
+    /// <summary>The largest page that a node returns.</summary>
+    private const int MaxPageSize = 1000;
+
+    private const string TimeFormat = "yyyy-MM-dd HH:mm:ss";
+
+    public static Verb Create() => new Verb(
+        "jobs",
+        "List jobs, unfinished ones first, or describe one.",
+        "jobnode jobs",
+        "jobnode jobs 0198c0de-0000-7000-8000-000000000000  # its details and history",
+        "jobnode jobs --state completed --all",
+        "jobnode jobs --batch photos              # a batch: its progress and its jobs",
+        "jobnode jobs --search raw",
+        "jobnode jobs --limit 1000 --json")
+    {
+        JobSelection.IdsArgument(),
+        Flags.Choice(
+            "--state",
+            "Only jobs in this state; running and paused jobs count as pending.",
+            "pending",
+            "running",
+            "paused",
+            "completed",
+            "pulled",
+            "cancelled"),
+        JobSelection.BatchFlag("Only jobs in this batch."),
+        JobSelection.ClientFlag("Only jobs"),
+        JobSelection.AllClientsFlag("The table on a terminal shows only your own by default, if you have any."),
+        JobSelection.SearchFlag("Only jobs whose name contains this text."),
+        Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize),
+        Flags.Switch("--all", "List all jobs."),
+        Flags.Switch("--json", "Print the response of GET /jobs, a line of JSON per page; with IDs, that of GET /jobs/ID."),
+    }
+    .WithApiAction(async (parsed, client, cancellation) =>
+    {
+        var selection = JobSelection.Of(parsed);
+        if (selection.Ids.Count > 0)
+        {
+            return await selection.ForEachIdAsync(parsed, (id, index) => DescribeAsync(parsed, client, id, index, cancellation));
+        }
+
+        // Scripts rely on getting every client's jobs.
+        bool isForScript = parsed.AsJson || !Terminal.IsTerminal(parsed.Out);
+        await ListAsync(parsed, client, selection with { IsAllClients = selection.IsAllClients || isForScript }, cancellation);
+        return 0;
+    });
+
+    internal static ResponsiveTable BuildTable(IReadOnlyList<JobView> jobs)
+    {
+        bool showsHash = jobs.Any(job => job.Hash != HashFunction.Sha512.Name);
+        var table = new ResponsiveTable(
+            "ID", "STATE", ">DONE", "?>OF", "+?*HASH", ">LEFT", "?BATCH", "+?CLIENT", "?SENT", "~/NAME");
+        foreach (JobView job in jobs)
+        {
+            table.AddRow(
+                Style.Plain,
+                job.Id,
+                StateOf(job),
+                HumanFormat.Percent(job.Progress),
+                HumanFormat.Compact(job.Iterations),
+                showsHash ? job.Hash : "",
+                Terminal.ShortEstimate(job.EtaSeconds),
+                job.Batch ?? "",
+                job.Client ?? "",
+                Terminal.ToLocalTime(job.EnqueuedAt, "yyyy-MM-dd HH:mm"),
+                job.Name ?? "");
+        }
+
+        return table;
+    }
+
+    private static string StateOf(JobView job) => job.Paused ? "paused" : job.State;
+
+    private static async Task DescribeAsync(
+        ParseResult parsed, ApiClient client, string id, int index, CancellationToken cancellation)
+    {
+        string path = $"/jobs/{JobSelection.ParseId(id)}";
+        string json = await client.SendAsync(HttpMethod.Get, path, cancellation);
+        if (parsed.AsJson)
+        {
+            await parsed.Out.WriteLineAsync(json);
+            return;
+        }
+
+        JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
+        List<PastStep> history;
+        try
+        {
+            history = await client.GetAsync($"{path}/history", ApiJson.Default.ListPastStep, cancellation);
+        }
+        catch (CliException failure) when (failure.IsUnsupported)
+        {
+            history = [];
+        }
+
+        (string Label, string? Value)[] lines =
+        [
+            ("id", job.Id),
+            ("name", job.Name),
+            ("batch", job.Batch),
+            ("client", job.Client),
+            ("state", StateOf(job) + (job.Node is null ? "" : $" on {job.Node}")),
+            ("progress", $"{HumanFormat.Percent(job.Progress)} of {job.Iterations} iterations"
+                + (job.EtaSeconds is { } left ? $", {HumanFormat.Estimate(left)} left" : "")),
+            ("hash", job.Hash),
+            ("starts", job.StartsInSeconds is { } start ? $"in {HumanFormat.Estimate(start)}" : null),
+            ("priority", $"{job.Priority}"),
+            ("result", job.Result),
+            .. history.Select(
+                (step, i) => (i == 0 ? "history" : "", $"{Terminal.ToLocalTime(step.Time, TimeFormat)}  {step.Text}")),
+        ];
+        await parsed.Out.WriteAsync((index == 0 ? "" : "\n")
+            + string.Concat(lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}\n")));
+        if (job.Paused)
+        {
+            parsed.Remark(PausedJobs.Describe(job));
+        }
+    }
+
+    private static async Task ListAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
+        bool isAll = parsed.GetValue<bool>("--all");
+        int? limit = parsed.GetValue<int?>("--limit");
+        if (isAll && limit is not null)
+        {
+            throw new CliException(ExitCode.Usage, "--all and --limit cannot be used together.");
+        }
+
+        var scope = new JobScope(parsed, client, selection);
+        selection = await scope.FixAsync(cancellation);
+        string query = selection.AppendTo($"/jobs?limit={(isAll ? MaxPageSize : limit ?? DefaultLimit)}");
+        string? cursor = null;
+        int found = 0;
+        if (selection.Batch is not null && !parsed.AsJson)
+        {
+            BatchView batch = await Batches.ReadAsync(client, selection, cancellation);
+            await parsed.Out.WriteLineAsync($"{Batches.Describe(batch)}\n");
+        }
+
+        do
+        {
+            string next = cursor is null ? "" : $"&cursor={Uri.EscapeDataString(cursor)}";
+            string json = await client.SendAsync(HttpMethod.Get, query + next, cancellation, ownJobs: selection.PrefersOwnJobs);
+            JobPage page = ApiClient.Deserialize(json, ApiJson.Default.JobPage);
+            if (parsed.AsJson)
+            {
+                await parsed.Out.WriteLineAsync(json);
+            }
+            else
+            {
+                Write(parsed.Out, page, hasHeader: cursor is null);
+            }
+
+            cursor = page.NextCursor;
+            found += page.Jobs.Count;
+        }
+        while (cursor is not null && (isAll || found == 0)); // a search can return empty pages
+        if (cursor is not null && !parsed.AsJson)
+        {
+            parsed.Remark("there are more jobs; use --all or --limit to see them.");
+        }
+
+        if (found > 0)
+        {
+            scope.RemarkOnOthers();
+        }
+
+        if (selection.MayHideOthers && await HidesJobsAsync(client, selection, cancellation))
+        {
+            parsed.Remark("these are only your jobs; use --all-clients to see the others.");
+        }
+    }
+
+    /// <summary>Whether listing only the caller's own jobs leaves out others that are unfinished or unpulled.</summary>
+    private static async Task<bool> HidesJobsAsync(ApiClient client, JobSelection own, CancellationToken cancellation)
+    {
+        async Task<long> CountAsync(JobSelection selection)
+        {
+            JobCounts counts = await JobCounts.ReadAsync(client, selection, cancellation);
+            return counts.Pending + counts.Completed;
+        }
+
+        try
+        {
+            return await CountAsync(own.OfAllClients) > await CountAsync(own);
+        }
+        catch (CliException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>On a terminal, each page is a table sized to fit. Piped output uses fixed widths so that pages line up.</summary>
+    private static void Write(TextWriter output, JobPage page, bool hasHeader)
+    {
+        IAnsiConsole console = Terminal.Open(output);
+        if (console.Profile.Out.IsTerminal)
+        {
+            console.Write(BuildTable(page.Jobs));
+            return;
+        }
+
+        if (hasHeader)
+        {
+            output.WriteLine($"{"ID",-36}  {"STATE",-9}  {"DONE",6}  {"OF",6}  NAME");
+        }
+
+        foreach (JobView job in page.Jobs)
+        {
+            output.WriteLine($"{job.Id,-36}  {StateOf(job),-9}  {HumanFormat.Percent(job.Progress),6}  "
+                + $"{HumanFormat.Compact(job.Iterations),6}  {job.Name}");
+        }
+    }
+}

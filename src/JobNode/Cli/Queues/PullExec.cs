@@ -1,0 +1,186 @@
+using System.CommandLine;
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using System.Text;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode pull --follow --exec</c>: runs a command per result and acknowledges the result on success.</summary>
+/// <remarks>
+/// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
+/// result is redelivered.
+/// </remarks>
+internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, ParseResult parsed, ApiClient client)
+{
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
+
+    private readonly TimeSpan _lease = TimeSpan.FromSeconds(parsed.GetValue<int?>("--lease") ?? 60);
+
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        RestoreSigPipe();
+        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        while (remaining > 0 && !cancellation.IsCancellationRequested)
+        {
+            string key = PullVerb.NewKey();
+            List<PulledJob> jobs;
+            try
+            {
+                jobs = await RetryAsync(() => PullAsync(key, "10s", cancellation), cancellation);
+            }
+            catch (OperationCanceledException)
+            {
+                return;
+            }
+
+            foreach (PulledJob job in jobs)
+            {
+                if (job.Deliveries is null)
+                {
+                    throw new CliException(
+                        $"{client.Node} runs an earlier version of jobnode, which does not support leases: upgrade it. "
+                            + pull.RetryHint(key));
+                }
+
+                int code = await RunCommandAsync(job, key);
+                if (code == 0)
+                {
+                    await RetryAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
+                    remarks.Pulled++;
+                    remaining--;
+                }
+                else
+                {
+                    await parsed.Error.WriteLineAsync(
+                        $"jobnode: the command exited with {code} for {job.Name ?? job.Id}, so it will be redelivered.");
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// .NET ignores SIGPIPE and children inherit that, so a loop piped into 'head -1' would never end. A handled signal is reset
+    /// to its default on exec, so install a harmless function as the handler.
+    /// </summary>
+    private static void RestoreSigPipe()
+    {
+        const int SigPipe = 13;
+        _ = SetHandler(SigPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getppid"));
+    }
+
+    [LibraryImport("libc", EntryPoint = "signal")]
+    private static partial nint SetHandler(int signal, nint handler);
+
+    /// <returns>The exit code.</returns>
+    private async Task<int> RunCommandAsync(PulledJob job, string key)
+    {
+        // Ctrl-C goes to the whole foreground process group. The child ignores it so that it can finish.
+        using Process command = Process.Start(
+            new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {parsed.GetValue<string>("--exec")}"])
+            {
+                UseShellExecute = false,
+                RedirectStandardInput = true,
+                Environment =
+                {
+                    ["JOB_ID"] = job.Id,
+                    ["JOB_RESULT"] = job.Result,
+                    ["JOB_ITERATIONS"] = $"{job.Iterations}",
+                    ["JOB_COMPLETED_AT"] = job.CompletedAt,
+                    ["JOB_NAME"] = job.Name ?? "",
+                    ["JOB_DELIVERIES"] = $"{job.Deliveries}",
+                },
+            })!;
+
+        // A second Ctrl-C exits immediately and kills the child.
+        bool isExiting = false;
+        AppDomain.CurrentDomain.ProcessExit += OnProcessExit;
+        using var renewal = new CancellationTokenSource();
+        Task renewing = RenewLeaseAsync(job.Id, key, renewal.Token);
+        try
+        {
+            await using Stream input = command.StandardInput.BaseStream;
+            await input.WriteAsync(Encoding.UTF8.GetBytes(JsonSerializer.Serialize(job, ApiJson.Default.PulledJob) + "\n"));
+        }
+        catch (IOException)
+        {
+            // The child exited without reading its input.
+        }
+
+        await command.WaitForExitAsync();
+        AppDomain.CurrentDomain.ProcessExit -= OnProcessExit;
+        await renewal.CancelAsync();
+        await renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (isExiting)
+        {
+            // Returning from Main would replace the pending exit code with 0.
+            await Task.Delay(Timeout.Infinite, CancellationToken.None);
+        }
+
+        return command.ExitCode;
+
+        void OnProcessExit(object? sender, EventArgs exit)
+        {
+            isExiting = true;
+            command.Kill(entireProcessTree: true);
+        }
+    }
+
+    /// <summary>Renews the lease until cancelled or until the lease is lost.</summary>
+    private async Task RenewLeaseAsync(string id, string key, CancellationToken token)
+    {
+        for (bool isHeld = true; isHeld;)
+        {
+            await Task.Delay(_lease / 3, client.Time, token);
+            isHeld = (await RetryAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
+        }
+    }
+
+    /// <summary>Leases one result. Reusing the key of an earlier pull renews that lease.</summary>
+    private async Task<List<PulledJob>> PullAsync(string key, string wait, CancellationToken cancellation)
+    {
+        // Refresh the list of failover nodes.
+        (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
+        string json = await pull.PullAsync(1, key, cancellation, $"&lease={_lease.TotalSeconds}s&wait={wait}");
+        List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
+        if (jobs.Count == 0)
+        {
+            await remarks.WhileIdleAsync(status, cancellation);
+        }
+
+        return jobs;
+    }
+
+    private Task<string> AcknowledgeAsync(string id, string key) => client.SendAsync(
+        HttpMethod.Post,
+        "/ack",
+        CancellationToken.None,
+        key,
+        new StringContent($"[\"{id}\"]", Encoding.UTF8, "application/json"));
+
+    /// <summary>Retries a request until a node responds.</summary>
+    private async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellation)
+    {
+        for (bool hasWarned = false; ; hasWarned = true)
+        {
+            string node = client.Node;
+            try
+            {
+                return await call();
+            }
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
+            {
+                if (!hasWarned)
+                {
+                    await parsed.Error.WriteLineAsync(
+                        $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
+                }
+            }
+
+            await Task.Delay(RetryDelay, client.Time, cancellation);
+        }
+    }
+}

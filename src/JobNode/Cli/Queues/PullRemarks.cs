@@ -1,0 +1,148 @@
+using System.CommandLine;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary>Explains on standard error what a pull did not return. A failure to find out never fails the pull.</summary>
+internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope scope)
+{
+    /// <summary>The cluster's number of paused jobs at the last check; null before the first.</summary>
+    private long? _pausedInCluster;
+
+    /// <summary>The cluster's number of results at the last check for those of other clients.</summary>
+    private long _completedInCluster;
+
+    private bool _hasReportedPause;
+    private bool _hasReportedOthers;
+
+    /// <summary>The number of results that this command has pulled.</summary>
+    public long Pulled { get; set; }
+
+    private JobSelection Selection => scope.Selection;
+
+    /// <param name="isAll">Whether it was meant to return everything.</param>
+    /// <param name="cancellation">Ends the command.</param>
+    public async Task AfterPullAsync(bool isAll, CancellationToken cancellation)
+    {
+        bool isEmpty = Pulled == 0;
+        if (await CountAsync(Selection, reportsUnknownBatch: isEmpty, cancellation) is not { } left)
+        {
+            return;
+        }
+
+        RemarkOnBatch(left.Batch);
+        if (left.Completed > 0)
+        {
+            parsed.Remark($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left"
+                + (isEmpty || isAll ? ": leased by a consumer, or completed just now."
+                    : $". To get the rest, run: jobnode pull{Selection.AsFlags} --all"));
+        }
+
+        // Whoever takes a few results off the whole queue expects other jobs to be running.
+        if (left.Pending > 0 && (Selection.Batch is not null || isAll))
+        {
+            parsed.Remark($"{HumanFormat.Count(left.Pending, "more job is", "more jobs are")} not finished yet."
+                + (Selection.Batch is null ? "" : $" To wait for the batch, run: jobnode wait{Selection.AsFlags}"));
+        }
+
+        if (left.Paused > 0 && (Selection.Batch is not null || isAll || isEmpty))
+        {
+            parsed.Remark(PausedJobs.Describe(left.Paused, Selection));
+        }
+
+        if (left.Completed == 0 && (isEmpty || (isAll && Selection.Batch is not null)))
+        {
+            await RemarkOnOthersAsync(cancellation);
+        }
+    }
+
+    /// <summary>For a continuous pull that finds nothing. Makes a request only if the cluster's counts have changed.</summary>
+    public async Task WhileIdleAsync(ClusterStatus status, CancellationToken cancellation)
+    {
+        if (status.Queue.Completed > 0 && status.Queue.Completed != _completedInCluster && !_hasReportedOthers)
+        {
+            _completedInCluster = status.Queue.Completed;
+            await RemarkOnOthersAsync(cancellation);
+        }
+
+        bool isFirst = _pausedInCluster is null;
+        if (_pausedInCluster == status.Queue.Paused)
+        {
+            return;
+        }
+
+        _pausedInCluster = status.Queue.Paused;
+        JobCounts? left = status.Queue.Paused == 0 && Selection.Batch is null ? null
+            : await CountAsync(Selection, reportsUnknownBatch: isFirst, cancellation);
+        RemarkOnBatch(isFirst ? left?.Batch : null);
+        long paused = left?.Paused ?? 0;
+        if (paused > 0 && !_hasReportedPause)
+        {
+            parsed.Remark(PausedJobs.Describe(paused, Selection));
+        }
+
+        _hasReportedPause = paused > 0;
+    }
+
+    private async Task RemarkOnOthersAsync(CancellationToken cancellation)
+    {
+        if (Selection.MayHideOthers
+            && await CountAsync(Selection.OfAllClients, reportsUnknownBatch: false, cancellation)
+                is { Completed: > 0 and long others }
+
+            // The caller's own jobs may have finished in the meantime.
+            && await CountAsync(Selection, reportsUnknownBatch: false, cancellation) is { Completed: 0 })
+        {
+            _hasReportedOthers = true;
+            parsed.Remark(
+                $"{HumanFormat.Count(others, "result")} of other clients {(others == 1 ? "is" : "are")} left; "
+                + "--all-clients would include them.");
+        }
+    }
+
+    /// <summary>Names the results of a batch that no pull can return.</summary>
+    private void RemarkOnBatch(BatchView? batch)
+    {
+        if (batch is null)
+        {
+            return;
+        }
+
+        if (batch.Cancelled + batch.Expired > 0)
+        {
+            parsed.Remark($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result to "
+                + $"pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
+        }
+
+        if (batch.Pulled - Pulled is > 0 and long earlier)
+        {
+            parsed.Remark($"{HumanFormat.Count(earlier, "result of this batch was", "results of this batch were")} pulled "
+                + $"earlier. To list all of them, run: jobnode results{Selection.AsFlags}");
+        }
+
+        if (batch.Senders?.Count > 0)
+        {
+            parsed.Remark(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name)));
+        }
+    }
+
+    private async Task<JobCounts?> CountAsync(JobSelection jobs, bool reportsUnknownBatch, CancellationToken cancellation)
+    {
+        try
+        {
+            return await JobCounts.ReadAsync(client, jobs, cancellation);
+        }
+        catch (CliException failure)
+        {
+            if (reportsUnknownBatch && Batches.IsUnknown(failure))
+            {
+                parsed.Remark(failure.Problem!.Detail);
+            }
+
+            return null;
+        }
+    }
+}

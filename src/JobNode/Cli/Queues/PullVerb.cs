@@ -1,0 +1,311 @@
+using System.CommandLine;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Sharing;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode pull</c>: pulls results once, until none is left, or continuously.</summary>
+/// <remarks>
+/// A pull removes results from the queue. Any node replays the response for the same idempotency key, so the key is kept until
+/// the results are written, and printed if they cannot be.
+/// </remarks>
+internal sealed class PullVerb(ParseResult parsed, ApiClient client)
+{
+    private const int DefaultTop = 10;
+    private const int DefaultFollowTop = 1000;
+    private const int MaxLeaseSeconds = 12 * 60 * 60;
+
+    /// <summary>Together with <see cref="PollInterval"/>, enough for <c>--all</c> to outlast an election.</summary>
+    private const int MaxAttempts = 12;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Long enough for a reader such as <c>head</c> to exit once it has its lines.</summary>
+    private static readonly TimeSpan ReaderExitTimeout = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Null if the command does not write to the process's standard output.</summary>
+    private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
+
+    private readonly JobScope _scope = new(parsed, client, JobSelection.Of(parsed));
+
+    public static Verb Create() => new Verb(
+        "pull",
+        "Pull results, in sha512sum or sha256sum format.",
+        "jobnode pull --top 100",
+        "jobnode pull --batch photos --all >sums         # every result that is ready",
+        "jobnode pull --top 10 --order newest --json",
+        "jobnode pull --follow                           # continuously, until Ctrl-C",
+        "jobnode pull --follow --count 1000 --json >results.ndjson",
+        "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'")
+    {
+        Flags.Number(
+            "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue),
+        Flags.Switch("--all", "Pull every result that is ready."),
+        Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"),
+        JobSelection.BatchFlag("Only results in this batch."),
+        JobSelection.ClientFlag("Only results"),
+        JobSelection.AllClientsFlag(),
+        Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
+            + "key with once: to make an empty response final too."),
+        Flags.Switch("--follow", "Keep pulling results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
+        Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue),
+        Flags.Text(
+            "--exec",
+            "COMMAND",
+            "With --follow: run this shell command for each result. It gets the result's JSON on standard input, and the "
+            + "variables JOB_ID, JOB_RESULT, JOB_ITERATIONS, JOB_NAME, JOB_COMPLETED_AT and JOB_DELIVERIES. If it fails, the "
+            + "result is redelivered."),
+        Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
+            + "(default 60).", MaxLeaseSeconds),
+        Flags.Switch("--json", "Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
+            + "per result."),
+    }
+    .WithApiAction((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
+
+    private async Task RunAsync(CancellationToken cancellation)
+    {
+        string? key = parsed.GetValue<string>("--idempotency-key");
+        string? command = parsed.GetValue<string>("--exec");
+        bool isFollowing = parsed.GetValue<bool>("--follow");
+        bool isAll = parsed.GetValue<bool>("--all");
+        string? usageError =
+            isAll && isFollowing ? "--all ends when no result is ready, and --follow waits for more: choose one."
+            : isAll && parsed.GetValue<int?>("--top") is not null ? "--all and --top cannot be used together."
+            : (isFollowing || isAll) && key is not null
+                ? $"{(isAll ? "--all" : "--follow")} chooses its own keys: remove --idempotency-key."
+            : !isFollowing && parsed.GetValue<long?>("--count") is not null
+                ? "--count needs --follow. To limit a single pull, use --top."
+            : command is null && parsed.GetValue<int?>("--lease") is not null
+                ? "--lease needs --exec. Without it, results are not redelivered."
+            : command is null ? null
+            : string.IsNullOrWhiteSpace(command) ? "--exec is empty: specify the command to run, in quotes."
+            : !isFollowing ? "--exec needs --follow. For a single result, add --count 1, too."
+            : parsed.GetValue<int?>("--top") is not null ? "--exec takes one result at a time: remove --top."
+            : null;
+        if (usageError is not null)
+        {
+            throw new CliException(ExitCode.Usage, usageError);
+        }
+
+        // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
+        await client.GetStatusAsync(cancellation);
+        var remarks = new PullRemarks(parsed, client, _scope);
+        if (isFollowing)
+        {
+            await (command is null ? FollowAsync(remarks, cancellation)
+                : new PullExec(this, remarks, parsed, client).RunAsync(cancellation));
+            return;
+        }
+
+        if (!HasReader())
+        {
+            throw new CliException("the output cannot be written, so no results were pulled.");
+        }
+
+        int top = isAll ? Limits.MaxJobsPerCommand : parsed.GetValue<int?>("--top") ?? DefaultTop;
+        int count;
+        do
+        {
+            cancellation.ThrowIfCancellationRequested();
+            string pullKey = key ?? NewKey();
+            string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
+            count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
+            remarks.Pulled += count;
+            if (!HasReader(count, pullKey, ReaderExitTimeout))
+            {
+                return;
+            }
+        }
+        while (isAll && count == top);
+        await remarks.AfterPullAsync(isAll, cancellation);
+    }
+
+    /// <summary>Pulls with retries. A failure says how to get the results that the pull may have taken.</summary>
+    private async Task<string> PullOrAdviseAsync(int top, string key, int maxAttempts, CancellationToken cancellation)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await Task.Delay(attempt == 1 ? TimeSpan.Zero : PollInterval, client.Time, cancellation);
+                return await PullAsync(top, key, cancellation);
+            }
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
+            {
+                if (attempt == maxAttempts)
+                {
+                    throw new CliException(failure.Code, $"{failure.Message} {RetryHint(key)}");
+                }
+            }
+            catch (OperationCanceledException)
+            {
+                throw new CliException(ExitCode.Interrupted, $"interrupted before the response arrived. {RetryHint(key)}");
+            }
+        }
+    }
+
+    private async Task FollowAsync(PullRemarks remarks, CancellationToken cancellation)
+    {
+        string? key = null;
+        string lastKey = "";
+        int lastCount = 0;
+        bool hasWarned = false;
+        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        while (remaining > 0 && !cancellation.IsCancellationRequested)
+        {
+            if (!HasReader(lastCount, lastKey))
+            {
+                return;
+            }
+
+            int top = (int)Math.Min(parsed.GetValue<int?>("--top") ?? DefaultFollowTop, remaining);
+            int count = 0;
+            string node = client.Node;
+            try
+            {
+                // Check for results first: even an empty pull appends to the log.
+                (ClusterStatus status, _) = await client.GetStatusAsync(cancellation);
+                if (status.Leader is null)
+                {
+                    client.FailOver();
+                }
+                else if (key is null && status.Queue.Completed == 0)
+                {
+                    await _scope.FixAsync(cancellation);
+                }
+                else
+                {
+                    // Ctrl-C must not discard a response that is in flight.
+                    key ??= NewKey();
+                    count = Print(await PullAsync(top, key, CancellationToken.None), key, raw: false);
+                    if (count > 0)
+                    {
+                        (lastCount, lastKey) = (count, key);
+                        remaining -= count;
+                        remarks.Pulled += count;
+                    }
+
+                    key = null;
+                }
+
+                if (count == 0 && status.Leader is not null)
+                {
+                    await remarks.WhileIdleAsync(status, cancellation);
+                }
+
+                hasWarned = false;
+            }
+            catch (CliException failure) when (failure.Code != ExitCode.Failed)
+            {
+                if (!hasWarned)
+                {
+                    await parsed.Error.WriteLineAsync(
+                        $"jobnode: no answer from {node}; trying {client.Node}. No result is lost.");
+                }
+
+                hasWarned = true;
+            }
+            catch (OperationCanceledException)
+            {
+                break;
+            }
+
+            if (count < top && remaining > 0)
+            {
+                await Task.Delay(PollInterval, client.Time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        HasReader(lastCount, lastKey);
+        if (key is not null)
+        {
+            throw new CliException(ExitCode.Unreachable, $"the last pull got no response. {RetryHint(key)}");
+        }
+    }
+
+    public async Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "")
+    {
+        JobSelection selection = await _scope.FixAsync(cancellation);
+        string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}"
+            + $"&order={parsed.GetValue<string>("--order") ?? "oldest"}{extraQuery}";
+        string json;
+        try
+        {
+            json = await client.SendAsync(
+                HttpMethod.Post, selection.AppendTo(path), cancellation, key, ownJobs: selection.PrefersOwnJobs);
+        }
+        catch (CliException failure) when (failure.NeedsUpgrade && _scope.TryRelease())
+        {
+            return await PullAsync(top, key, cancellation, extraQuery);
+        }
+
+        if (json != "[]")
+        {
+            _scope.RemarkOnOthers();
+        }
+
+        return json;
+    }
+
+    /// <summary>Creates a key whose first response is final, so that a delayed duplicate request consumes nothing.</summary>
+    public static string NewKey() => PullOperation.OncePrefix + ApiClient.NewKey();
+
+    /// <returns>The number of results.</returns>
+    private int Print(string json, string key, bool raw)
+    {
+        List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
+        var output = new Sums(parsed);
+        if (raw)
+        {
+            output.AddLine(json);
+        }
+        else if (parsed.AsJson)
+        {
+            jobs.ForEach(job => output.AddLine(JsonSerializer.Serialize(job, ApiJson.Default.PulledJob)));
+        }
+        else
+        {
+            jobs.ForEach(job => output.Add(job.Result, job.Name ?? job.Id));
+        }
+
+        parsed.RemarkEach([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);
+        try
+        {
+            output.Flush();
+        }
+        catch (IOException error)
+        {
+            throw new CliException($"the results could not be written: {error.Message.TrimEnd('.')}. {RetryHint(key)}");
+        }
+
+        return jobs.Count;
+    }
+
+    /// <summary>
+    /// Whether the output still has a reader. If not, the reader may have missed some of the last results, so this prints how to
+    /// fetch them again.
+    /// </summary>
+    private bool HasReader(int count = 0, string key = "", TimeSpan timeout = default)
+    {
+        if (_stdout?.HasReader(count > 1 ? timeout : TimeSpan.Zero) != false)
+        {
+            return true;
+        }
+
+        if (count > 1)
+        {
+            parsed.Error.WriteLine(
+                $"jobnode: the output was closed, possibly before all of these {count} results were read. "
+                + RetryHint(key));
+        }
+
+        return false;
+    }
+
+    public string RetryHint(string key) =>
+        $"To get the results of this pull again, run: jobnode pull --idempotency-key {key}{_scope.Selection.AsFlags}";
+}

@@ -1,0 +1,193 @@
+using System.CommandLine;
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Cli.Files;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Sharing;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
+internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
+{
+    /// <summary>About 250 KB, so that a page arrives within the request timeout on a slow link.</summary>
+    private const int PageSize = 1000;
+
+    private readonly Sums _output = new(parsed);
+    private readonly string? _outputFile = InputFiles.IdentityOf("/dev/stdout"u8.ToArray());
+    private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? "/";
+
+    /// <summary>A hash of the first result for each hash of a path, since a batch may have millions.</summary>
+    private readonly Dictionary<ulong, ulong> _resultsByPath = [];
+
+    private readonly List<string> _warnings = [];
+    private readonly List<string> _missing = [];
+    private readonly List<string> _unpulled = [];
+    private JobSelection _selection = JobSelection.Of(parsed);
+    private long _listed;
+    private long _pending;
+
+    public static Verb Create() => new Verb(
+        "results",
+        "Print every result of a batch, as sha512sum would.",
+        "jobnode results --batch photos >sums         # any number of times",
+        "jobnode wait --batch night && jobnode results --batch night --pull >sums")
+    {
+        JobSelection.BatchFlag("The batch. Its results are printed in the order sent, whether or not they were pulled. If any "
+            + "is missing, the command names it and fails.").Required(),
+        JobSelection.ClientFlag("Only results"),
+        JobSelection.AllClientsFlag(),
+        PullFlag(),
+        Flags.Switch("--json", "Print a line of JSON per result: {\"id\", \"name\", \"state\", \"result\", \"iterations\", "
+            + "\"hash\"}."),
+    }
+    .WithApiAction((parsed, client, cancellation) => new ResultsVerb(parsed, client).RunAsync(cancellation));
+
+    public static Option<bool> PullFlag() => Flags.Switch(
+        "--pull", "Once the results are printed, take them out of the queue. They stay readable until they expire.");
+
+    /// <summary>Takes results out of the queue. Any that were pulled before are ignored.</summary>
+    public static async Task PullAsync(
+        ParseResult parsed, ApiClient client, IEnumerable<string> ids, CancellationToken cancellation)
+    {
+        try
+        {
+            foreach (string[] chunk in ids.Chunk(Limits.MaxJobsPerCommand))
+            {
+                string json = JsonSerializer.Serialize([.. chunk], ApiJson.Default.ListString);
+                await parsed.RetryAsync(
+                    () => client.SendAsync(HttpMethod.Post, "/ack", cancellation, body: new StringContent(json)), cancellation);
+            }
+        }
+        catch (CliException failure)
+        {
+            throw new CliException(failure.Code, $"the results were printed, but not all were pulled. {failure.Message}");
+        }
+    }
+
+    private async Task<int> RunAsync(CancellationToken cancellation)
+    {
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
+        await client.GetStatusAsync(cancellation);
+        var scope = new JobScope(parsed, client, _selection);
+        _selection = await parsed.RetryAsync(() => scope.FixAsync(cancellation), cancellation);
+        ResultPage? page = null;
+        do
+        {
+            string cursor = page is null ? "" : $"&cursor={page.NextCursor}";
+            page = await parsed.RetryAsync(() => ReadPageAsync(cursor, cancellation), cancellation);
+            scope.RemarkOnOthers();
+            foreach (ListedResult job in page.Jobs)
+            {
+                Add(job);
+            }
+
+            _output.Flush();
+        }
+        while (page.NextCursor is not null);
+        parsed.RemarkEach(_warnings);
+        parsed.RemarkEach(_missing);
+        if (parsed.GetValue<bool>("--pull"))
+        {
+            await PullAsync(parsed, client, _unpulled, cancellation);
+        }
+
+        // Also fails if there is no such batch, which GET /results lists as empty.
+        BatchView whole = await parsed.RetryAsync(
+            () => Batches.ReadAsync(client, _selection.MayHideOthers ? _selection.OfAllClients : _selection, cancellation),
+            cancellation);
+        if (_selection.MayHideOthers && whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired)
+        {
+            parsed.Remark("other clients have jobs in this batch too; --all-clients would include them.");
+        }
+
+        // A node before 0.14 does not say with the list how many jobs have expired.
+        long expired = page.Senders is not null ? page.Expired
+            : (await parsed.RetryAsync(() => Batches.ReadAsync(client, _selection, cancellation), cancellation)).Total - _listed;
+        string[] reasons =
+        [
+            .. _missing.Count > 0 ? [$"See the {HumanFormat.Count(_missing.Count, "job")} above."] : Array.Empty<string>(),
+            .. expired > 0
+                ? [$"{HumanFormat.Count(expired, "job has", "jobs have")} expired (--retention): repeat the enqueue command."]
+                : Array.Empty<string>(),
+            .. Batches.DescribeSenders(page.Senders, _selection.Batch!),
+            .. _pending > 0 && page.Senders?.Any(sender => sender.Stopped) != true
+                ? [$"To wait for the batch, run: jobnode wait{_selection.AsFlags}"]
+                : Array.Empty<string>(),
+        ];
+        return reasons.Length == 0 ? 0 : throw new CliException($"the list is incomplete. {string.Join(' ', reasons)}");
+    }
+
+    private async Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation)
+    {
+        try
+        {
+            return await ReadAsync("/results");
+        }
+        catch (CliException failure) when (failure.IsUnsupported)
+        {
+            // Nodes before 0.14 list a batch's jobs in the same order, and with the same fields.
+            return await ReadAsync("/jobs");
+        }
+
+        Task<ResultPage> ReadAsync(string route) => client.GetAsync(
+            _selection.AppendTo($"{route}?limit={PageSize}{cursor}"),
+            ApiJson.Default.ResultPage,
+            cancellation,
+            _selection.PrefersOwnJobs);
+    }
+
+    private void Add(ListedResult job)
+    {
+        _listed++;
+        string subject = job.Name is null ? $"job {job.Id}" : $"{job.Name} (job {job.Id})";
+        if (job.Result is null)
+        {
+            _pending += job.State == "cancelled" ? 0 : 1;
+            _missing.Add($"{subject} {(job.State == "cancelled" ? "was cancelled" : "is not finished yet")}.");
+            return;
+        }
+
+        if (job.State == "completed")
+        {
+            _unpulled.Add(job.Id);
+        }
+
+        if (parsed.AsJson)
+        {
+            _output.AddLine(JsonSerializer.Serialize(job, ApiJson.Default.ListedResult));
+        }
+        else if (job.Name is not null && Path.GetFileName(job.Name.AsSpan()).SequenceEqual(Path.GetFileName(_outputFile))
+            && InputFiles.IdentityOf(StoredName.Unescape(job.Name)) == _outputFile)
+        {
+            _warnings.Add($"{job.Name} was skipped, because this command writes to it.");
+        }
+        else
+        {
+            _output.Add(job.Result, job.Name ?? job.Id);
+        }
+
+        if (Sums.WarnOfShortened(job.Name) is { } warning)
+        {
+            _missing.Add(warning);
+        }
+        else if (job.Name is not null && HasOtherResult(job.Name, job.Result))
+        {
+            _warnings.Add($"{job.Name} has two different results: it was sent again after a change, or with other settings. The "
+                + "later line is the newer one.");
+        }
+    }
+
+    private bool HasOtherResult(string name, string result)
+    {
+        ulong path = Hash(Path.GetFullPath(name, _directory));
+        return !_resultsByPath.TryAdd(path, Hash(result)) && _resultsByPath[path] != Hash(result);
+
+        static ulong Hash(string text) => XxHash3.HashToUInt64(MemoryMarshal.AsBytes(text.AsSpan()));
+    }
+}

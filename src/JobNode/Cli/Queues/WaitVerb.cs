@@ -1,0 +1,138 @@
+using System.CommandLine;
+using System.Text.Json;
+using JobNode.Api;
+using JobNode.Cli.Http;
+using JobNode.Cli.Output;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Queues;
+
+/// <summary><c>jobnode wait</c>: waits for jobs by ID, or for a batch.</summary>
+internal static class WaitVerb
+{
+    private const int FirstPollMs = 50;
+    private const int MaxPollMs = 1000;
+
+    public static Verb Create() => new Verb(
+        "wait",
+        "Wait for jobs and print their results, or for a batch.",
+        "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
+        "jobnode wait --batch photos && jobnode results --batch photos >sums")
+    {
+        JobSelection.IdsArgument(),
+        JobSelection.BatchFlag("Wait until this batch is sent and computed, and fail if it is cancelled or its sender has "
+            + "stopped. Prints no results: 'jobnode results' does."),
+        JobSelection.ClientFlag("With --batch: wait only for jobs"),
+        JobSelection.AllClientsFlag(),
+        Flags.Duration("--timeout", "Give up after this long (default: never)."),
+        Flags.Switch("--sums", "With IDs: print each result with its job's name, in sha512sum or sha256sum format."),
+        Flags.Switch("--json", "Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON."),
+    }
+    .WithApiAction(RunAsync);
+
+    private static async Task<int> RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    {
+        var selection = JobSelection.Of(parsed);
+        if (selection is { Ids: [], Batch: null })
+        {
+            throw new CliException(ExitCode.Usage, "specify either job IDs or --batch.");
+        }
+
+        // Fail fast if the cluster is unreachable, and discover other nodes for failover.
+        await client.GetStatusAsync(cancellation);
+        Func<ParseResult, ApiClient, JobSelection, ProgressTask, CancellationToken, Task<int>> wait =
+            selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
+        try
+        {
+            return await parsed.WithProgressAsync(
+                "Waiting", 1, bar => wait(parsed, client, selection, bar, cancellation), showEta: false);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            parsed.Remark(selection.Ids is [string id]
+                ? $"stopped waiting, but the job continues. To get its result, run: jobnode wait {id}"
+                : "stopped waiting, but the jobs continue. Repeat the command to wait again.");
+            throw;
+        }
+    }
+
+    private static Task<int> WaitForJobsAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    {
+        var waiter = new JobPoller(parsed, client, selection.Ids, bar, parsed.GetValue<TimeSpan?>("--timeout"));
+        return selection.ForEachIdAsync(parsed, async (_, index) =>
+        {
+            ListedResult job = await waiter.WaitAsync(index, cancellation);
+            if (parsed.AsJson || !parsed.GetValue<bool>("--sums"))
+            {
+                parsed.PrintLine(
+                    parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
+                return;
+            }
+
+            var sums = new Sums(parsed);
+            sums.Add(job.Result!, job.Name ?? job.Id);
+            sums.Flush();
+            parsed.RemarkEach(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
+        });
+    }
+
+    private static async Task<int> WaitForBatchAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    {
+        var retries = new WaitRetries(parsed, client.Time, parsed.GetValue<TimeSpan?>("--timeout"));
+        var scope = new JobScope(parsed, client, selection);
+        Task<BatchView> ReadAsync() => retries.RunAsync(
+            async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);
+
+        BatchView batch = await ReadAsync();
+        scope.RemarkOnOthers();
+        long cancelledBefore = batch.Cancelled;
+        bool isPaused = false;
+        for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))
+        {
+            string done = $"{Batches.DoneOf(batch)} of {HumanFormat.Count(batch.Total, "job")} done"
+                + (batch.Senders?.Count > 0 ? ", more coming" : "");
+            bar.Show(done, batch.Progress, batch.EtaSeconds);
+            if (batch.Paused > 0 && !isPaused)
+            {
+                parsed.Remark(PausedJobs.Describe(batch.Paused, selection));
+            }
+
+            isPaused = batch.Paused > 0;
+            if (retries.HasTimedOut)
+            {
+                throw new CliException($"the batch is not finished yet. {Describe(batch)}");
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(delayMs), client.Time, cancellation);
+            batch = await ReadAsync();
+        }
+
+        if (parsed.AsJson)
+        {
+            parsed.PrintLine(JsonSerializer.Serialize(batch, ApiJson.Default.BatchView));
+        }
+
+        if (batch.State == "incomplete")
+        {
+            throw new CliException($"the batch is incomplete. {Describe(batch)}");
+        }
+
+        // Cancellations from before the wait may belong to an earlier batch of the same name.
+        if (Batches.StateOf(batch) == "cancelled" || batch.Cancelled > cancelledBefore)
+        {
+            throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
+        }
+
+        parsed.Remark($"{Batches.Describe(batch)}."
+            + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}"));
+        return 0;
+
+        static bool IsInProgress(BatchView batch) => batch is { State: "sending" } or { Pending: > 0, State: not "incomplete" };
+
+        static string Describe(BatchView batch) =>
+            string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name).Prepend($"{Batches.Describe(batch)}."));
+    }
+}

@@ -1,0 +1,75 @@
+using System.Globalization;
+using System.Text;
+using JobNode.Hashing.Messages;
+using JobNode.Jobs;
+
+namespace JobNode.Hashing.Chains;
+
+/// <summary>
+/// The state of a time lock under construction. Its serialized form is secret: it opens the lock without any work.
+/// </summary>
+internal sealed class LockBuilder
+{
+    private const string Header = "jobnode-lock-making 1";
+
+    private readonly int _copies;
+
+    /// <param name="starts">The start of each chain.</param>
+    /// <param name="iterations">The length of each chain.</param>
+    /// <param name="copies">How many times each chain is computed.</param>
+    public LockBuilder(Digest512[] starts, ulong iterations, int copies)
+    {
+        (Starts, Iterations, _copies) = (starts, iterations, copies);
+        Parts = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePart)];
+    }
+
+    public Digest512[] Starts { get; }
+
+    public ulong Iterations { get; }
+
+    /// <summary>
+    /// The remaining segment of each chain: all first copies, then all second copies. The caller stores its progress here.
+    /// </summary>
+    public ChainPart[] Parts { get; }
+
+    /// <summary>The total number of iterations computed so far.</summary>
+    public double Done => Parts.Sum(part => (double)part.Done);
+
+    /// <summary>Returns a segment that covers an entire chain.</summary>
+    public ChainPart CreatePart(Digest512 start) => new(start, 0, Iterations);
+
+    /// <summary>
+    /// Returns null if the checksum does not match, since a corrupt digest would produce a lock that never opens.
+    /// </summary>
+    public static LockBuilder? Parse(string text)
+    {
+        int end = text.TrimEnd().LastIndexOf('\n') + 1;
+        if (!text.StartsWith(Header, StringComparison.Ordinal) || ChecksumOf(text[..end]) != text[end..].TrimEnd())
+        {
+            return null;
+        }
+
+        string[][] lines = [.. text[..end].TrimEnd().Split('\n').Select(line => line.Split(' '))];
+        int copies = int.Parse(lines[0][^1], CultureInfo.InvariantCulture);
+        Digest512[] starts = [.. lines[1..].Take(lines.Length / copies).Select(line => ToDigest(line[0]))];
+        var builder = new LockBuilder(starts, ToNumber(lines[0][^2]), copies);
+        foreach ((int i, string[] line) in lines[1..].Index())
+        {
+            builder.Parts[i] = builder.Parts[i] with { Done = ToNumber(line[1]), Digest = ToDigest(line[2]) };
+        }
+
+        return builder;
+
+        static Digest512 ToDigest(string hex) => Digest512.From(Convert.FromHexString(hex));
+        static ulong ToNumber(string digits) => ulong.Parse(digits, CultureInfo.InvariantCulture);
+    }
+
+    public override string ToString()
+    {
+        string text = $"{Header} {Iterations} {_copies}\n" + string.Concat(
+            Parts.Select((part, i) => $"{Starts[i % Starts.Length]} {part.Done} {part.Digest}\n"));
+        return $"{text}{ChecksumOf(text)}\n";
+    }
+
+    private static string ChecksumOf(string text) => $"{BodyHasher.Hash(Encoding.ASCII.GetBytes(text))}";
+}

@@ -1,0 +1,186 @@
+using System.Buffers.Binary;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using JobNode.Hashing.Messages;
+using JobNode.Jobs;
+using JobNode.Jobs.Sharing;
+
+namespace JobNode.Hashing.Chains;
+
+/// <summary>
+/// A time-lock puzzle: a file whose secret can be recovered only by computing a number of iterations sequentially.
+/// </summary>
+/// <remarks>
+/// The iterations are split into chains, and only the first chain's start is public. Each later start is encrypted with the end
+/// of the previous chain, and the secret with the end of the last. The creator knows every start and can therefore compute all
+/// chains in parallel. All strings except Format and Function are hex-encoded.
+/// </remarks>
+/// <param name="Format">The file type and version.</param>
+/// <param name="Function">The iterated hash function.</param>
+/// <param name="Iterations">The length of each chain.</param>
+/// <param name="Start">The start of the first chain.</param>
+/// <param name="Next">The encrypted starts of the remaining chains.</param>
+/// <param name="Check">A check value for the end of each chain.</param>
+/// <param name="Sealed">The encrypted secret.</param>
+/// <param name="Tag">A MAC that authenticates the encrypted secret.</param>
+/// <param name="Sum">A checksum that detects accidental corruption before any work is done.</param>
+internal sealed record TimeLock(
+    string Format,
+    string Function,
+    ulong Iterations,
+    string Start,
+    string[] Next,
+    string[] Check,
+    string Sealed,
+    string Tag,
+    string Sum)
+{
+    public const int MaxSecretBytes = 4096;
+
+    private const string FormatName = "jobnode-lock 1";
+    private const string FunctionName = "sha512";
+    private const int CheckBytes = 16;
+    private const int TagBytes = 32;
+
+    [JsonIgnore]
+    public int Chains => Check.Length;
+
+    [JsonIgnore]
+    public Digest512 FirstStart => Digest512.From(Convert.FromHexString(Start));
+
+    /// <param name="secret">The plaintext.</param>
+    /// <param name="starts">The random start of each chain. All but the first must stay secret.</param>
+    /// <param name="ends">The result of each chain.</param>
+    /// <param name="iterations">The length of each chain.</param>
+    public static TimeLock Create(ReadOnlySpan<byte> secret, Digest512[] starts, Digest512[] ends, ulong iterations)
+    {
+        var empty = new TimeLock(
+            FormatName,
+            FunctionName,
+            iterations,
+            starts[0].ToString(),
+            [.. starts.Skip(1).Select((start, i) => ToHex(Xor(start.Bytes, Derive(ends[i], "next", i + 1))))],
+            [.. ends.Select((end, i) => CheckOf(end, i + 1))],
+            "",
+            "",
+            "");
+        byte[] context = empty.HashPublicPart();
+        byte[] ciphertext = XorKeystream(secret.ToArray(), ends[^1], context);
+        TimeLock full = empty with { Sealed = ToHex(ciphertext), Tag = TagOf(ends[^1], context, ciphertext) };
+        return full with { Sum = full.ComputeChecksum() };
+    }
+
+    /// <exception cref="InvalidDataException">The file is corrupt or is not a lock.</exception>
+    public static TimeLock Parse(string json)
+    {
+        TimeLock? parsed = null;
+        try
+        {
+            parsed = JsonSerializer.Deserialize(json, LockJson.Default.TimeLock);
+        }
+        catch (JsonException)
+        {
+            // Malformed or truncated JSON is reported below.
+        }
+
+        return parsed is not { Format: FormatName, Function: FunctionName }
+            ? throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.")
+            : parsed.IsIntact() ? parsed
+            : throw new InvalidDataException("this lock is corrupt: its checksum does not match. Use another copy.");
+    }
+
+    public string ToJson() => JsonSerializer.Serialize(this, LockJson.Default.TimeLock);
+
+    /// <param name="chain">The one-based chain number.</param>
+    /// <param name="end">The computed end of that chain.</param>
+    public bool IsValidEnd(int chain, Digest512 end) => CheckOf(end, chain) == Check[chain - 1];
+
+    /// <summary>Decrypts the start of the next chain.</summary>
+    public Digest512 StartAfter(int chain, Digest512 end) =>
+        Digest512.From(Xor(Convert.FromHexString(Next[chain - 1]), Derive(end, "next", chain)));
+
+    /// <param name="end">The end of the last chain.</param>
+    /// <exception cref="InvalidDataException">The secret fails authentication.</exception>
+    public byte[] Decrypt(Digest512 end)
+    {
+        byte[] context = HashPublicPart();
+        byte[] ciphertext = Convert.FromHexString(Sealed);
+        return TagOf(end, context, ciphertext) == Tag
+            ? XorKeystream(ciphertext, end, context)
+            : throw new InvalidDataException("the secret in this lock was changed after it was created. Try another copy.");
+    }
+
+    private bool IsIntact()
+    {
+        try
+        {
+            return Iterations is >= 1 and <= Limits.MaxIterations
+                && Next.Length == Chains - 1
+                && Next.Append(Start).All(digest => Digest512.TryParse(digest, out _))
+                && ComputeChecksum() == Sum;
+        }
+        catch (FormatException)
+        {
+            return false;
+        }
+    }
+
+    private string ComputeChecksum() =>
+        BodyHasher.Hash([.. HashPublicPart(), .. Convert.FromHexString(Sealed), .. Convert.FromHexString(Tag)]).ToString();
+
+    private byte[] HashPublicPart() => BodyHasher.Hash(
+    [
+        .. "sha512\0"u8,
+        .. ToBytes((ulong)Chains),
+        .. ToBytes(Iterations),
+        .. Next.Prepend(Start).Concat(Check).SelectMany(Convert.FromHexString),
+    ]).Bytes.ToArray();
+
+    private static string CheckOf(Digest512 end, int chain) => ToHex(Derive(end, "check", chain).Bytes[..CheckBytes]);
+
+    private static string TagOf(Digest512 end, byte[] context, byte[] ciphertext) =>
+        ToHex(Derive(end, "tag", ciphertext.Length, [.. context, .. ciphertext]).Bytes[..TagBytes]);
+
+    /// <summary>Applies the stream cipher, which both encrypts and decrypts.</summary>
+    private static byte[] XorKeystream(byte[] data, Digest512 end, byte[] context) =>
+    [
+        .. data.Chunk(Digest512.SizeBytes).SelectMany((part, block) => Xor(part, Derive(end, "stream", block, context))),
+    ];
+
+    private static byte[] Xor(ReadOnlySpan<byte> data, Digest512 key) =>
+        [.. data.ToArray().Zip(key.Bytes.ToArray(), (left, right) => (byte)(left ^ right))];
+
+    /// <summary>HMAC-SHA512 (RFC 2104) keyed with the end of a chain. Implemented here because .NET's requires OpenSSL.</summary>
+    private static Digest512 Derive(Digest512 end, string purpose, int number, byte[]? context = null)
+    {
+        byte[] key = [.. end.Bytes, .. new byte[HashFunction.Sha512.BlockBytes - Digest512.SizeBytes]];
+        Digest512 inner = BodyHasher.Hash(
+        [
+            .. key.Select(value => (byte)(value ^ 0x36)),
+            .. "jobnode-lock 1\0"u8,
+            .. Encoding.ASCII.GetBytes(purpose),
+            0,
+            .. ToBytes((ulong)number),
+            .. context ?? [],
+        ]);
+        return BodyHasher.Hash([.. key.Select(value => (byte)(value ^ 0x5c)), .. inner.Bytes]);
+    }
+
+    private static byte[] ToBytes(ulong number)
+    {
+        byte[] bytes = new byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64BigEndian(bytes, number);
+        return bytes;
+    }
+
+    private static string ToHex(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(bytes);
+}
+
+[JsonSourceGenerationOptions(
+    JsonSerializerDefaults.Web,
+    WriteIndented = true,
+    RespectNullableAnnotations = true,
+    RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(TimeLock))]
+internal sealed partial class LockJson : JsonSerializerContext;

@@ -1,0 +1,71 @@
+using System.Globalization;
+using JobNode.Jobs;
+
+namespace JobNode.Hashing.Chains;
+
+/// <summary>Progress in opening a time lock. Anyone who obtains its serialized form can skip the work done so far.</summary>
+internal sealed class UnlockState(TimeLock timeLock)
+{
+    private int _chain = 1;
+    private Digest512 _start = timeLock.FirstStart;
+
+    /// <summary>The remaining segment of the current chain. The caller may store its progress here.</summary>
+    public ChainPart Remaining { get; set; } = new(timeLock.FirstStart, 0, timeLock.Iterations);
+
+    /// <summary>Whether the current chain failed its check and is being recomputed.</summary>
+    public bool IsRetrying { get; private set; }
+
+    /// <summary>The fraction of the total work completed, from 0 to 1.</summary>
+    public double Progress => (_chain - 1 + ((double)Remaining.Done / timeLock.Iterations)) / timeLock.Chains;
+
+    /// <summary>Returns null if the text is malformed or belongs to a different lock.</summary>
+    public static UnlockState? Parse(string text, TimeLock timeLock) =>
+        text.TrimEnd().Split(' ') is [var sum, var number, var first, var count, var last]
+        && sum == timeLock.Sum
+        && int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int chain)
+        && chain >= 1 && chain <= timeLock.Chains
+        && Digest512.TryParse(first, out Digest512 start)
+        && ulong.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out ulong done)
+        && done <= timeLock.Iterations
+        && Digest512.TryParse(last, out Digest512 digest)
+            ? new UnlockState(timeLock)
+            {
+                _chain = chain,
+                _start = start,
+                Remaining = new ChainPart(digest, done, timeLock.Iterations),
+            }
+            : null;
+
+    public override string ToString() => $"{timeLock.Sum} {_chain} {_start} {Remaining.Done} {Remaining.Digest}\n";
+
+    /// <summary>Advances to the next chain, or restarts the current one if it fails its check.</summary>
+    /// <param name="ends">The computed end of <see cref="Remaining"/>, possibly from several cores.</param>
+    /// <returns>The secret if this was the last chain; otherwise null.</returns>
+    /// <exception cref="InvalidDataException">The chain failed its check twice, or the secret fails authentication.</exception>
+    public byte[]? CompleteChain(IEnumerable<Digest512> ends)
+    {
+        Digest512 end = ends.FirstOrDefault(end => timeLock.IsValidEnd(_chain, end));
+        bool isValid = timeLock.IsValidEnd(_chain, end);
+        if (!isValid && IsRetrying)
+        {
+            throw new InvalidDataException(
+                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. Either this lock was tampered with, or it "
+                + "was created on faulty hardware. Try another copy.");
+        }
+
+        if (isValid && _chain == timeLock.Chains)
+        {
+            return timeLock.Decrypt(end);
+        }
+
+        if (isValid)
+        {
+            _start = timeLock.StartAfter(_chain, end);
+            _chain++;
+        }
+
+        IsRetrying = !isValid;
+        Remaining = new ChainPart(_start, 0, timeLock.Iterations);
+        return null;
+    }
+}

@@ -1,0 +1,74 @@
+namespace JobNode.Hashing.Kernels;
+
+/// <summary>Ranks kernels by speed within a few milliseconds, even on a noisy machine.</summary>
+/// <remarks>
+/// Kernels are interleaved over many short rounds, so that frequency scaling affects them equally. Each is rated by its mean
+/// time, excluding outliers. The minimum would mislead: on a busy machine, kernels with an extra scalar lane were measured to
+/// slow down by up to a third and the others far less, and the node has to run under that load too.
+/// </remarks>
+internal static class KernelCalibration
+{
+    private const int Rounds = 25;
+
+    /// <summary>Kernels with a scalar lane run about 25% slower for the first 2 ms after a core wakes up.</summary>
+    private const int WarmUpRounds = 8;
+
+    /// <summary>
+    /// In units of work, 10 to 80 µs: long compared with the call overhead, and short compared with a scheduler time slice.
+    /// </summary>
+    private const int WorkPerSample = 512;
+    private const int MaxSteps = 192;
+
+    /// <summary>Samples above this multiple of the median count as preempted. Sharing a core costs less than 2x.</summary>
+    private const double OutlierFactor = 2;
+
+    /// <summary>Sets <see cref="Kernel.SecondsPerStep"/>.</summary>
+    public static void Measure(IReadOnlyList<Kernel> kernels, int warmUpRounds = WarmUpRounds, int rounds = Rounds)
+    {
+        double[][] samples = [.. kernels.Select(_ => new double[warmUpRounds + rounds])];
+        for (int round = 0; round < warmUpRounds + rounds; round++)
+        {
+            for (int i = 0; i < kernels.Count; i++)
+            {
+                int blocks = WorkPerSample * (int)kernels[i].Function.IterationsPerUnit;
+                samples[i][round] = kernels[i].MeasureStep(Math.Min(MaxSteps, blocks / kernels[i].Lanes));
+            }
+        }
+
+        for (int i = 0; i < kernels.Count; i++)
+        {
+            kernels[i].SecondsPerStep = Estimate(samples[i][warmUpRounds..]);
+        }
+    }
+
+    /// <summary>Self-tests and briefly calibrates only one function's message kernels, for a short-lived command.</summary>
+    public static LanePlan<MessageKernel> PlanMessages(HashFunction function)
+    {
+        MessageKernel[] kernels =
+        [
+            .. function.FindPaths([]).SelectMany(path => path.MessageKernels)
+                .Where(kernel => kernel.Lanes > 1 && kernel.SelfTest() is null),
+            function.Stream,
+        ];
+        Measure(kernels, warmUpRounds: 2, rounds: 7);
+        return new(SelectFastest(kernels));
+    }
+
+    /// <summary>Returns the mean of the samples, excluding outliers.</summary>
+    public static double Estimate(IReadOnlyCollection<double> samples)
+    {
+        double median = samples.Order().ElementAt(samples.Count / 2);
+        return samples.Where(sample => sample <= OutlierFactor * median).Average();
+    }
+
+    /// <summary>Keeps the fastest kernel of each width, up to the width with the highest throughput.</summary>
+    /// <returns>The selected kernels, ordered by increasing lane count.</returns>
+    public static T[] SelectFastest<T>(IEnumerable<T> kernels)
+        where T : Kernel
+    {
+        T[] fastest =
+            [.. kernels.GroupBy(kernel => kernel.Lanes).Select(sameWidth => sameWidth.MinBy(kernel => kernel.SecondsPerStep)!)];
+        int lanes = fastest.MaxBy(kernel => kernel.IterationsPerSecond)?.Lanes ?? 0;
+        return [.. fastest.Where(kernel => kernel.Lanes <= lanes).OrderBy(kernel => kernel.Lanes)];
+    }
+}

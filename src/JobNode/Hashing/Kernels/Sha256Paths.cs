@@ -1,0 +1,86 @@
+using System.Runtime.Intrinsics.Arm;
+using System.Runtime.Intrinsics.X86;
+using JobNode.Hashing.Kernels.Generated;
+
+namespace JobNode.Hashing.Kernels;
+
+/// <summary>The SHA-256 kernels of each instruction set.</summary>
+internal static unsafe class Sha256Paths
+{
+    private static readonly KernelPath s_scalar = AdvSimd.Arm64.IsSupported
+        ? new("scalar", new LaneKernel(1, 1, &ScalarSha256Kernels.Advance1))
+        {
+            MessageKernels = [new(1, 1, &ScalarSha256Kernels.Absorb1)],
+        }
+        : new("scalar", new LaneKernel(1, 1, &StreamSha256Kernels.Advance1))
+        {
+            MessageKernels = [new(1, 1, &StreamSha256Kernels.Absorb1)],
+        };
+
+    /// <summary>The path that uses the CPU's SHA-256 instructions, if it has them.</summary>
+    private static readonly KernelPath? s_dedicated = System.Runtime.Intrinsics.Arm.Sha256.IsSupported
+        ? new("armsha256", new LaneKernel(1, 1, &ArmSha256Kernels.Advance1), new LaneKernel(2, 1, &ArmSha256Kernels.Advance2))
+        {
+            MessageKernels = [new(1, 1, &ArmSha256Kernels.Absorb1), new(2, 1, &ArmSha256Kernels.Absorb2)],
+        }
+        : X86Sha256.FindPath();
+
+    /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
+    public static MessageKernel Stream => (s_dedicated ?? s_scalar).MessageKernels[0];
+
+    public static List<KernelPath> Find(List<string> warnings)
+    {
+        List<KernelPath> paths = [s_scalar];
+        if (AdvSimd.Arm64.IsSupported)
+        {
+            paths.Add(new(
+                "neon", new LaneKernel(4, 4, &NeonSha256Kernels.Advance4), new LaneKernel(8, 4, &NeonSha256Kernels.Advance8))
+            {
+                MessageKernels = [new(4, 4, &NeonSha256MessageKernels.Absorb4)],
+            });
+        }
+        else
+        {
+            paths.Add(new("avx2", new LaneKernel(8, 8, &Avx2Sha256Kernels.Advance8))
+            {
+                MessageKernels = [new(8, 8, &Avx2Sha256MessageKernels.Absorb8)],
+                Roofline = new LaneKernel(8, 8, &Avx2Sha256Kernels.Limit),
+            });
+        }
+
+        if (Avx512F.VL.IsSupported)
+        {
+            paths.Add(new(
+                "avx512",
+                new LaneKernel(8, 8, &Avx512Sha256Kernels.Advance8),
+                new LaneKernel(16, 16, &Avx512Sha256Kernels.Advance16),
+                new LaneKernel(32, 16, &Avx512Sha256Kernels.Advance32))
+            {
+                MessageKernels =
+                [
+                    new(8, 8, &Avx512Sha256MessageKernels.Absorb8),
+                    new(16, 16, &Avx512Sha256MessageKernels.Absorb16),
+                    new(32, 16, &Avx512Sha256MessageKernels.Absorb32),
+                ],
+                Roofline = new LaneKernel(16, 16, &Avx512Sha256Kernels.Limit),
+            });
+        }
+        else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
+        {
+            paths.Add(path);
+        }
+
+        return s_dedicated is null ? paths : [.. paths, s_dedicated];
+    }
+
+    private static KernelPath BindAvx512(Func<string, nint> export)
+    {
+        LaneKernel Advance(int lanes) => new(HashFunction.Sha256, lanes, Math.Min(lanes, 16), export($"sha256_advance{lanes}"));
+        MessageKernel Absorb(int lanes) => new(HashFunction.Sha256, lanes, Math.Min(lanes, 16), export($"sha256_absorb{lanes}"));
+        return new("avx512", Advance(8), Advance(16), Advance(32))
+        {
+            MessageKernels = [Absorb(8), Absorb(16), Absorb(32)],
+            Roofline = new(HashFunction.Sha256, 16, 16, export("sha256_limit")),
+        };
+    }
+}

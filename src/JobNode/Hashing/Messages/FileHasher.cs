@@ -1,0 +1,345 @@
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using System.Threading.Channels;
+using JobNode.Hashing.Kernels;
+using JobNode.Jobs;
+using Microsoft.Win32.SafeHandles;
+
+namespace JobNode.Hashing.Messages;
+
+/// <param name="Index">The file's position in the list.</param>
+/// <param name="Digest">The hash of its content.</param>
+/// <param name="Length">The number of bytes read.</param>
+/// <param name="Error">A short reason such as "No such file or directory", or null on success.</param>
+internal readonly record struct HashedFile(int Index, Digest512 Digest, long Length, string? Error);
+
+/// <summary>Hashes a list of files in SIMD lanes on all cores.</summary>
+/// <remarks>
+/// Each worker thread reads and hashes several files at a time, and replaces each one as it ends, so a huge file occupies only
+/// its own lane. Once all files are started, the workers even out their loads, and <see cref="LanePlan{T}"/> picks narrower
+/// kernels for those that remain. All threads are background threads, since a read may never return.
+/// </remarks>
+/// <param name="function">The hash function.</param>
+/// <param name="count">The number of files.</param>
+/// <param name="open">Opens a file by index, on any thread. An <see cref="IOException"/> or
+/// <see cref="UnauthorizedAccessException"/> fails only that file, with the exception's message.</param>
+/// <param name="mayBlock">Whether opening or reading a file may wait indefinitely, as with a pipe. Such a file gets its own
+/// thread. This is called under a lock, so it must not do I/O.</param>
+internal sealed class FileHasher(
+    HashFunction function, int count, Func<int, SafeFileHandle> open, Func<int, bool>? mayBlock = null)
+{
+    /// <summary>The number of files that may block which are read at once.</summary>
+    public const int MaxPipes = 32;
+
+    /// <summary>Even with a narrower kernel, a worker takes turns among this many files, so that small ones overtake.</summary>
+    private const int MinFilesPerWorker = 4;
+
+    /// <summary>All of a worker's buffers together: within the L2 cache, and still 16 KiB per read with 32 lanes.</summary>
+    private const int WorkerBufferBytes = 512 << 10;
+    private const int PipeBufferBytes = 64 << 10;
+
+    /// <summary>Backpressure: hashing pauses while the consumer is this many results behind.</summary>
+    private const int MaxUnreadResults = 1 << 16;
+
+    /// <summary>A worker publishes its results this often. Waking the consumer for each tiny file would add 70% CPU.</summary>
+    private static readonly TimeSpan PublishInterval = TimeSpan.FromMilliseconds(4);
+
+    private readonly Channel<HashedFile> _results = Channel.CreateBounded<HashedFile>(MaxUnreadResults);
+
+    /// <summary>
+    /// Guards the four fields below and each worker's load and inbox. Idle workers wait on it. No I/O happens under it.
+    /// </summary>
+    private readonly object _lock = new();
+    private readonly Queue<int> _pipes = [];
+    private int _pipeThreads;
+    private int _nextIndex;
+    private bool _isStopped;
+
+    private Worker[] _workers = [];
+    private CancellationToken _cancellation;
+    private CancellationTokenRegistration _registration;
+    private int _published;
+    private long _bytesRead;
+
+    /// <summary>Readable from any thread.</summary>
+    public long BytesRead => Volatile.Read(ref _bytesRead);
+
+    internal int Threads { get; init; } = Environment.ProcessorCount;
+
+    /// <summary>Replaces calibration, in tests.</summary>
+    internal LanePlan<MessageKernel>? Plan { get; init; }
+
+    private bool AreAllStarted => _nextIndex == count;
+
+    /// <summary>Starts the files in index order. Call it only once.</summary>
+    /// <returns>Every index exactly once, in completion order. Cancellation fails the channel at once.</returns>
+    public ChannelReader<HashedFile> Start(CancellationToken cancellation)
+    {
+        _cancellation = cancellation;
+        _registration = cancellation.Register(() => Stop(new OperationCanceledException(cancellation)));
+        StartThread(StartWorkers);
+        return _results.Reader;
+    }
+
+    private void StartWorkers()
+    {
+        // With a core for every file, no lanes are needed, and therefore no calibration.
+        LanePlan<MessageKernel> plan =
+            Plan ?? (count <= Threads ? new([function.Stream]) : KernelCalibration.PlanMessages(function));
+
+        // Leave half of the descriptors to pipes, sockets and the runtime.
+        int maxOpen = (int)Math.Clamp(ResourceLimits.OpenFiles / 2, 1, int.MaxValue);
+        int files = Math.Min(maxOpen, (MinFilesPerWorker + plan.Lanes - 1) / plan.Lanes * plan.Lanes);
+        int threads = Math.Clamp(count, 1, Math.Min(Threads, maxOpen / files));
+        _workers = [.. Enumerable.Range(0, threads).Select(_ => new Worker(this, plan, files))];
+        foreach (Worker worker in _workers.Skip(1))
+        {
+            StartThread(worker.Run);
+        }
+
+        _workers[0].Run();
+    }
+
+    private void StartThread(Action run) => new Thread(() =>
+    {
+        try
+        {
+            run();
+        }
+        catch (Exception e)
+        {
+            Stop(e);
+        }
+    })
+    { IsBackground = true, Name = "file hasher" }.Start();
+
+    private void Stop(Exception? error)
+    {
+        // This comes first, because the workers that see the flag report a cancellation.
+        _results.Writer.TryComplete(error);
+        lock (_lock)
+        {
+            _isStopped = true;
+            Monitor.PulseAll(_lock);
+        }
+
+        _registration.Unregister();
+    }
+
+    /// <summary>Returns the next file for a lane, or -1. Queues the pipes that precede it. The caller holds the lock.</summary>
+    private int TakeIndex()
+    {
+        for (; _nextIndex < count && mayBlock?.Invoke(_nextIndex) == true; _nextIndex++)
+        {
+            _pipes.Enqueue(_nextIndex);
+            if (_pipeThreads < MaxPipes)
+            {
+                _pipeThreads++;
+                StartThread(HashPipes);
+            }
+        }
+
+        return _nextIndex < count ? _nextIndex++ : -1;
+    }
+
+    private void HashPipes()
+    {
+        var lane = new FileLane(function, PipeBufferBytes);
+        try
+        {
+            while (TryTakePipe(out int index))
+            {
+                for (Open(lane, index); Fill(lane);)
+                {
+                    FileLane.Absorb(function.Stream, [lane]);
+                }
+
+                Publish([lane.Result]);
+            }
+        }
+        finally
+        {
+            lane.Close();
+        }
+    }
+
+    private bool TryTakePipe(out int index)
+    {
+        lock (_lock)
+        {
+            bool isTaken = _pipes.TryDequeue(out index) && !_isStopped;
+            _pipeThreads -= isTaken ? 0 : 1;
+            return isTaken;
+        }
+    }
+
+    private void Open(FileLane lane, int index) => lane.Open(index, open);
+
+    /// <returns>False if the file is done.</returns>
+    private bool Fill(FileLane lane)
+    {
+        if (lane.Fill(_cancellation) is > 0 and int read)
+        {
+            Interlocked.Add(ref _bytesRead, read);
+        }
+
+        return !lane.IsDone;
+    }
+
+    private void Publish(ReadOnlySpan<HashedFile> results)
+    {
+        foreach (HashedFile result in results)
+        {
+            if (!_results.Writer.TryWrite(result))
+            {
+                _results.Writer.WriteAsync(result, _cancellation).AsTask().GetAwaiter().GetResult();
+            }
+        }
+
+        if (Interlocked.Add(ref _published, results.Length) == count)
+        {
+            Stop(error: null);
+        }
+    }
+
+    /// <summary>One thread's lanes.</summary>
+    private sealed class Worker(FileHasher hasher, LanePlan<MessageKernel> plan, int maxFiles)
+    {
+        private readonly List<FileLane> _lanes = [];
+        private readonly Stack<FileLane> _free = [];
+        private readonly List<HashedFile> _results = [];
+
+        /// <summary>Files that other workers have handed over.</summary>
+        private readonly List<FileLane> _inbox = [];
+
+        /// <summary>The number of files in the lanes and the inbox, as the other workers see it.</summary>
+        private int _load;
+        private long _publishedAt;
+
+        public void Run()
+        {
+            try
+            {
+                while (Refill() || WaitForFiles())
+                {
+                    for (Span<FileLane> rest = CollectionsMarshal.AsSpan(_lanes); !rest.IsEmpty;)
+                    {
+                        MessageKernel kernel = plan.FirstKernel(Math.Min(rest.Length, plan.Lanes));
+                        int width = Math.Min(rest.Length, kernel.Lanes);
+                        FileLane.Absorb(kernel, rest[..width]);
+                        rest = rest[width..];
+                    }
+                }
+            }
+            catch (Exception e)
+            {
+                // Stop first, so that nothing more arrives in the inbox.
+                hasher.Stop(e);
+            }
+            finally
+            {
+                _lanes.Concat(_inbox).ToList().ForEach(lane => lane.Close());
+            }
+        }
+
+        /// <summary>Replaces the files that are done, and gives every lane at least one block.</summary>
+        /// <returns>False if this worker has no files.</returns>
+        private bool Refill()
+        {
+            for (int i = _lanes.Count - 1; i >= 0; i--)
+            {
+                FillOrRetire(i);
+            }
+
+            for (int index; (index = TakeIndexOrRebalance()) >= 0;)
+            {
+                _lanes.Add(_free.TryPop(out FileLane? lane) ? lane : new(plan.Function, WorkerBufferBytes / maxFiles));
+                hasher.Open(_lanes[^1], index);
+                FillOrRetire(_lanes.Count - 1);
+                PublishIfDue();
+            }
+
+            PublishIfDue();
+            return _lanes.Count > 0;
+        }
+
+        private void FillOrRetire(int position)
+        {
+            FileLane lane = _lanes[position];
+            if (!hasher.Fill(lane))
+            {
+                _results.Add(lane.Result);
+                _lanes.RemoveAt(position);
+                _free.Push(lane);
+            }
+        }
+
+        /// <returns>The next file to open, or -1 if the lanes are full or all files are started.</returns>
+        private int TakeIndexOrRebalance()
+        {
+            lock (hasher._lock)
+            {
+                if (hasher._isStopped)
+                {
+                    throw new OperationCanceledException();
+                }
+
+                _lanes.AddRange(_inbox);
+                _inbox.Clear();
+                int index = _lanes.Count < maxFiles ? hasher.TakeIndex() : -1;
+                _load = _lanes.Count + (index < 0 ? 0 : 1);
+                while (index < 0 && hasher.AreAllStarted && FindLighter() is { } other)
+                {
+                    other._inbox.Add(_lanes[^1]);
+                    _lanes.RemoveAt(_lanes.Count - 1);
+                    (other._load, _load) = (other._load + 1, _load - 1);
+                    Monitor.PulseAll(hasher._lock);
+                }
+
+                return index;
+            }
+        }
+
+        /// <summary>Returns the least loaded worker, if it has at least two files fewer than this one.</summary>
+        private Worker? FindLighter()
+        {
+            Worker lightest = this;
+            foreach (Worker other in hasher._workers)
+            {
+                lightest = other._load < lightest._load ? other : lightest;
+            }
+
+            return lightest._load + 1 < _load ? lightest : null;
+        }
+
+        /// <returns>False if hashing has ended.</returns>
+        private bool WaitForFiles()
+        {
+            Publish();
+            lock (hasher._lock)
+            {
+                while (_inbox.Count == 0 && !hasher._isStopped)
+                {
+                    Monitor.Wait(hasher._lock);
+                }
+
+                return !hasher._isStopped;
+            }
+        }
+
+        private void PublishIfDue()
+        {
+            if (_results.Count > 0 && Stopwatch.GetElapsedTime(_publishedAt) >= PublishInterval)
+            {
+                Publish();
+            }
+        }
+
+        private void Publish()
+        {
+            hasher.Publish(CollectionsMarshal.AsSpan(_results));
+            _results.Clear();
+            _publishedAt = Stopwatch.GetTimestamp();
+        }
+    }
+}

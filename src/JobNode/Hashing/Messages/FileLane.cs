@@ -1,0 +1,154 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using JobNode.Hashing.Kernels;
+using JobNode.Jobs;
+using Microsoft.Win32.SafeHandles;
+using static JobNode.Hashing.HashFunction;
+
+namespace JobNode.Hashing.Messages;
+
+/// <summary>A file that is being hashed: its handle, buffer and hash value. It is reused for one file after another.</summary>
+internal sealed unsafe partial class FileLane
+{
+    private const int CacheLineBytes = 64;
+    private const int Interrupted = 4;
+    private const int WouldBlock = 11;
+
+    private readonly HashFunction _function;
+    private readonly ulong[] _state = new ulong[DigestWords];
+    private readonly int _capacity;
+
+    /// <summary>Pinned. It has room for the padding and for aligning the start to a cache line.</summary>
+    private readonly byte[] _buffer;
+
+    /// <summary>Null once the file has ended or failed.</summary>
+    private SafeFileHandle? _file;
+    private int _index;
+    private long _length;
+    private string? _error;
+
+    /// <summary>The buffered blocks that have not been absorbed.</summary>
+    private byte* _next;
+    private int _blocks;
+
+    public FileLane(HashFunction function, int bufferBytes)
+    {
+        (_function, _capacity) = (function, bufferBytes / function.BlockBytes * function.BlockBytes);
+        _buffer = GC.AllocateUninitializedArray<byte>(CacheLineBytes + _capacity + function.BlockBytes, pinned: true);
+    }
+
+    public bool IsDone => _file is null && _blocks == 0;
+
+    public HashedFile Result
+    {
+        get
+        {
+            Digest512 digest = default;
+            if (_error is null)
+            {
+                _function.WriteWords(_state, digest.Bytes);
+            }
+
+            return new(_index, digest, _length, _error);
+        }
+    }
+
+    /// <summary>Runs the kernel until one of the lanes runs out of buffered blocks.</summary>
+    [SkipLocalsInit]
+    public static void Absorb(MessageKernel kernel, ReadOnlySpan<FileLane> lanes)
+    {
+        Span<ulong> states = stackalloc ulong[lanes.Length * DigestWords];
+        Span<nint> messages = stackalloc nint[lanes.Length];
+        int blocks = int.MaxValue;
+        for (int i = 0; i < lanes.Length; i++)
+        {
+            lanes[i]._state.CopyTo(states.Slice(i * DigestWords, DigestWords));
+            messages[i] = (nint)lanes[i]._next;
+            blocks = Math.Min(blocks, lanes[i]._blocks);
+        }
+
+        kernel.Absorb(states, messages, blocks);
+        for (int i = 0; i < lanes.Length; i++)
+        {
+            states.Slice(i * DigestWords, DigestWords).CopyTo(lanes[i]._state);
+            lanes[i]._next += blocks * kernel.Function.BlockBytes;
+            lanes[i]._blocks -= blocks;
+        }
+    }
+
+    /// <summary>Starts a file. If it cannot be opened, the lane is done at once.</summary>
+    public void Open(int index, Func<int, SafeFileHandle> open)
+    {
+        (_index, _length, _error) = (index, 0, null);
+        _function.InitialState.Span.CopyTo(_state);
+        try
+        {
+            _file = open(index);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            _error = e.Message;
+        }
+    }
+
+    /// <summary>Refills the buffer if it is empty. Afterwards, the lane either has a block or is done.</summary>
+    /// <returns>The number of bytes read.</returns>
+    public int Fill(CancellationToken cancellation)
+    {
+        if (_blocks > 0 || _file is null)
+        {
+            return 0;
+        }
+
+        _next = (byte*)((Marshal.UnsafeAddrOfPinnedArrayElement(_buffer, 0) + CacheLineBytes - 1) & -CacheLineBytes);
+        int filled = 0;
+
+        // Only an empty read marks the end: pipes and files in /proc also return short ones.
+        for (nint read = -1; filled < _capacity && read != 0 && _error is null; filled += (int)Math.Max(0, read))
+        {
+            cancellation.ThrowIfCancellationRequested();
+            read = Read(_file, _next + filled, _capacity - filled);
+            _error = read < 0 ? HandleReadError(_file) : null;
+        }
+
+        _length += filled;
+        _blocks = (_error is not null ? 0 : filled < _capacity ? Pad(filled) : filled) / _function.BlockBytes;
+        if (filled < _capacity)
+        {
+            Close();
+        }
+
+        return filled;
+    }
+
+    public void Close()
+    {
+        _file?.Dispose();
+        _file = null;
+    }
+
+    /// <summary>Returns the reason for the failure, or null if the read should be retried.</summary>
+    private static string? HandleReadError(SafeFileHandle file)
+    {
+        int error = Marshal.GetLastPInvokeError();
+        if (error == WouldBlock)
+        {
+            // An inherited pipe or terminal may be non-blocking. This is a struct pollfd that waits for POLLIN.
+            int* request = stackalloc int[] { (int)file.DangerousGetHandle(), 1 };
+            _ = Poll(request, 1, Timeout.Infinite);
+        }
+
+        return error is Interrupted or WouldBlock ? null : Marshal.GetPInvokeErrorMessage(error);
+    }
+
+    [LibraryImport("libc", EntryPoint = "read", SetLastError = true)]
+    private static partial nint Read(SafeFileHandle file, byte* buffer, nint count);
+
+    [LibraryImport("libc", EntryPoint = "poll")]
+    private static partial int Poll(int* requests, nuint count, int timeoutMs);
+
+    /// <summary>Appends the padding, so that the last blocks also run in a lane.</summary>
+    /// <returns>The new number of buffered bytes.</returns>
+    private int Pad(int filled) =>
+        BodyHasher.Pad(_function, new Span<byte>(_next, _capacity + _function.BlockBytes), filled, (ulong)_length);
+}

@@ -1,0 +1,144 @@
+using System.Runtime.InteropServices;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Snapshots;
+using JobNode.Jobs.Text;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Batches;
+
+/// <summary>A job's name and batch membership. A job with neither has no label.</summary>
+internal readonly struct Label : ITableItem
+{
+    public UInt128 Job { get; init; }
+
+    public ShortText Name { get; init; }
+
+    /// <summary>The batch key, or zero if the job is not in a batch.</summary>
+    public UInt128 Batch { get; init; }
+
+    /// <summary>The job's sequence number within the batch.</summary>
+    public ulong Sequence { get; init; }
+
+    /// <summary>
+    /// One-based slot of the <see cref="LongName"/>, or 0 if there is none. Excluded from the hash because slots differ between
+    /// nodes.
+    /// </summary>
+    public int LongNameSlot { get; init; }
+
+    UInt128 ITableItem.Key => Job;
+
+    public UInt128 Hash() =>
+        new StateHash(StateHash.ItemKind.Label).Add(Job).Add(Batch).Add(Sequence).AddBytes(Name).Finish();
+}
+
+/// <summary>The tail of a job name that does not fit inline in its <see cref="Label"/>.</summary>
+internal readonly struct LongName : ITableItem
+{
+    public UInt128 Job { get; init; }
+
+    public TextOverflow Overflow { get; init; }
+
+    UInt128 ITableItem.Key => Job;
+
+    public UInt128 Hash() => new StateHash(StateHash.ItemKind.LongName).Add(Job).AddBytes(Overflow).Finish();
+}
+
+/// <summary>A named group of jobs. It is removed together with its last job.</summary>
+internal readonly struct BatchRecord : ITableItem
+{
+    /// <summary>Derived from the name.</summary>
+    public UInt128 Key { get; init; }
+
+    public ShortText Name { get; init; }
+
+    public TextOverflow NameOverflow { get; init; }
+
+    /// <summary>The sequence number of the next job added to the batch.</summary>
+    public ulong NextSequence { get; init; }
+
+    public UInt128 Hash()
+    {
+        StateHash hash = new StateHash(StateHash.ItemKind.Batch).Add(Key).Add(NextSequence).AddBytes(Name);
+        return (Name.HasOverflow ? hash.AddBytes(NameOverflow) : hash).Finish();
+    }
+}
+
+/// <summary>In-memory index of a batch: its jobs in enqueue order, its totals, and those of each owner.</summary>
+internal sealed class Batch
+{
+    public SequenceQueue Jobs { get; } = new();
+
+    public BatchTotals Totals { get; } = new();
+
+    /// <summary>The totals of each client that has a retained job in the batch, by client number.</summary>
+    public Dictionary<int, BatchTotals> Parts { get; } = [];
+
+    /// <summary>
+    /// Adds a job to the counts (delta = 1) or subtracts it (delta = -1), and updates its state in <see cref="Jobs"/>.
+    /// </summary>
+    public void UpdateCounts(in JobRecord job, ulong sequence, int delta)
+    {
+        Jobs.SetState(sequence, delta > 0 ? job.State : JobState.None);
+        Totals.UpdateCounts(job, delta);
+        PartOf(job.Client).UpdateCounts(job, delta);
+    }
+
+    /// <summary>Records the source of a job that is about to be added; zero if it has none.</summary>
+    /// <returns>Whether the part's source has changed.</returns>
+    public bool AddSource(int client, ulong source)
+    {
+        BatchTotals part = PartOf(client);
+        ulong before = part.Source;
+        part.Source = part.Retained == 0 || before == source ? source : 0;
+        return part.Source != before;
+    }
+
+    /// <summary>
+    /// A source that is sent again replaces its expired jobs, so they are no longer missing. Expired jobs are only counted, so
+    /// this is known only if the client has sent nothing else.
+    /// </summary>
+    public void Resend(int client, ulong source)
+    {
+        if (Parts.GetValueOrDefault(client) is { Evicted: { } evicted } part && part.Source == source)
+        {
+            Totals.RemoveEvicted(evicted);
+            part.Evicted = null;
+        }
+    }
+
+    /// <summary>Removes a job that has been subtracted from the counts. The totals keep it, unless another replaces it.</summary>
+    public void Evict(in JobRecord job, ulong sequence, int slot, bool isReplaced)
+    {
+        Jobs.Remove(sequence, slot);
+        if (!isReplaced)
+        {
+            Totals.AddEvicted(job);
+            Parts[job.Client].AddEvicted(job);
+        }
+
+        if (Parts[job.Client].Retained == 0)
+        {
+            Parts.Remove(job.Client);
+        }
+    }
+
+    public void Restore(SnapshotBatch snapshot)
+    {
+        foreach (EvictedJobs evicted in snapshot.Evicted)
+        {
+            (evicted.HasClient ? PartOf((int)evicted.Client) : Totals).Evicted = evicted;
+        }
+
+        foreach (BatchTimes times in snapshot.Times)
+        {
+            (times.HasClient ? PartOf((int)times.Client) : Totals).Restore(times);
+        }
+
+        foreach ((uint client, ulong source) in snapshot.Sources)
+        {
+            PartOf((int)client).Source = source;
+        }
+    }
+
+    private BatchTotals PartOf(int client) => CollectionsMarshal.GetValueRefOrAddDefault(Parts, client, out _) ??= new();
+}

@@ -1,0 +1,60 @@
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Batches;
+
+/// <summary>
+/// What a snapshot cannot rebuild of a <see cref="BatchTotals"/> from the retained jobs. It is saved in a copy-on-write table
+/// whenever it changes, so taking a snapshot visits no batch. A batch without evicted jobs or sources has no such record.
+/// </summary>
+internal readonly struct SavedTotals : ITableItem
+{
+    private readonly int? _client;
+    private readonly ulong _source;
+    private readonly (long Pulled, long Cancelled, long Unpulled, double Iterations) _evicted;
+    private readonly (long Enqueued, long Completed, long Cancelled) _lastMs;
+
+    /// <param name="batch">The batch key.</param>
+    /// <param name="client">The owner of a part, or null for the whole batch.</param>
+    /// <param name="totals">The current totals.</param>
+    public SavedTotals(UInt128 batch, int? client, BatchTotals totals)
+    {
+        (Key, Batch, _client, _source) = (KeyOf(batch, client), batch, client, totals.Source);
+        _evicted = totals.Evicted is { } jobs ? (jobs.Pulled, jobs.Cancelled, jobs.Unpulled, jobs.Iterations) : default;
+        _lastMs = (totals.LastEnqueuedMs, totals.LastCompletedMs, totals.LastCancelledMs);
+    }
+
+    public UInt128 Key { get; }
+
+    public UInt128 Batch { get; }
+
+    /// <summary>No retained job of the batch has a lower sequence number.</summary>
+    public ulong First { get; init; }
+
+    public static UInt128 KeyOf(UInt128 batch, int? client) =>
+        new StateHash(StateHash.ItemKind.Batch).Add(batch).Add((ulong)(client + 1 ?? 0)).Finish();
+
+    /// <summary>Excluded from the state digest: a voter that has loaded an older version's snapshot knows less.</summary>
+    public UInt128 Hash() => UInt128.Zero;
+
+    public void AddTo(SnapshotBatch snapshot)
+    {
+        var evicted = new EvictedJobs();
+        var times = new BatchTimes();
+        (evicted.Pulled, evicted.Cancelled, evicted.Unpulled, evicted.Iterations) = _evicted;
+        (times.LastEnqueuedMs, times.LastCompletedMs, times.LastCancelledMs) = _lastMs;
+        if (_client is { } client)
+        {
+            evicted.Client = times.Client = (uint)client;
+            if (_source != 0)
+            {
+                snapshot.Sources[(uint)client] = _source;
+            }
+        }
+
+        snapshot.First = Math.Max(snapshot.First, First);
+        snapshot.Evicted.Add(_evicted == default ? [] : [evicted]);
+        snapshot.Times.Add(_lastMs == default ? [] : [times]);
+    }
+}

@@ -1,0 +1,256 @@
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Queries;
+
+/// <summary>Paginated job listings. The work per page is bounded, so that a listing cannot starve other requests.</summary>
+internal static class JobPages
+{
+    /// <summary>The maximum number of jobs examined per page, about a millisecond of work.</summary>
+    public const int MaxScanned = 10_000;
+
+    /// <summary>
+    /// Reads a page of jobs. The default order is pending (by client, then priority), completed, pulled, cancelled, with each
+    /// queue scanned oldest or newest first. Batch and chronological listings use enqueue order instead. A job that changes state
+    /// between pages may be repeated or missed. A short or empty page does not imply the end of the listing.
+    /// </summary>
+    public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
+        this JobTables tables, JobFilter filter, int limit, PageCursor from)
+    {
+        var slots = new List<int>();
+        PageCursor? next = tables.FindPage(filter, limit, from, slots);
+        return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
+    }
+
+    /// <summary>Fills an empty list with the slots of a page, without copying the jobs. Returns the next cursor.</summary>
+    public static PageCursor? FindPage(this JobTables tables, JobFilter filter, int limit, PageCursor from, List<int> slots)
+    {
+        if (filter.Clients is [] || (filter.IsPausedOnly && tables.Pending.PausedCount == 0))
+        {
+            return null;
+        }
+
+        if (tables.FindSmallClient(filter) is { } small)
+        {
+            return tables.FindInOrder(tables.SortJobsOf(small, filter, from), filter, limit, slots);
+        }
+
+        if (filter.IsChronological && filter.Batches is null)
+        {
+            IEnumerable<int> all = tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst);
+            return tables.FindInOrder(all.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), filter, limit, slots);
+        }
+
+        int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
+        UInt128[]? batches = filter.Batches;
+        (int first, int last) = filter.State switch
+        {
+            _ when batches is not null => (0, batches.Length - 1),
+            JobState.None => (0, JobTables.JobQueueCount - 1),
+            JobState.Pending => (0, PendingQueue.QueueCount - 1),
+            _ => (stateQueue, stateQueue),
+        };
+        int budget = MaxScanned;
+        int labelSlot = -1;
+        ulong position = from.Queue < first ? filter.Start.Position : from.Position;
+        for (int ordinal = Math.Max(first, from.Queue); ordinal <= last; ordinal++, position = filter.Start.Position)
+        {
+            if (batches is null && ordinal < PendingQueue.QueueCount)
+            {
+                if (tables.SkipOtherClients(filter, ordinal) is var next && next > ordinal)
+                {
+                    ordinal = next - 1;
+                    continue;
+                }
+
+                // Empty queues cost time too.
+                if (ordinal % PendingQueue.QueuesPerClient == 0 && --budget < 0)
+                {
+                    return new PageCursor(ordinal, position);
+                }
+            }
+
+            Subqueue? own = batches is null && ordinal >= PendingQueue.QueueCount && filter.Clients is [int client]
+                ? tables.Clients.Find(client)?.Results[JobState.Completed + (ordinal - PendingQueue.QueueCount)]
+                : null;
+            SequenceQueue? queue = batches is null ? own?.Queue ?? tables.QueueAt(ordinal)
+                : tables.Labels.FindBatch(batches[ordinal]) is { } batch && filter.Clients?.Any(batch.Parts.ContainsKey) != false
+                    ? batch.Jobs
+                : null;
+            JobState state = batches is not null ? filter.State
+                : filter.IsPausedOnly && ordinal < PendingQueue.QueueCount ? SequenceQueue.Hidden
+                : JobState.None;
+            position = own?.Seek(tables.Jobs, position) ?? position;
+            while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
+            {
+                if (slots.Count == limit || budget-- == 0)
+                {
+                    // A subqueue's positions differ between nodes, so the cursor names that of the shared queue.
+                    ulong sequence = own is not null ? tables.Jobs[slot].Sequence
+                        : filter.IsNewestFirst ? position
+                        : position - 1;
+                    return new PageCursor(ordinal, filter.IsNewestFirst ? sequence + 1 : sequence);
+                }
+
+                ref readonly JobRecord job = ref tables.Jobs[slot];
+                if (tables.Matches(job, filter, ref labelSlot))
+                {
+                    slots.Add(slot);
+                }
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Reads a page of the given jobs that match the filter. The cursor is an index into the IDs.</summary>
+    public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
+        this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from)
+    {
+        var slots = new List<int>();
+        PageCursor? next = tables.FindPage(ids, filter, limit, from, slots);
+        return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
+    }
+
+    public static PageCursor? FindPage(
+        this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from, List<int> slots)
+    {
+        int first = (int)Math.Min(from.Position, (ulong)ids.Length);
+        int labelSlot = -1;
+        for (int position = first; position < ids.Length; position++)
+        {
+            if (slots.Count == limit || position == first + MaxScanned)
+            {
+                return new PageCursor(0, (ulong)position);
+            }
+
+            if (tables.Jobs.Find(ids[position].Value) is >= 0 and int slot
+                && tables.Jobs[slot] is var job
+                && filter.MatchesState(job.State)
+                && filter.Batches?.Contains(tables.Labels.BatchOf(job.Id)) != false
+                && tables.Matches(job, filter, ref labelSlot))
+            {
+                slots.Add(slot);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the index of the first queue from this pending one on that may have a matching job.</summary>
+    private static int SkipOtherClients(this JobTables tables, JobFilter filter, int queue)
+    {
+        int client = filter.Clients is null ? 0 : Limits.MaxClients;
+        foreach (int number in filter.Clients ?? [])
+        {
+            client = number >= PendingQueue.ClientOf(queue) ? Math.Min(client, number) : client;
+        }
+
+        return queue >= tables.Pending.IndexLimit || tables.Pending.Count == 0 ? PendingQueue.QueueCount
+            : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
+    }
+
+    private static PageCursor? FindInOrder(
+        this JobTables tables,
+        IEnumerable<(int Slot, PageCursor Cursor)> candidates,
+        JobFilter filter,
+        int limit,
+        List<int> slots)
+    {
+        int budget = MaxScanned;
+        int labelSlot = -1;
+        foreach ((int slot, PageCursor cursor) in candidates)
+        {
+            ref readonly JobRecord job = ref tables.Jobs[slot];
+            if (slots.Count == limit || budget-- == 0)
+            {
+                return cursor;
+            }
+
+            if (filter.MatchesState(job.State) && tables.Matches(job, filter, ref labelSlot))
+            {
+                slots.Add(slot);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Applies the filter's client, paused and text criteria. <paramref name="labelSlot"/> carries the slot of the last label
+    /// read (-1 for none) between calls, as a lookup hint.
+    /// </summary>
+    private static bool Matches(this JobTables tables, in JobRecord job, in JobFilter filter, ref int labelSlot)
+    {
+        if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
+        {
+            return false;
+        }
+
+        if (filter.Search is null || filter.Search.MatchesId(job.Id))
+        {
+            return true;
+        }
+
+        labelSlot = tables.Labels.Records.FindAdjacent(labelSlot, filter.IsNewestFirst ? -1 : 1, job.Id);
+        return labelSlot >= 0
+            && filter.Search.MatchesName(tables.Labels.ReadName(labelSlot, stackalloc char[Limits.MaxNameBytes]));
+    }
+}
+
+/// <summary>Criteria for a job listing. The default matches every job.</summary>
+/// <param name="State">The state to match, or None for any.</param>
+/// <param name="Batches">All key forms of one batch (see <see cref="Legacy.LegacyKeys"/>), or null for any.</param>
+/// <param name="Search">Text to find in the job's name or ID, or null for any.</param>
+/// <param name="Clients">The client numbers to match, or null for any.</param>
+/// <param name="IsNewestFirst">Whether to scan each queue backward.</param>
+/// <param name="IsPausedOnly">Whether to match only paused jobs.</param>
+/// <param name="IsChronological">Whether to order by enqueue time instead of queue by queue.</param>
+internal sealed record JobFilter(
+    JobState State = JobState.None,
+    UInt128[]? Batches = null,
+    JobSearch? Search = null,
+    int[]? Clients = null,
+    bool IsNewestFirst = false,
+    bool IsPausedOnly = false,
+    bool IsChronological = false)
+{
+    /// <summary>The cursor of the first page.</summary>
+    public PageCursor Start => new(0, IsNewestFirst ? ulong.MaxValue : 0);
+
+    /// <summary>The cursor of a chronological page that begins with this job.</summary>
+    public PageCursor CursorByTime(in JobRecord job) => new(0, (ulong)job.EnqueuedMs, IsNewestFirst ? job.Id + 1 : job.Id);
+
+    public bool MatchesClient(int client) => Clients is null || Clients.Contains(client);
+
+    public bool MatchesState(JobState state) => State == JobState.None || State == state;
+}
+
+/// <summary>A position in a job listing. Clients treat its text form as opaque.</summary>
+/// <param name="Queue">The index of the queue or batch key.</param>
+/// <param name="Position">The sequence number in that queue, or the enqueue time in a chronological listing.</param>
+/// <param name="Job">In a chronological listing, the job ID that breaks ties in enqueue time.</param>
+internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Job = default)
+{
+    public static bool TryParse(string text, out PageCursor cursor)
+    {
+        string[] parts = text.Split('-');
+        UInt128 job = default;
+        cursor = default;
+        if (parts.Length is not (2 or 3)
+            || !int.TryParse(parts[0], out int queue)
+            || !ulong.TryParse(parts[1], out ulong position)
+            || queue is < 0 or >= JobTables.TotalQueueCount
+            || JobTables.IndexOfQueue(queue) >= JobTables.JobQueueCount
+            || (parts.Length == 3 && !UInt128.TryParse(parts[2], out job)))
+        {
+            return false;
+        }
+
+        cursor = new PageCursor(JobTables.IndexOfQueue(queue), position, job);
+        return true;
+    }
+
+    public override string ToString() => $"{JobTables.NumberOfQueue(Queue)}-{Position}{(Job == default ? "" : $"-{Job}")}";
+}

@@ -1,0 +1,73 @@
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Queries;
+
+/// <summary>
+/// No index has one client's jobs in enqueue order. For a client with few jobs, sorting its own is cheaper than scanning
+/// everybody's. The order and the cursors are those of <see cref="JobPages"/>, so a listing may switch between the two.
+/// </summary>
+internal static class SmallClientPages
+{
+    /// <summary>About as much work as a scan of <see cref="JobPages.MaxScanned"/> jobs.</summary>
+    private const int MaxJobs = 2_000;
+
+    /// <summary>Returns the client that a listing is restricted to, if sorting its jobs is the cheaper way.</summary>
+    public static Client? FindSmallClient(this JobTables tables, JobFilter filter)
+    {
+        if (filter.Clients is not [int number] || tables.Clients.Find(number) is not { Jobs: <= MaxJobs } client)
+        {
+            return null;
+        }
+
+        int scanned = filter.Batches?.Sum(key => tables.Labels.FindBatch(key)?.Jobs.Count ?? 0)
+            ?? (filter.IsChronological ? tables.Jobs.Count : 0);
+        return scanned > 2 * client.Jobs ? client : null;
+    }
+
+    /// <summary>Sorts a client's jobs from a cursor on, each with the cursor of a page that would begin with it.</summary>
+    public static IEnumerable<(int Slot, PageCursor Cursor)> SortJobsOf(
+        this JobTables tables, Client client, JobFilter filter, PageCursor from)
+    {
+        var order = Comparer<PageCursor>.Create((a, b) => a.Queue != b.Queue ? a.Queue.CompareTo(b.Queue)
+            : (filter.IsNewestFirst ? -1 : 1) * new EnqueueTime(a.Position, a.Job).CompareTo(new EnqueueTime(b.Position, b.Job)));
+        return SlotsOf(tables, client)
+            .Select(slot => (Slot: slot, Cursor: CursorOf(tables, tables.Jobs[slot], filter)))
+            .Where(job => job.Cursor.Queue >= 0 && order.Compare(job.Cursor, from) >= 0)
+            .OrderBy(job => job.Cursor, order);
+    }
+
+    /// <summary>The queue is negative if the job is not in the selected batch. A backward cursor is exclusive.</summary>
+    private static PageCursor CursorOf(JobTables tables, in JobRecord job, JobFilter filter)
+    {
+        if (filter.Batches is null)
+        {
+            return filter.CursorByTime(job);
+        }
+
+        Label label = tables.Labels.Records.Find(job.Id) is >= 0 and int slot ? tables.Labels.Records[slot] : default;
+        int queue = label.Batch == UInt128.Zero ? -1 : Array.IndexOf(filter.Batches, label.Batch);
+        return new PageCursor(queue, filter.IsNewestFirst ? label.Sequence + 1 : label.Sequence);
+    }
+
+    private static IEnumerable<int> SlotsOf(JobTables tables, Client client)
+    {
+        SequenceQueue?[] queues =
+        [
+            .. Enumerable.Range(0, PendingQueue.QueuesPerClient)
+                .Select(priority => tables.Pending[PendingQueue.IndexOf(client.Number, priority)]),
+            client.Results[JobState.Completed].Queue,
+            client.Results[JobState.Pulled].Queue,
+            client.Results[JobState.Cancelled].Queue,
+        ];
+        foreach (SequenceQueue queue in queues.OfType<SequenceQueue>())
+        {
+            for (ulong cursor = 0; queue.TryStep(isBackward: false, ref cursor, out int slot, JobState.None);)
+            {
+                yield return slot;
+            }
+        }
+    }
+}

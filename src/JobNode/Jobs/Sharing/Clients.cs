@@ -1,0 +1,100 @@
+using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Sharing;
+
+/// <summary>
+/// The clients that have jobs. A new client gets the lowest free number, so all nodes agree on it whatever their history. A
+/// client is forgotten with its last job.
+/// </summary>
+internal sealed class Clients
+{
+    private readonly List<Client?> _byNumber = [];
+    private readonly Dictionary<string, Client> _byName = [];
+
+    /// <summary>The unused numbers below the length of <see cref="_byNumber"/>.</summary>
+    private readonly SortedSet<int> _free = [];
+
+    /// <summary>Null once the NameClients command has been applied.</summary>
+    public ClientBuckets? Buckets { get; set; } = new();
+
+    /// <summary>Whether the rules of protocol 6 are in force. Until then, its fields are ignored, as older voters do.</summary>
+    public bool AreNamed => Buckets is null;
+
+    public int Count => _byNumber.Count - _free.Count;
+
+    public IEnumerable<Client> All => _byNumber.OfType<Client>();
+
+    /// <summary>No client has this number or a higher one.</summary>
+    public int NumberLimit => _byNumber.Count;
+
+    /// <summary>The sum of the named clients' hashes.</summary>
+    public UInt128 Digest { get; private set; }
+
+    /// <summary>The owner of an existing job, or any bucket: a snapshot has the names of those without jobs too.</summary>
+    public Client this[int number] => AreNamed ? _byNumber[number]! : GetOrCreate(number);
+
+    public Client? Find(int number) => _byNumber.ElementAtOrDefault(number);
+
+    public Client? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>Returns the client that a new job would belong to, or null if that has no jobs yet.</summary>
+    public Client? Find(Job command) => AreNamed ? Find(NameOf(command)) : _byNumber.ElementAtOrDefault((int)command.Client);
+
+    /// <summary>Returns the numbers of the clients with this name. Only buckets can yield more than one.</summary>
+    public int[] NumbersOf(string name) => Buckets?.Find(name) ?? (Find(name) is { } client ? [client.Number] : []);
+
+    /// <summary>Returns the display name for a job's client, or null if it is unknown.</summary>
+    public string? NameOf(int number) => (Buckets?.Describe(number) ?? this[number].Name) is { Length: > 0 } name ? name : null;
+
+    public static string NameOf(Job command) => command.ClientName.Length > 0 ? command.ClientName : "unknown";
+
+    /// <summary>Returns the number for a new job's client, and registers its name if it is new.</summary>
+    public int Register(Job command) => !AreNamed ? (int)command.Client
+        : (Find(command) ?? Add(_free.Count > 0 ? _free.Min : _byNumber.Count, NameOf(command))).Number;
+
+    /// <summary>Adds a client, or names a bucket.</summary>
+    public Client Add(int number, string name)
+    {
+        Client client = GetOrCreate(number);
+        client.Name = name;
+        Invariant.That(name.Length == 0 || _byName.TryAdd(name, client), "clients have distinct names");
+        Digest += Hash(client);
+        return client;
+    }
+
+    /// <summary>Counts a job for its client.</summary>
+    public void AddJob(int number) =>
+        (AreNamed ? _byNumber.ElementAtOrDefault(number) ?? throw new InvariantException("a job has no client")
+            : GetOrCreate(number)).Jobs++;
+
+    public void Remove(Client client)
+    {
+        Digest -= Hash(client);
+        _byName.Remove(client.Name);
+        _byNumber[client.Number] = null;
+        _free.Add(client.Number);
+    }
+
+    private static UInt128 Hash(Client client) =>
+        new StateHash(StateHash.ItemKind.Client).Add((ulong)client.Number).AddText(client.Name).Finish();
+
+    private Client GetOrCreate(int number)
+    {
+        Invariant.That(number is >= 0 and < Limits.MaxClients, "the client is within bounds");
+        while (_byNumber.Count <= number)
+        {
+            _free.Add(_byNumber.Count);
+            _byNumber.Add(null);
+        }
+
+        if (_byNumber[number] is null)
+        {
+            _free.Remove(number);
+            _byNumber[number] = new Client(number);
+        }
+
+        return _byNumber[number]!;
+    }
+}

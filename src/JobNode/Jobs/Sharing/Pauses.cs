@@ -1,0 +1,235 @@
+using System.Runtime.InteropServices;
+using JobNode.Jobs.Snapshots;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Sharing;
+
+/// <summary>Pause rules, oldest first. New jobs of a matching client or batch are enqueued in the paused state.</summary>
+internal sealed class Pauses
+{
+    private readonly LinkedList<Pause> _rules = [];
+    private readonly Dictionary<Target, (LinkedListNode<Pause> Node, UInt128 Hash)> _byTarget = [];
+
+    /// <summary>For a client or a batch, the rules that name both. A resume visits only those.</summary>
+    private readonly Dictionary<Target, HashSet<Target>> _narrower = [];
+    private readonly Dictionary<Pool, int> _counts = [];
+    private int _fullPools;
+
+    /// <summary>Which limits apply. It follows the switches of <see cref="JobTables"/>.</summary>
+    public PauseLimit Limit { get; set; }
+
+    public IReadOnlyCollection<Pause> All => _rules;
+
+    /// <summary>The sum of the rules' hashes.</summary>
+    public UInt128 Digest { get; private set; }
+
+    /// <summary>Whether some new rule would be refused.</summary>
+    public bool IsFull => Limit switch
+    {
+        PauseLimit.Buckets => _rules.Count >= Limits.MaxPausesOfBuckets,
+        PauseLimit.Shared => _rules.Count >= Limits.MaxPausesPerClient,
+        _ => _fullPools > 0,
+    };
+
+    /// <summary>A command names its client both ways. This keeps only the fields that the rules in force know.</summary>
+    public static Pause Normalize(Pause rule, bool areClientsNamed)
+    {
+        var normalized = new Pause { BatchKey = rule.BatchKey, Name = rule.Name };
+        if (areClientsNamed)
+        {
+            (normalized.ClientName, normalized.ByOperator) = (rule.ClientName, rule.ByOperator);
+        }
+        else if (rule.HasClient)
+        {
+            normalized.Client = rule.Client;
+        }
+
+        return normalized;
+    }
+
+    /// <summary>Returns the strongest hold that a rule puts on a new job.</summary>
+    /// <param name="job">The enqueue command.</param>
+    /// <param name="areClientsNamed">See <see cref="Clients.AreNamed"/>.</param>
+    public Hold HoldOn(Job job, bool areClientsNamed)
+    {
+        if (_rules.Count == 0)
+        {
+            return Hold.None;
+        }
+
+        UInt128 batch = job.BatchKey.ToUInt128();
+        Target client = areClientsNamed ? new(null, Clients.NameOf(job), 0) : new(job.Client, "", 0);
+        Hold hold = Hold.None;
+        foreach (Target target in (ReadOnlySpan<Target>)
+            [client, client with { Batch = batch }, new(null, "", batch), new(null, "", 0)])
+        {
+            hold = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && HoldOf(rule) > hold ? HoldOf(rule) : hold;
+        }
+
+        return hold;
+    }
+
+    /// <summary>Whether a rule for all clients names this batch or, if its key is zero, whether there is any such rule.</summary>
+    public bool HasRuleForAllClients(UInt128 batch) => batch != 0 ? _byTarget.ContainsKey(new Target(null, "", batch))
+        : Limit == PauseLimit.Buckets ? _rules.Any(rule => !rule.HasClient)
+        : Pool.Kinds.Any(kind => _counts.ContainsKey(kind with { Client = "" }));
+
+    /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target, whatever the limits.</summary>
+    public Code Add(Pause rule)
+    {
+        if (_byTarget.GetValueOrDefault(Target.Of(rule)).Node is { } existing)
+        {
+            if (HoldOf(existing.Value) >= HoldOf(rule))
+            {
+                return Code.Duplicate;
+            }
+
+            Unlink(existing);
+        }
+        else if (Limit == PauseLimit.Fair ? Pool.Of(rule).Any(pool => _counts.GetValueOrDefault(pool) >= pool.Size) : IsFull)
+        {
+            return Code.TooManyPauses;
+        }
+
+        Restore(rule);
+        return Code.Ok;
+    }
+
+    /// <summary>Adds a rule regardless of the limits.</summary>
+    public void Restore(Pause rule)
+    {
+        var target = Target.Of(rule);
+        UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
+        Invariant.That(_byTarget.TryAdd(target, (_rules.AddLast(rule), hash)), "a target has one rule");
+        Digest += hash;
+        foreach (Target wider in target.Wider)
+        {
+            (CollectionsMarshal.GetValueRefOrAddDefault(_narrower, wider, out _) ??= []).Add(target);
+        }
+
+        Count(rule, 1);
+    }
+
+    /// <summary>Removes a rule and all narrower rules that it contains. Only an operator removes an operator's rules.</summary>
+    public Code Remove(Pause rule)
+    {
+        var outer = Target.Of(rule);
+        bool isEverything = outer == new Target(null, "", 0);
+        int before = _rules.Count;
+        if (isEverything && rule.ByOperator)
+        {
+            Clear();
+        }
+
+        Target[] targets = isEverything ? [.. _byTarget.Keys] : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
+        foreach (Target target in targets)
+        {
+            if (_byTarget.GetValueOrDefault(target).Node is { } existing && HoldOf(existing.Value) <= HoldOf(rule))
+            {
+                Unlink(existing);
+            }
+        }
+
+        return _rules.Count < before ? Code.Ok : Code.Duplicate;
+    }
+
+    /// <summary>Before fair limits, the rules are hashed one after the other, so the digest has to visit them all.</summary>
+    public StateHash AddToHash(StateHash hash) => Limit == PauseLimit.Fair ? hash.Add(Digest) : _rules.Aggregate(hash, Hash);
+
+    private static StateHash Hash(StateHash hash, Pause rule)
+    {
+        hash = hash.Add(rule.HasClient ? rule.Client + 1UL : 0).Add(rule.BatchKey.ToUInt128());
+        hash = hash.AddText(rule.Name).AddText(rule.ClientName);
+        return rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
+    }
+
+    private void Clear()
+    {
+        _rules.Clear();
+        _byTarget.Clear();
+        _narrower.Clear();
+        _counts.Clear();
+        (_fullPools, Digest) = (0, 0);
+    }
+
+    private void Unlink(LinkedListNode<Pause> node)
+    {
+        var target = Target.Of(node.Value);
+        Digest -= _byTarget[target].Hash;
+        _byTarget.Remove(target);
+        _rules.Remove(node);
+        foreach (Target wider in target.Wider)
+        {
+            if (_narrower[wider].Remove(target) && _narrower[wider].Count == 0)
+            {
+                _narrower.Remove(wider);
+            }
+        }
+
+        Count(node.Value, -1);
+    }
+
+    private void Count(Pause rule, int delta)
+    {
+        foreach (Pool pool in Pool.Of(rule))
+        {
+            int before = _counts.GetValueOrDefault(pool);
+            _fullPools += (before + delta >= pool.Size ? 1 : 0) - (before >= pool.Size ? 1 : 0);
+            if ((_counts[pool] = before + delta) == 0)
+            {
+                _counts.Remove(pool);
+            }
+        }
+    }
+
+    private static Hold HoldOf(Pause rule) => rule.ByOperator ? Hold.Operator : Hold.Owner;
+
+    /// <summary>What a rule applies to. Null, empty and zero mean any.</summary>
+    private readonly record struct Target(uint? Bucket, string Client, UInt128 Batch)
+    {
+        public static Target Of(Pause rule) =>
+            new(rule.HasClient ? rule.Client : null, rule.ClientName, rule.BatchKey.ToUInt128());
+
+        /// <summary>If this is a client's part of a batch: the client, and the batch.</summary>
+        public Target[] Wider =>
+            Batch != 0 && (Bucket is not null || Client.Length > 0) ? [this with { Batch = 0 }, new(null, "", Batch)] : [];
+    }
+
+    /// <summary>
+    /// Rules that share a limit. Clients never use up the operators' rules, and rules for batches never those for whole clients.
+    /// </summary>
+    /// <param name="Rank">Who made the rules.</param>
+    /// <param name="HasBatch">Whether they name a batch.</param>
+    /// <param name="Client">The client that they name, or null to count those of all.</param>
+    private readonly record struct Pool(Hold Rank, bool HasBatch, string? Client)
+    {
+        public static readonly Pool[] Kinds =
+            [.. from rank in (Hold[])[Hold.Owner, Hold.Operator]
+                from hasBatch in (bool[])[false, true]
+                select new Pool(rank, hasBatch, null)];
+
+        public int Size => Client is null ? Limits.MaxPausesPerKind : Limits.MaxPausesPerClient;
+
+        public static Pool[] Of(Pause rule) =>
+            [new(HoldOf(rule), !rule.BatchKey.IsEmpty, null), new(HoldOf(rule), !rule.BatchKey.IsEmpty, rule.ClientName)];
+    }
+}
+
+internal enum PauseLimit
+{
+    /// <summary>Until clients are named.</summary>
+    Buckets,
+
+    /// <summary>Until limits are fair, all share what one client may have.</summary>
+    Shared,
+
+    Fair,
+}
+
+/// <summary>Who has paused a job. Only somebody of at least the same rank can resume it.</summary>
+internal enum Hold
+{
+    None,
+    Owner,
+    Operator,
+}

@@ -1,0 +1,357 @@
+using Google.Protobuf;
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Delivery;
+using JobNode.Jobs.Legacy;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Snapshots;
+
+/// <summary>
+/// A point-in-time view of the state, and its serialization. Taking a snapshot copies only counters and chunk lists, not jobs. It
+/// can then be written in the background while the state machine keeps applying entries. Until it is disposed, the tables
+/// copy every chunk that they change.
+/// </summary>
+internal sealed class JobSnapshot : IDisposable
+{
+    private readonly List<IDisposable> _views = [];
+    private readonly SnapshotHeader _header;
+
+    /// <summary>The messages that follow the header, generated lazily during the write.</summary>
+    private readonly IEnumerable<IMessage>[] _sections;
+
+    public JobSnapshot(JobTables tables)
+    {
+        tables.CheckCounts();
+        _header = new SnapshotHeader
+        {
+            LastTimeMs = tables.LastTimeMs,
+            DifferentResults = tables.DifferentResults,
+            HasOldKeys = tables.HasLegacyKeys,
+            Digest = tables.Digest.ToBytes(),
+            Jobs = (uint)tables.Jobs.Count,
+            Pulls = (uint)tables.Pulls.Records.Count,
+            Batches = (uint)tables.Labels.Batches.Count,
+            Labels = (uint)tables.Labels.Records.Count,
+            Leases = (uint)tables.Leases.Records.Count,
+            ProofPoints = (uint)tables.Proofs.Points.Count,
+            HasNamedClients = tables.Clients.AreNamed,
+            HasFairLimits = tables.HasFairLimits,
+            FirstPendingSequence = tables.Pending.FirstSequence,
+        };
+        _header.Quarantined.Add(tables.Quarantined);
+        _header.Queues.Add(tables.UsedQueues.Select(index => new QueueRange
+        {
+            Number = (uint)JobTables.NumberOfQueue(index),
+            First = tables.QueueAt(index)!.First,
+            Next = tables.QueueAt(index)!.Next,
+        }));
+        _header.Pauses.Add(tables.Pauses.All);
+        _header.Senders.Add(tables.Senders.All);
+        _header.Clients.Add(tables.Clients.Buckets?.All
+            ?? tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
+        _header.Cancellations.Add(tables.Cancellations.All);
+
+        // Older versions reject higher numbers.
+        int maxConsumers = tables.Clients.AreNamed ? Limits.MaxClients : ClientBuckets.Count;
+        _header.Consumers.Add(tables.Pulls.Consumers.All.Where(consumer => consumer.Client < maxConsumers));
+
+        FrozenChunks<KeyRecord> keys = Freeze(tables.Keys);
+        FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
+        _sections =
+        [
+            ToMessages(Freeze(tables.Jobs), record =>
+            {
+                Job job = record.ToJob();
+                job.Sequence = record.Sequence;
+                if (record.KeySlot != 0)
+                {
+                    KeyRecord key = keys[record.KeySlot - 1];
+                    job.Key = key.Key.ToBytes();
+                    job.Fingerprint = key.Fingerprint.ToBytes();
+                }
+
+                return job;
+            }),
+            ToMessages(Freeze(tables.Pulls.Records), pull => new SnapshotPull
+            {
+                Key = pull.Key.ToBytes(),
+                TimeMs = pull.TimeMs,
+                Sequence = pull.Sequence,
+                FirstSequence = pull.FirstJob,
+                Jobs = pull.JobCount,
+                Kind = pull.Kind,
+                Client = pull.Client <= maxConsumers ? pull.Client : 0U,
+            }),
+            ToMessages(Freeze(tables.Labels.Batches), Freeze(tables.Labels.Saved)),
+            ToMessages(Freeze(tables.Labels.Records), label => new SnapshotLabel
+            {
+                Job = label.Job.ToBytes(),
+                Name = label.Name.ToString(label.LongNameSlot == 0 ? default : longNames[label.LongNameSlot - 1].Overflow),
+                BatchKey = label.Batch.ToBytes(),
+                Sequence = label.Sequence,
+            }),
+            ToMessages(Freeze(tables.Leases.Records), lease => new SnapshotLease
+            {
+                Job = lease.Job.ToBytes(),
+                Held = lease.Sequence,
+                Deliveries = lease.Deliveries,
+            }),
+            ToMessages(Freeze(tables.Proofs.Points), point => new SnapshotProofPoint
+            {
+                Job = point.Job.ToBytes(),
+                Position = point.Position,
+                Digest = point.Digest.ToBytes(),
+                Previous = point.Previous,
+                Count = (uint)point.Count,
+            }),
+        ];
+    }
+
+    /// <summary>The job count and the state digest.</summary>
+    public (int Jobs, UInt128 Digest) Summary => ((int)_header.Jobs, _header.Digest.ToUInt128());
+
+    public void Write(Stream destination)
+    {
+        using var output = new CodedOutputStream(destination, bufferSize: 1 << 16, leaveOpen: true);
+        foreach (IMessage message in _sections.SelectMany(section => section).Prepend(_header))
+        {
+            output.WriteMessage(message);
+        }
+    }
+
+    public void Dispose() => _views.ForEach(view => view.Dispose());
+
+    /// <summary>Deserializes and validates a snapshot.</summary>
+    /// <exception cref="InvalidDataException">The data is corrupt or is not a snapshot.</exception>
+    public static JobTables Read(Stream source)
+    {
+        try
+        {
+            return Read(new MessageReader(source));
+        }
+        catch (Exception error) when (error is InvalidProtocolBufferException or InvariantException or EndOfStreamException)
+        {
+            throw new InvalidDataException($"this is not a snapshot, or it is corrupt: {error.Message}", error);
+        }
+    }
+
+    private FrozenChunks<T> Freeze<T>(Table<T> table)
+        where T : struct, ITableItem
+    {
+        FrozenChunks<T> view = table.Freeze();
+        _views.Add(view);
+        return view;
+    }
+
+    private static IEnumerable<IMessage> ToMessages<T>(FrozenChunks<T> items, Func<T, IMessage> toMessage)
+        where T : struct, ITableItem
+    {
+        for (int slot = 0; slot < items.SlotCount; slot++)
+        {
+            if (items[slot].Key != UInt128.Zero)
+            {
+                yield return toMessage(items[slot]);
+            }
+        }
+    }
+
+    private static IEnumerable<IMessage> ToMessages(FrozenChunks<BatchRecord> batches, FrozenChunks<SavedTotals> saved)
+    {
+        ILookup<UInt128, int> slots = Enumerable.Range(0, saved.SlotCount).ToLookup(slot => saved[slot].Batch);
+        foreach (IMessage message in ToMessages(batches, ToMessage))
+        {
+            yield return message;
+        }
+
+        SnapshotBatch ToMessage(BatchRecord batch)
+        {
+            var message = new SnapshotBatch
+            {
+                Key = batch.Key.ToBytes(),
+                Name = batch.Name.ToString(batch.NameOverflow),
+                Next = batch.NextSequence,
+            };
+            foreach (int slot in slots[batch.Key])
+            {
+                saved[slot].AddTo(message);
+            }
+
+            return message;
+        }
+    }
+
+    private static JobTables Read(MessageReader input)
+    {
+        var tables = new JobTables();
+        SnapshotHeader header = input.ReadMessage(SnapshotHeader.Parser);
+        Require(header.Jobs <= Limits.MaxJobs, "too many jobs");
+        tables.LastTimeMs = RequireTime(header.LastTimeMs);
+        tables.DifferentResults = header.DifferentResults;
+        tables.HasLegacyKeys = header.HasOldKeys;
+        tables.Quarantined.AddRange(header.Quarantined);
+        foreach (Pause pause in header.Pauses)
+        {
+            // Versions up to 0.11 store the fields of a newer leader's command, although they neither hash nor obey them.
+            tables.Pauses.Restore(Pauses.Normalize(pause, header.HasNamedClients));
+        }
+
+        foreach (Sender sender in header.Senders)
+        {
+            Require(tables.Senders.Add(sender) == Code.Ok, "the senders are invalid");
+        }
+
+        RestoreClients(tables, header);
+        foreach (QueueRange range in header.Queues)
+        {
+            Require(range.Number < JobTables.TotalQueueCount, "a queue number is out of bounds");
+            int index = JobTables.IndexOfQueue((int)range.Number);
+            (tables.QueueAt(index) ?? tables.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
+        }
+
+        tables.Pending.FirstSequence = header.FirstPendingSequence;
+        for (uint remaining = header.Jobs; remaining > 0; remaining--)
+        {
+            RestoreJob(tables, input);
+        }
+
+        tables.IndexRestoredJobs();
+
+        // Up to 0.11, several consumers could share a number.
+        Dictionary<uint, string> consumers = header.Consumers.GroupBy(consumer => consumer.Client + 1).ToDictionary(
+            names => names.Key, names => string.Join(" or ", names.Reverse().Select(consumer => consumer.Name)));
+        for (uint remaining = header.Pulls; remaining > 0; remaining--)
+        {
+            SnapshotPull pull = input.ReadMessage(SnapshotPull.Parser);
+            Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
+            ushort consumer = tables.Pulls.Consumers.Acquire(consumers.GetValueOrDefault(pull.Client));
+
+            // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
+            var record = new PullRecord(
+                pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, consumer);
+            Require(tables.Pulls.Restore(record), "a pull has an invalid sequence number");
+        }
+
+        tables.Pulls.Records.BuildIndex();
+
+        for (uint remaining = header.Batches; remaining > 0; remaining--)
+        {
+            SnapshotBatch batch = input.ReadMessage(SnapshotBatch.Parser);
+            Require(batch.Times.All(times => IsTime(times.LastEnqueuedMs)), "the time of a batch is out of bounds");
+            tables.Labels.Restore(batch);
+        }
+
+        int jobSlot = -1;
+        for (uint remaining = header.Labels; remaining > 0; remaining--)
+        {
+            input.ReadFields();
+            var record = new Label
+            {
+                Job = input.Bytes(SnapshotLabel.JobFieldNumber).ToUInt128(),
+                Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
+                Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
+            };
+            jobSlot = tables.Jobs.FindAdjacent(jobSlot, 1, record.Job);
+            Require(
+                jobSlot >= 0
+                    && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
+                "a label has no job, or an invalid sequence number in its batch");
+        }
+
+        tables.Labels.Records.BuildIndex();
+        tables.Labels.LongNames.BuildIndex();
+        tables.IndexRestoredClients();
+        for (uint remaining = header.Leases; remaining > 0; remaining--)
+        {
+            SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
+            var record = new LeaseRecord(lease.Job.ToUInt128(), lease.Held, lease.Deliveries);
+            Require(tables.RestoreLease(record), "a lease has no result, or an invalid sequence number");
+        }
+
+        for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
+        {
+            SnapshotProofPoint point = input.ReadMessage(SnapshotProofPoint.Parser);
+            var digest = Digest512.From(point.Digest.Span);
+            tables.Proofs.Points.Restore(
+                new ProofPoint(point.Job.ToUInt128(), point.Position, point.Previous, digest, (int)point.Count));
+        }
+
+        tables.Proofs.Points.BuildIndex();
+        Require(
+            tables.Labels.BatchesByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
+            "an owner of a batch has no jobs in it");
+        Require(tables.Digest == header.Digest.ToUInt128(), "the digest does not match");
+        return tables;
+    }
+
+    private static void RestoreClients(JobTables tables, SnapshotHeader header)
+    {
+        tables.Clients.Buckets = header.HasNamedClients ? null : new ClientBuckets(header.Clients);
+        tables.Pauses.Limit = header.HasNamedClients ? PauseLimit.Shared : PauseLimit.Buckets;
+        Require(!header.HasFairLimits || tables.UseFairLimits() == Code.Ok, "limits are fair although clients have no names");
+        foreach (ClientName client in header.HasNamedClients ? header.Clients : [])
+        {
+            tables.Clients.Add((int)client.Client, client.Name);
+        }
+
+        foreach (CancelledRun run in header.Cancellations)
+        {
+            tables.Cancellations.Add(run.First, run.Caller);
+        }
+    }
+
+    private static void RestoreJob(JobTables tables, MessageReader input)
+    {
+        input.ReadFields();
+        var state = (JobState)input.Varint(Job.StateFieldNumber);
+        ulong priority = input.Varint(Job.PriorityFieldNumber);
+        ulong client = input.Varint(Job.ClientFieldNumber);
+        var function = (HashKind)input.Varint(Job.HashFieldNumber);
+        ulong done = input.Varint(Job.DoneFieldNumber);
+        ulong iterations = input.Varint(Job.IterationsFieldNumber);
+        Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
+        Require(Enum.IsDefined(function), "a job's function is unknown");
+        Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
+        Require(client < (tables.Clients.AreNamed ? Limits.MaxClients : (uint)ClientBuckets.Count), "a client is out of bounds");
+        Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
+        var record = new JobRecord
+        {
+            Id = input.Bytes(Job.IdFieldNumber).ToUInt128(),
+            Digest = Digest512.From(input.Bytes(Job.DigestFieldNumber)),
+            Done = done,
+            Iterations = iterations,
+            EnqueuedMs = RequireTime((long)input.Varint(Job.EnqueuedMsFieldNumber)),
+            FinishedMs = RequireTime((long)input.Varint(Job.FinishedMsFieldNumber)),
+            Sequence = input.Varint(Job.SequenceFieldNumber),
+            State = state,
+            Function = function,
+            Priority = (int)priority,
+            Client = (ushort)client,
+            Overtakes = input.Varint(Job.OvertakesFieldNumber) != 0,
+            HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
+            Hold = input.Varint(Job.IsPausedFieldNumber) == 0 ? Hold.None
+                : input.Varint(Job.IsHeldFieldNumber) == 0 ? Hold.Owner
+                : Hold.Operator,
+        };
+        UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
+        UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
+        Require(tables.Restore(record, key, fingerprint), "a job has an invalid sequence number");
+    }
+
+    private static void Require(bool condition, string reason)
+    {
+        if (!condition)
+        {
+            throw new InvalidDataException($"the snapshot is corrupt: {reason}");
+        }
+    }
+
+    private static long RequireTime(long unixMs)
+    {
+        Require(IsTime(unixMs), "a time is out of bounds");
+        return unixMs;
+    }
+
+    private static bool IsTime(long unixMs) => unixMs is >= 0 and <= Limits.MaxTimeMs;
+}
