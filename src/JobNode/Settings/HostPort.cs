@@ -78,7 +78,8 @@ internal readonly partial record struct HostPort(string Host, int Port)
             return !text.EndsWith(':');
         }
 
-        host = hostPart.ToLowerInvariant();
+        // Brackets may enclose an IPv4 address too, so that one template such as [$(POD_IP)] serves both families.
+        host = hasBrackets && IPAddress.TryParse(hostPart.AsSpan(1..^1), out _) ? hostPart[1..^1] : hostPart.ToLowerInvariant();
         if (IPAddress.TryParse(host, out IPAddress? v4))
         {
             if (AmbiguousV4Regex().IsMatch(host))
