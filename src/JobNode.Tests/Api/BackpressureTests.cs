@@ -32,6 +32,12 @@ public sealed class BackpressureTests
         Assert.Equal(flag != "--max-jobs-per-client", headline.StartsWith("New jobs are refused", StringComparison.Ordinal));
         Assert.Equal(HttpStatusCode.OK, (await cluster.Http.PostAsync(cluster.Api(0, "/pullCompleted?top=1"), null)).StatusCode);
 
+        // Otherwise, a load balancer would have no node to send that pull to.
+        await ClusterUnderTest.UntilAsync(
+            async () => await IsOkAsync("/readyz") && await IsOkAsync("/readyz/voter"), () => "the voter is ready");
+
+        async Task<bool> IsOkAsync(string path) => (await cluster.Http.GetAsync(cluster.Api(0, path))).IsSuccessStatusCode;
+
         Task<HttpResponseMessage> SendAsync() =>
             cluster.Http.PutAsync(cluster.Api(0, "/enqueue?iterations=3"), new StringContent("x"));
     }

@@ -1,6 +1,5 @@
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Protocol;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -8,19 +7,6 @@ namespace JobNode.Tests.Api;
 [Collection(OneNode.Metrics)]
 public sealed class StatusViewTests
 {
-    [Theory]
-    [InlineData(5e12, 1, 1)]
-    [InlineData(5e12, 5, 3)]
-    [InlineData(5e12, 1_000_000, 8_334)]
-    [InlineData(1.2e9, 1_000_000, 2)]
-    [InlineData(0, 0, 1)]
-    public void More_nodes_are_wanted_only_if_they_would_finish_the_jobs_sooner(double iterations, ulong jobs, int wanted)
-    {
-        // Each node has two threads and computes a million iterations per second.
-        var nodes = new Totals { Alive = 3, Threads = 6, FullRate = 3e6 };
-        Assert.Equal(wanted, StatusView.CountWanted(iterations, jobs, nodes, TimeSpan.FromMinutes(10)));
-    }
-
     [Fact]
     public async Task After_a_power_failure_the_first_voter_to_return_shows_the_jobs_on_its_disk()
     {

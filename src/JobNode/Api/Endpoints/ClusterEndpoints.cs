@@ -32,12 +32,11 @@ internal static class ClusterEndpoints
             .WithName("CheckAlive")
             .WithSummary("Check that the process is alive")
             .Produces<string>(contentType: "text/plain");
-        routes.MapGet("/readyz", (StatusView status) => status.Describe().Node is { State: "ready" }
-                ? Results.Text("ready\n")
-                : Problems.NotReady(status.NotReadyReason))
+        routes.MapGet("/readyz", (StatusView status) =>
+                status.IsReady ? Results.Text("ready\n") : Problems.NotReady(status.NotReadyReason))
             .AllowAnonymous()
             .WithName("CheckReady")
-            .WithSummary("Check that this node can accept jobs")
+            .WithSummary("Check that this node can serve requests")
             .Produces<string>(contentType: "text/plain");
         routes.MapGet("/readyz/voter", (VoterReadiness voter) =>
                 voter.FindNotReadyReason() is { } reason ? Problems.NotReady(reason) : Results.Text("ready\n"))

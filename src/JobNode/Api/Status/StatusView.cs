@@ -33,6 +33,15 @@ internal sealed class StatusView(
         _ => "There is no leader: a majority of the voters must be running. GET /status lists them.",
     };
 
+    /// <summary>
+    /// Whether a load balancer should send requests here. A voter that is low on memory or disk stays ready: it usually shares
+    /// that with all voters, and clients must reach one to pull results, which is the remedy.
+    /// </summary>
+    public bool IsReady => Describe().Node is { State: "ready" } or { State: "diskLow" or "memoryLow", Role: not "worker" };
+
+    /// <summary>See <see cref="ScaleTarget.Workers"/>. Null until the leader's first report.</summary>
+    public int? WorkersWanted => monitor.Report is { } report ? ScaleTarget.Of(report, options.DrainTarget).Workers : null;
+
     /// <summary>Cluster-wide totals from the leader's last report, or null if there has been none.</summary>
     public Totals? Totals => monitor.Report?.Totals;
 
@@ -120,11 +129,7 @@ internal sealed class StatusView(
             Math.Max(0, totals.Rate - lost.Sum(member => member.Rate)),
             iterations,
             cluster.SecondsLeft < 0 || !isCurrent ? null : cluster.SecondsLeft,
-            CountWanted(
-                cluster.HasIterationsDue ? cluster.IterationsDue : cluster.IterationsLeft,
-                cluster.Pending + cluster.Running,
-                totals,
-                options.DrainTarget),
+            ScaleTarget.Of(cluster, options.DrainTarget).Nodes,
             isCurrent && cluster.Refusals.Count > 0 ? [.. cluster.Refusals] : null);
     }
 
@@ -160,15 +165,6 @@ internal sealed class StatusView(
         .Select(failure => $"A node at {failure.Key} cannot join: {failure.First()}");
 
     private static string HostOf(string address) => new Uri($"http://{address}/").Host.Trim('[', ']');
-
-    /// <summary>
-    /// Returns how many similar nodes would finish the work within the target. A chain cannot use more than one core, so the
-    /// result is capped at one thread per unfinished job.
-    /// </summary>
-    internal static int CountWanted(double iterations, ulong jobs, Totals nodes, TimeSpan target) => nodes.FullRate > 0
-        ? (int)Math.Max(1, Math.Ceiling(nodes.Alive * Math.Min(
-            iterations / nodes.FullRate / target.TotalSeconds, (double)jobs / nodes.Threads)))
-        : 1;
 
     /// <summary>
     /// Whether this node cannot commit. A stalled leader implies that, without waiting for local commands to time out.

@@ -20,7 +20,7 @@ internal sealed class VoterReadiness(
     /// <returns>Null if this node is ready, and either votes and has caught up or is not needed as a voter.</returns>
     public string? FindNotReadyReason()
     {
-        if (status.Describe().Node.State != "ready")
+        if (!status.IsReady)
         {
             return status.NotReadyReason;
         }

@@ -203,6 +203,8 @@ internal sealed class NodeMetrics : IDisposable
             "nodes_wanted",
             "Number of nodes needed to finish each job within --drain-target, or give it a lane",
             () => view.Describe().NodesWanted);
+        Gauges("workers_wanted", "Number of workers needed beside the voters to meet --drain-target", () =>
+            view.WorkersWanted is { } wanted ? (Measurement<int>[])[new(wanted)] : []);
         Gauges("entries_behind", "Replication lag of each voter in log entries", () =>
             view.Describe().Nodes.Where(node => node is { Alive: true, EntriesBehind: not null }).Select(
                 node => new Measurement<long>(node.EntriesBehind!.Value, Tag("node", node.ApiAddress ?? node.Address))));
@@ -214,7 +216,7 @@ internal sealed class NodeMetrics : IDisposable
 
     private void AddProgress(StatusView view, StallTracker stalls)
     {
-        Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => view.Describe().Node.State == "ready" ? 1 : 0);
+        Gauge("ready", "Whether /readyz responds with 200 (1 or 0)", () => view.IsReady ? 1 : 0);
         Gauge("commit_stall_seconds", "Seconds that pending commands have had no reply", () => stalls.CommitStall.TotalSeconds);
         Gauge("disk_stall_seconds", "Seconds that the log has been waiting for the disk", () => stalls.DiskStall.TotalSeconds);
     }

@@ -1,0 +1,35 @@
+using JobNode.Protocol;
+
+namespace JobNode.Api.Status;
+
+/// <summary>The cluster size that would finish each job within the drain target, or give it a lane.</summary>
+/// <param name="Nodes">Voters and workers together, at least 1.</param>
+/// <param name="Workers">The workers needed for what the voters cannot do.</param>
+internal readonly record struct ScaleTarget(int Nodes, int Workers)
+{
+    /// <summary>Voters and workers are measured separately, since they often run on different machines.</summary>
+    public static ScaleTarget Of(Report report, TimeSpan drainTarget)
+    {
+        Totals totals = report.Totals ?? new Totals();
+        Member[] alive = [.. report.Members.Where(member => member is { IsVoter: true, IsUnreachable: false })];
+        var voters = new Group(alive.Length, alive.Sum(voter => voter.Threads), alive.Sum(voter => voter.FullRate));
+        var workers = new Group(totals.Workers, totals.Threads - voters.Threads, totals.FullRate - voters.Rate);
+        double rate = (report.HasIterationsDue ? report.IterationsDue : report.IterationsLeft) / drainTarget.TotalSeconds;
+        double jobs = (double)report.Pending + report.Running - report.Paused;
+
+        // Until a worker has been measured, assume that it is like a voter.
+        int needed = (workers.Computes ? workers : voters).CountFor(rate - voters.Rate, jobs - voters.Threads);
+        needed = Math.Max(needed, jobs > 0 && !voters.Computes ? 1 : 0);
+        return new(needed > 0 ? alive.Length + needed : Math.Max(1, voters.CountFor(rate, jobs)), needed);
+    }
+
+    /// <summary>A number of nodes, with their total hash threads and iterations per second.</summary>
+    private readonly record struct Group(double Nodes, double Threads, double Rate)
+    {
+        public bool Computes => Threads > 0 && Rate > 0;
+
+        /// <summary>How many such nodes reach the rate, but at most a thread per job, since a chain cannot use more.</summary>
+        public int CountFor(double rate, double jobs) =>
+            Computes && rate > 0 && jobs > 0 ? (int)Math.Ceiling(Nodes * Math.Min(rate / Rate, jobs / Threads)) : 0;
+    }
+}
