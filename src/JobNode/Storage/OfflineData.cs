@@ -34,7 +34,7 @@ internal static class OfflineData
         return $"{directory} is intact: {Describe(tables)}, {lastIndex} log entries.{(warning is null ? "" : "\n")}{warning}";
     }
 
-    /// <summary>Creates the data directory of a new single-node cluster from a backup.</summary>
+    /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's newest.</summary>
     public static async Task<string> RestoreAsync(string backupFile, string directory)
     {
         // A freshly formatted file system contains lost+found.
@@ -44,9 +44,17 @@ internal static class OfflineData
             throw new IOException($"{directory} is not empty. Choose a new directory, so that nothing is overwritten.");
         }
 
+        string choice = "";
         if (Directory.Exists(backupFile))
         {
-            throw new IOException($"{backupFile} is a directory. Specify a file created by 'jobnode backup'.");
+            if (BackupDirectory.List(backupFile) is not [var newest, .. var older])
+            {
+                throw new IOException(
+                    $"{backupFile} is a directory, and holds no backup from 'jobnode backup --keep'. Specify a backup file.");
+            }
+
+            choice = $"The newest backup is {newest}; older ones: {string.Join(", ", older.DefaultIfEmpty("none"))}.";
+            backupFile = Path.Combine(backupFile, newest);
         }
 
         JobTables tables;
@@ -59,14 +67,15 @@ internal static class OfflineData
         {
             throw new InvalidDataException(
                 $"{backupFile} cannot be restored: {error.Message.TrimEnd('.')}. Use another copy, or another backup. If it is "
-                + "encrypted, or compressed with anything but gzip, decode it first.",
+                + $"encrypted, or compressed with anything but gzip, decode it first. {choice}".TrimEnd(),
                 error);
         }
 
         using var data = new DataDirectory(directory);
         DurableFile.CreateDirectory(data.Snapshots);
         SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
-        return $"{directory} now holds {tables.Jobs.Count} jobs. Its node bootstraps a new cluster, which nodes with empty data "
+        return (choice.Length > 0 ? choice + "\n" : "")
+            + $"{directory} now holds {tables.Jobs.Count} jobs. Its node bootstraps a new cluster, which nodes with empty data "
             + "directories can join. Start it with its usual flags: "
             + $"jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
     }

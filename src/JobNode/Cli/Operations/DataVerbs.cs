@@ -14,17 +14,27 @@ internal static class DataVerbs
         "backup",
         "Save the state of the running cluster to a file.",
         "jobnode backup jobs.backup",
-        "jobnode backup /mnt/nightly.backup --node 10.0.0.2:5000")
+        "jobnode backup /mnt/backups --keep 7 --node 10.0.0.2:5000")
     {
         new Argument<string>("FILE")
         {
             Description = "An existing file is replaced once the new backup is complete; - writes to standard output.",
         },
+        Flags.Number(
+            "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000),
         Flags.Switch("--json", "Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}."),
     }
     .WithApiAction(async (parsed, client, cancellation) =>
     {
         string file = parsed.GetRequiredValue<string>("FILE");
+        int? keep = parsed.GetValue<int?>("--keep");
+        if (keep is not null)
+        {
+            file = Directory.Exists(file)
+                ? Path.Combine(file, BackupDirectory.NameOf(client.Time.GetUtcNow()))
+                : throw new CliException(ExitCode.Usage, $"--keep needs an existing directory, and {file} is none.");
+        }
+
         if (file is "-" or "/dev/stdout" or "/dev/fd/1" or "/proc/self/fd/1")
         {
             if (!Console.IsOutputRedirected)
@@ -39,7 +49,8 @@ internal static class DataVerbs
         string path = Path.GetFullPath(file);
         if (Directory.Exists(path))
         {
-            throw new CliException(ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup.");
+            throw new CliException(
+                ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup, or --keep N.");
         }
 
         if (Path.Exists(path) && !UnixFile.Of(path).IsRegular)
@@ -53,6 +64,10 @@ internal static class DataVerbs
         SavedBackup saved = await SaveAsync(target, client, cancellation);
         await parsed.WriteAsync(
             $"Saved {saved.Bytes} bytes to {path}.", saved with { File = path }, CliJson.Default.SavedBackup);
+        if (keep is not null)
+        {
+            BackupDirectory.Prune(Path.GetDirectoryName(path)!, Path.GetFileName(path), keep.Value);
+        }
     });
 
     public static Verb CreateRestore() => new Verb(
@@ -61,7 +76,10 @@ internal static class DataVerbs
         "jobnode restore jobs.backup --data-dir /var/lib/jobnode",
         "jobnode serve --data-dir /var/lib/jobnode")
     {
-        new Argument<string>("FILE") { Description = "A backup from any version of jobnode; - is standard input." },
+        new Argument<string>("FILE")
+        {
+            Description = "A backup from any version of jobnode, or a directory to use its newest; - is standard input.",
+        },
         Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required(),
         Flags.JsonDetail(),
     }
