@@ -76,7 +76,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
             ChainRate = 7e6,
             Protocol = LogProtocol.Current,
         };
-        var held = new Dictionary<ByteString, Job>();
+        var assigned = new Dictionary<ByteString, Job>();
         using SocketsHttpHandler handler = CreateHandler(number);
         for (int attempt = number; !_stop.IsCancellationRequested; attempt++)
         {
@@ -88,7 +88,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
                 if (reply.Leader.Length > 0)
                 {
                     using GrpcChannel leaderChannel = Connect(reply.Leader, handler);
-                    await WorkAsync(number, self, held, reply.Leader, new Nodes.NodesClient(leaderChannel));
+                    await WorkAsync(number, self, assigned, reply.Leader, new Nodes.NodesClient(leaderChannel));
                 }
             }
             catch (Exception error) when (ClusterNetwork.IsTransportError(error))
@@ -124,13 +124,13 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
     };
 
     private async Task WorkAsync(
-        int number, Member self, Dictionary<ByteString, Job> held, string leader, Nodes.NodesClient client)
+        int number, Member self, Dictionary<ByteString, Job> assigned, string leader, Nodes.NodesClient client)
     {
         using var session = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         using AsyncDuplexStreamingCall<FromWorker, FromLeader> call =
             client.Work(cancellationToken: session.Token);
         using var writeLock = new SemaphoreSlim(1);
-        await SendAsync(new FromWorker { Node = self, Held = { held.Values } });
+        await SendAsync(new FromWorker { Node = self, Assigned = { assigned.Values } });
         Task reporting = ReportAsync();
         try
         {
@@ -139,7 +139,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
                 _leaderByWorker[number] = leader;
                 foreach (ByteString id in message.Dropped)
                 {
-                    held.Remove(id);
+                    assigned.Remove(id);
                 }
 
                 var finished = new FromWorker();
@@ -151,7 +151,7 @@ internal sealed class SimulatedWorkers : IAsyncDisposable
                     }
                     else
                     {
-                        held[job.Id] = job;
+                        assigned[job.Id] = job;
                     }
                 }
 

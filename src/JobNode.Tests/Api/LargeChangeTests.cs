@@ -53,7 +53,7 @@ public sealed class LargeChangeTests
         }
 
         Task RunAsync(Change change, JobId[]? ids, Action onBegin, Action onPage) => cluster.Get<BulkScheduler>(0).ChangeAsync(
-            new BulkScan(new JobReader(new JobFilter(JobState.Pending), ids, null), change, Hold.Owner),
+            new BulkScan(new JobReader(new JobFilter(JobState.Pending), ids, null), change, PauseLevel.Owner),
             () => Task.Run(onBegin),
             page =>
             {

@@ -14,8 +14,8 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     public async Task A_leased_result_becomes_pulled_once_acknowledged()
     {
         string id = await node.EnqueueAsync("a", "iterations=1&batch=ack");
-        PulledJob held = Assert.Single(await PullAsync("batch=ack&lease=1m"));
-        Assert.Equal((id, 1U), (held.Id, held.Deliveries));
+        PulledJob leased = Assert.Single(await PullAsync("batch=ack&lease=1m"));
+        Assert.Equal((id, 1U), (leased.Id, leased.Deliveries));
         Assert.Empty(await PullAsync("batch=ack"));
         Assert.Equal("completed", (await node.ReadAsync(id)).State);
         Assert.Equal([id], await AcknowledgeAsync($"[\"{id}\",\"{Guid.NewGuid()}\"]"));
@@ -37,8 +37,8 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     {
         await node.EnqueueAsync("c", "iterations=1&batch=renewed");
         await PullAsync("batch=renewed&lease=1h", key: "c");
-        PulledJob held = Assert.Single(await PullAsync("batch=renewed&lease=1s", key: "c"));
-        Assert.Equal(1U, held.Deliveries);
+        PulledJob leased = Assert.Single(await PullAsync("batch=renewed&lease=1s", key: "c"));
+        Assert.Equal(1U, leased.Deliveries);
 
         // The renewal's duration applies. The long lease comes first because a short one could expire before the renewal.
         Assert.Equal(2U, Assert.Single(await PullAsync("batch=renewed&lease=1h&wait=90s")).Deliveries);

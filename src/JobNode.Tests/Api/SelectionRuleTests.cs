@@ -44,7 +44,7 @@ public sealed class SelectionRuleTests
             action.Apply(counted, owner, rules);
             changed += counted.Length;
             Assert.True(
-                jobs.Select(job => (job.Id, job.IsCancelled, job.Hold > 0, job.Priority)).Order().SequenceEqual(
+                jobs.Select(job => (job.Id, job.IsCancelled, job.PauseLevel > 0, job.Priority)).Order().SequenceEqual(
                     (await shared.ListAsync("op")).Select(job => (job.Id, job.State == "cancelled", job.Paused, job.Priority))
                     .Order()),
                 where);
@@ -61,7 +61,7 @@ public sealed class SelectionRuleTests
                 string id = await shared.EnqueueAsync(client, $"iterations=9&batch={batch}&name={name}");
                 jobs.Add(new ModelJob(id, client, batch, name)
                 {
-                    Hold = rules.Where(rule => (rule.Client ?? client) == client && (rule.Batch ?? batch) == batch)
+                    PauseLevel = rules.Where(rule => (rule.Client ?? client) == client && (rule.Batch ?? batch) == batch)
                         .Select(rule => rule.ByOperator ? 2 : 1).DefaultIfEmpty().Max(),
                 });
             }
@@ -73,7 +73,7 @@ public sealed class SelectionRuleTests
         public bool IsCancelled { get; set; }
 
         /// <summary>0 if it is not paused, 1 if its client paused it, 2 if an operator did.</summary>
-        public int Hold { get; set; }
+        public int PauseLevel { get; set; }
 
         public int Priority { get; set; }
     }
@@ -123,17 +123,17 @@ public sealed class SelectionRuleTests
                 && (owner ?? job.Client) == job.Client
                 && (this["search"] ?? job.Name) == job.Name
                 && (this["id"] ?? job.Id) == job.Id
-                && (this["state"] != "paused" || job.Hold > 0))];
+                && (this["state"] != "paused" || job.PauseLevel > 0))];
             ModelJob[] counted = [.. matches.Where(job => Verb switch
             {
-                "pause" => job.Hold < Rank,
-                "resume" => job.Hold > 0 && job.Hold <= Rank,
+                "pause" => job.PauseLevel < Rank,
+                "resume" => job.PauseLevel > 0 && job.PauseLevel <= Rank,
                 "priority" => $"{job.Priority}" != this["priority"],
                 _ => true,
             })];
             bool isForeign = owner != Caller || jobs.Exists(job => job.Id == this["id"] && job.Client != Caller);
-            bool isHeld = Verb == "resume" && counted.Length == 0 && matches.Any(job => job.Hold > Rank);
-            return (owner, counted, (isForeign && !mayChangeOthers) || isHeld);
+            bool isOutranked = Verb == "resume" && counted.Length == 0 && matches.Any(job => job.PauseLevel > Rank);
+            return (owner, counted, (isForeign && !mayChangeOthers) || isOutranked);
         }
 
         public void Apply(ModelJob[] counted, string? owner, List<(string? Client, string? Batch, bool ByOperator)> rules)
@@ -141,7 +141,7 @@ public sealed class SelectionRuleTests
             foreach (ModelJob job in counted)
             {
                 job.IsCancelled = Verb == "cancel";
-                job.Hold = Verb == "priority" ? job.Hold : Verb == "pause" ? Rank : 0;
+                job.PauseLevel = Verb == "priority" ? job.PauseLevel : Verb == "pause" ? Rank : 0;
                 job.Priority = Verb == "priority" ? int.Parse(this["priority"]!) : job.Priority;
             }
 

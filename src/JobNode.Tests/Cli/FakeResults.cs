@@ -73,17 +73,17 @@ internal sealed class FakeResults(int count)
         lock (_all)
         {
             long now = Time.GetUtcNow().ToUnixTimeMilliseconds();
-            bool IsHeld(Result result) => result.HeldUntil > now;
+            bool IsLeased(Result result) => result.LeasedUntil > now;
             Result[] known = [.. _all.Where(result => result.Key == key)];
             Result[] found = known.Length > 0
-                ? [.. known.Where(result => IsHeld(result) && result.IsGone == lease is null)]
-                : [.. _all.Where(result => !IsHeld(result)).Take(top)];
+                ? [.. known.Where(result => IsLeased(result) && result.IsGone == lease is null)]
+                : [.. _all.Where(result => !IsLeased(result)).Take(top)];
             Renewals += known.Length > 0 && found.Length > 0 ? 1 : 0;
             foreach (Result result in found)
             {
                 result.Deliveries += known.Length > 0 ? 0 : 1;
                 result.Key = key;
-                result.HeldUntil = lease is null ? Result.ForEver : now + (long)lease.Value.TotalMilliseconds;
+                result.LeasedUntil = lease is null ? Result.ForEver : now + (long)lease.Value.TotalMilliseconds;
             }
 
             return found;
@@ -95,7 +95,7 @@ internal sealed class FakeResults(int count)
         lock (_all)
         {
             Result[] done = [.. _all.Where(result => ids.Contains(result.Id) && !result.IsGone)];
-            Array.ForEach(done, result => result.HeldUntil = Result.ForEver);
+            Array.ForEach(done, result => result.LeasedUntil = Result.ForEver);
             _acknowledged.AddRange(done.Select(result => result.Id));
             return JsonSerializer.Serialize(done.Select(result => result.Id));
         }
@@ -116,8 +116,8 @@ internal sealed class FakeResults(int count)
 
         public int Deliveries { get; set; }
 
-        public long HeldUntil { get; set; }
+        public long LeasedUntil { get; set; }
 
-        public bool IsGone => HeldUntil == ForEver;
+        public bool IsGone => LeasedUntil == ForEver;
     }
 }

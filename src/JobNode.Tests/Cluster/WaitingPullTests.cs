@@ -31,7 +31,7 @@ public sealed class WaitingPullTests
         await cluster.UntilHealthyAsync();
         int leader = await cluster.WaitForLeaderAsync();
         int other = (leader + 1) % 3;
-        string held = await cluster.EnqueueAsync(other, body: "held");
+        string leased = await cluster.EnqueueAsync(other, body: "held");
         Assert.Single(await PullAsync(cluster, other, "lease=1h&wait=1m"));
         Task<List<PulledJob>> waiting = PullAsync(cluster, other, "lease=1h&wait=1m");
         await Task.Delay(200);
@@ -42,8 +42,8 @@ public sealed class WaitingPullTests
         Assert.Equal(next, Assert.Single(await waiting).Id);
         Assert.Empty(await PullAsync(cluster, other, ""));
         using HttpResponseMessage acknowledged = await cluster.Http.PostAsync(
-            cluster.Api(other, "/ack"), new StringContent($"[\"{held}\",\"{next}\"]"));
-        Assert.Equal([held, next], acknowledged.Read(ApiJson.Default.ListString));
+            cluster.Api(other, "/ack"), new StringContent($"[\"{leased}\",\"{next}\"]"));
+        Assert.Equal([leased, next], acknowledged.Read(ApiJson.Default.ListString));
     }
 
     [Fact]

@@ -89,7 +89,7 @@ public sealed class JobStateMachineTests
         Pull(1, timeMs: 1_000 + Year);
         Assert.Equal(1_000 + Year, _machine.Tables.LastTimeMs);
 
-        _machine.Apply(new Command { TurnBack = true }, 2_000);
+        _machine.Apply(new Command { RewindClock = true }, 2_000);
         Enqueue(2);
         Assert.Equal(2_000, _machine.Tables.Find(new JobId(2))!.Value.EnqueuedMs);
         Expire(2_001);
@@ -132,15 +132,15 @@ public sealed class JobStateMachineTests
     {
         Pull(1);
         ulong first = Pull(1).EmptyPull;
-        Assert.Empty(Pull(1, again: first).Jobs);
+        Assert.Empty(Pull(1, fence: first).Jobs);
         ulong second = Pull(1).EmptyPull;
         Enqueue(1);
         Complete(1);
-        Assert.Empty(Pull(1, again: first).Jobs);
-        Job found = Assert.Single(Pull(1, again: second).Jobs);
+        Assert.Empty(Pull(1, fence: first).Jobs);
+        Job found = Assert.Single(Pull(1, fence: second).Jobs);
         Enqueue(2);
         Complete(2);
-        Assert.Equal([found], Pull(1, again: second).Jobs);
+        Assert.Equal([found], Pull(1, fence: second).Jobs);
         Assert.Equal([found], Pull(1).Jobs);
     }
 
@@ -407,8 +407,8 @@ public sealed class JobStateMachineTests
     private Outcome Complete(int id) =>
         _machine.Apply(new Command { Complete = new Job { Id = Number(id), Digest = Digest(id) } }, 100);
 
-    private Outcome Pull(int key, long timeMs = 100, ulong again = 0) =>
-        _machine.Apply(new Command { Pull = new Pull { Key = Number(key), Top = 10, Again = again } }, timeMs);
+    private Outcome Pull(int key, long timeMs = 100, ulong fence = 0) =>
+        _machine.Apply(new Command { Pull = new Pull { Key = Number(key), Top = 10, Fence = fence } }, timeMs);
 
     private void Expire(long beforeMs) =>
         _machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = beforeMs, Max = 100 } }, 0);

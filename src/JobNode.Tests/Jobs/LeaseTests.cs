@@ -87,7 +87,7 @@ public sealed class LeaseTests
         const long Year = 365L * 86_400_000;
         JobStateMachineTests.Fill(_machine, 1, iterations: 1);
         Lease(key: 1, atMs: Year, top: 1);
-        _machine.Apply(new Command { TurnBack = true }, 100);
+        _machine.Apply(new Command { RewindClock = true }, 100);
         Assert.Empty(Lease(key: 2, atMs: 1_099, top: 1));
         Assert.Single(Lease(key: 3, atMs: 1_100, top: 1));
     }
@@ -100,7 +100,7 @@ public sealed class LeaseTests
         JobStateMachineTests.Fill(_machine, 2, iterations: 1);
         Lease(key: 1, atMs: now, top: 1);
         _machine.Apply(new Command { Cancel = Number(9) }, now + (58L * 365 * 86_400_000));
-        _machine.Apply(new Command { TurnBack = true }, now);
+        _machine.Apply(new Command { RewindClock = true }, now);
         AssertReadable();
         Assert.Equal([(1, 2)], Lease(key: 2, atMs: now, top: 1));
         AssertReadable();

@@ -79,7 +79,7 @@ internal sealed class RandomCommands(int seed)
         },
         < 91 => new Command { Quarantine = new Quarantine { Node = AnyNode(), Reason = $"reason {_random.Next(3)}" } },
         < 93 => new Command { Release = AnyNode() },
-        < 94 => _random.Next(2) == 0 ? new Command { TurnBack = true } : new Command { JumpMs = _random.Next(1, 50) },
+        < 94 => _random.Next(2) == 0 ? new Command { RewindClock = true } : new Command { JumpMs = _random.Next(1, 50) },
         _ => new Command
         {
             Expire = new Expire
@@ -111,7 +111,7 @@ internal sealed class RandomCommands(int seed)
         Priority = (uint)_random.Next(Limits.MaxPriority + 1),
         Client = (uint)_random.Next(3),
         ClientName = AnyClient(),
-        Overtakes = _random.Next(4) == 0,
+        IsGlobalPriority = _random.Next(4) == 0,
         ClientJobsMax = (uint)_random.Next(4) * 4,
         Key = Number(Math.Max(0, _random.Next(-20, 10))),
         Name = new string('n', _random.Next(3) * 100),
@@ -141,7 +141,7 @@ internal sealed class RandomCommands(int seed)
         Newest = _random.Next(2) == 0,
         BatchKey = AnyBatch(),
         Client = new ClientName { Name = AnyClient() },
-        Again = _random.Next(2) == 0 ? LastEmptyPull : 0,
+        Fence = _random.Next(2) == 0 ? LastEmptyPull : 0,
         Owner = _random.Next(2) == 0 ? null : new Owner { Name = AnyClient(), IsPreference = _random.Next(2) == 0 },
     };
 
@@ -150,7 +150,7 @@ internal sealed class RandomCommands(int seed)
         Kind = (ChangeKind)_random.Next(4),
         Jobs = { Enumerable.Range(0, _random.Next(1, 5)).Select(_ => AnyId()) },
         Priority = (uint)_random.Next(Limits.MaxPriority + 1),
-        Overtakes = _random.Next(4) == 0,
+        IsGlobalPriority = _random.Next(4) == 0,
         ByOperator = _random.Next(2) == 0,
     };
 

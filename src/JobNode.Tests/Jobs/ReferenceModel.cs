@@ -90,7 +90,7 @@ internal sealed class ReferenceModel(int maxJobs)
             },
             Command.KindOneofCase.Pause => Pause(command.Pause),
             Command.KindOneofCase.Resume => Resume(command.Resume),
-            Command.KindOneofCase.TurnBack => TurnBack(timeMs),
+            Command.KindOneofCase.RewindClock => RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => Jump(command.JumpMs),
             Command.KindOneofCase.Cancel when !IsVisible(command.Cancel, command) => new Outcome { Code = Code.UnknownJob },
             Command.KindOneofCase.Cancel => Change(command.Cancel, Cancel),
@@ -215,7 +215,7 @@ internal sealed class ReferenceModel(int maxJobs)
             State = JobState.Pending,
             EnqueuedMs = _nowMs,
             IsPaused = rules.Length > 0,
-            IsHeld = rules.Contains(true),
+            IsPausedByOperator = rules.Contains(true),
         };
         (_owners[job.Id], _names[job.Id]) = (owner, command.Name);
         _jobs.Add(job.Id, job);
@@ -305,16 +305,16 @@ internal sealed class ReferenceModel(int maxJobs)
         bool byOperator = _areClientsNamed && command.ByOperator;
         if (command.Kind == ChangeKind.Pause)
         {
-            (job.IsPaused, job.IsHeld) = (true, job.IsHeld || byOperator);
+            (job.IsPaused, job.IsPausedByOperator) = (true, job.IsPausedByOperator || byOperator);
         }
         else if (command.Kind == ChangeKind.Resume)
         {
-            job.IsPaused = job.IsHeld = job.IsHeld && !byOperator;
+            job.IsPaused = job.IsPausedByOperator = job.IsPausedByOperator && !byOperator;
             return !job.IsPaused;
         }
-        else if ((job.Priority, job.Overtakes) != (command.Priority, command.Overtakes))
+        else if ((job.Priority, job.IsGlobalPriority) != (command.Priority, command.IsGlobalPriority))
         {
-            (job.Priority, job.Overtakes) = (command.Priority, command.Overtakes);
+            (job.Priority, job.IsGlobalPriority) = (command.Priority, command.IsGlobalPriority);
             _pending.Remove(job);
             _pending.Add(job);
         }
@@ -366,7 +366,7 @@ internal sealed class ReferenceModel(int maxJobs)
             return Deliver(lease.Jobs);
         }
 
-        if (_emptyPulls.TryGetValue(pull.Key, out ulong number) && pull.Again != number)
+        if (_emptyPulls.TryGetValue(pull.Key, out ulong number) && pull.Fence != number)
         {
             return new Outcome { EmptyPull = number };
         }
@@ -466,9 +466,9 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private void RemoveFromLeases(Predicate<Job> isGone)
     {
-        foreach ((_, List<Job> held) in _leases.Values)
+        foreach ((_, List<Job> leased) in _leases.Values)
         {
-            held.RemoveAll(isGone);
+            leased.RemoveAll(isGone);
         }
 
         EndLeases(lease => lease.Jobs.Count == 0);
@@ -528,19 +528,19 @@ internal sealed class ReferenceModel(int maxJobs)
 
     private Outcome Jump(long jumpMs)
     {
-        foreach ((ByteString key, (long endMs, List<Job> held)) in _leases.ToArray())
+        foreach ((ByteString key, (long endMs, List<Job> leased)) in _leases.ToArray())
         {
-            _leases[key] = (endMs > _nowMs - jumpMs ? endMs + jumpMs : endMs, held);
+            _leases[key] = (endMs > _nowMs - jumpMs ? endMs + jumpMs : endMs, leased);
         }
 
         return new Outcome();
     }
 
-    private Outcome TurnBack(long timeMs)
+    private Outcome RewindClock(long timeMs)
     {
-        foreach ((ByteString key, (long endMs, List<Job> held)) in _leases.ToArray())
+        foreach ((ByteString key, (long endMs, List<Job> leased)) in _leases.ToArray())
         {
-            _leases[key] = (endMs - (_nowMs - timeMs), held);
+            _leases[key] = (endMs - (_nowMs - timeMs), leased);
         }
 
         _nowMs = timeMs;
@@ -562,7 +562,7 @@ internal sealed class ReferenceModel(int maxJobs)
     {
         _pending.Remove(job);
         into.Add(job);
-        (job.State, job.FinishedMs, job.IsPaused, job.IsHeld) = (state, _nowMs, false, false);
+        (job.State, job.FinishedMs, job.IsPaused, job.IsPausedByOperator) = (state, _nowMs, false, false);
     }
 
     private void EvictFirst(List<Job> queue) => Evict(queue, queue[0]);

@@ -44,7 +44,7 @@ public sealed class EntryClockTests
                     any.Restart();
                     break;
                 case 7:
-                    leader.Propose(new Command { TurnBack = true });
+                    leader.Propose(new Command { RewindClock = true });
                     break;
                 case < 15:
                     any.CatchUp();

@@ -269,7 +269,7 @@ public sealed class DispatcherTests
     public void Jobs_that_may_overtake_go_before_all_others()
     {
         Enqueue(100, 1_000, priority: 9, client: 1);
-        Enqueue(1, 1_000, priority: 1, client: 2, overtakes: true);
+        Enqueue(1, 1_000, priority: 1, client: 2, isGlobalPriority: true);
         WorkerState worker = Join("a", threads: 1, lanes: 1);
         Assign();
         Assert.Equal(101, Number(worker.TakeOutbox()!.Assigned[0].Id));
@@ -437,7 +437,7 @@ public sealed class DispatcherTests
     }
 
     private void Enqueue(
-        int count, ulong iterations, uint priority = 0, uint client = 0, bool overtakes = false, bool hasProof = false)
+        int count, ulong iterations, uint priority = 0, uint client = 0, bool isGlobalPriority = false, bool hasProof = false)
     {
         for (; count > 0; count--)
         {
@@ -448,7 +448,7 @@ public sealed class DispatcherTests
                 Iterations = iterations,
                 Priority = priority,
                 Client = client,
-                Overtakes = overtakes,
+                IsGlobalPriority = isGlobalPriority,
             };
             _machine.Apply(hasProof ? new Command { EnqueueWithProof = job } : new Command { Enqueue = job }, 1);
         }

@@ -91,7 +91,7 @@ public sealed class FunctionTests
         for (int i = 0; i < jobs; i++)
         {
             var job = new Job { Id = Number(++_lastId), Digest = Digest(0), Iterations = (ulong)iterations, Hash = hash };
-            (job.Client, job.Priority, job.Overtakes) = ((uint)client, (uint)priority, priority > 0);
+            (job.Client, job.Priority, job.IsGlobalPriority) = ((uint)client, (uint)priority, priority > 0);
             _machine.Apply(new Entry { TimeMs = 1, Commands = { new Command { EnqueueWithHash = job } } });
         }
     }

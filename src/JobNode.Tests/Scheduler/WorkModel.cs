@@ -101,7 +101,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
                         Iterations = (ulong)iterations,
                         Priority = (uint)Math.Max(0, _random.Next(-10, 10)),
                         Client = (uint)_random.Next(3),
-                        Overtakes = _random.Next(10) == 0,
+                        IsGlobalPriority = _random.Next(10) == 0,
                     },
                 },
                 null));
@@ -239,8 +239,8 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Segment)));
         decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
         SendOutboxes();
-        DispatchedJob[] held = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];
-        Assert.Equal(held.Length, held.Distinct().Count());
+        DispatchedJob[] assigned = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];
+        Assert.Equal(assigned.Length, assigned.Distinct().Count());
     }
 
     private void AssertNoLaneIsIdle()

@@ -103,7 +103,7 @@ public sealed class LocalRunQueueTests
         TestQueue queue = Create(threads: 1);
         queue.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
         RunTurns(queue, 4 * SliceTurns);
-        Dictionary<int, ulong> before = queue.CreateHello().Held.ToDictionary(Number, job => job.Done);
+        Dictionary<int, ulong> before = queue.CreateHello().Assigned.ToDictionary(Number, job => job.Done);
         for (int turn = 0; turn < 10 * SliceTurns; turn++)
         {
             // More jobs than there are lanes.
@@ -112,7 +112,7 @@ public sealed class LocalRunQueueTests
         }
 
         Assert.All(
-            queue.CreateHello().Held.Where(job => before.ContainsKey(Number(job))),
+            queue.CreateHello().Assigned.Where(job => before.ContainsKey(Number(job))),
             job => Assert.True(job.Done > before[Number(job)], $"job {Number(job)} made no progress"));
     }
 
@@ -126,7 +126,8 @@ public sealed class LocalRunQueueTests
             queue.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, Endless)));
             RunTurns(queue, turns);
             JobId[] running = [.. _threads[0].Lanes.Chains.ToArray().Select(chain => chain.Id)];
-            IEnumerable<JobId> waiting = queue.CreateHello().Held.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
+            IEnumerable<JobId> waiting =
+                queue.CreateHello().Assigned.Select(job => JobId.From(job.Id)).Except(running).Take(lanes);
             JobId[] dropped = [.. running, .. waiting];
             queue.Drop(dropped.Select(id => id.ToBytes()));
             RunTurns(queue, 2);

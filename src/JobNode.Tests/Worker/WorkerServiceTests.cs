@@ -19,7 +19,7 @@ public sealed class WorkerServiceTests
         var message = new FromWorker
         {
             Node = new Member { Id = "a" },
-            Held = { jobs[..30_000] },
+            Assigned = { jobs[..30_000] },
             Progress = { jobs[30_000..50_000] },
             Finished = { jobs[50_000..] },
         };
@@ -28,7 +28,7 @@ public sealed class WorkerServiceTests
         Assert.All(chunks, chunk => Assert.Equal("a", chunk.Node.Id));
         Assert.All(chunks[..^1], chunk => Assert.True(chunk.Continues));
         Assert.False(chunks[^1].Continues);
-        Assert.Equal(message.Held, chunks.SelectMany(chunk => chunk.Held));
+        Assert.Equal(message.Assigned, chunks.SelectMany(chunk => chunk.Assigned));
         Assert.Equal(message.Progress, chunks.SelectMany(chunk => chunk.Progress));
         Assert.Equal(message.Finished, chunks.SelectMany(chunk => chunk.Finished));
     }

@@ -8,7 +8,7 @@ namespace JobNode.Jobs;
 /// <summary>The in-memory form of a job: 128 bytes, with no references for the GC to trace.</summary>
 internal readonly record struct JobRecord : ITableItem
 {
-    private const byte OvertakesBit = 0x80;
+    private const byte GlobalPriorityBit = 0x80;
     private const byte ProofBit = 0x40;
     private const byte PausedBit = 0x20;
     private const byte OperatorBit = 0x10;
@@ -73,14 +73,14 @@ internal readonly record struct JobRecord : ITableItem
     }
 
     /// <summary>Whether the priority applies across clients, not only among the client's own jobs.</summary>
-    public bool Overtakes
+    public bool IsGlobalPriority
     {
-        get => (PriorityByte & OvertakesBit) != 0;
-        init => PriorityByte = (byte)(value ? PriorityByte | OvertakesBit : PriorityByte & ~OvertakesBit);
+        get => (PriorityByte & GlobalPriorityBit) != 0;
+        init => PriorityByte = (byte)(value ? PriorityByte | GlobalPriorityBit : PriorityByte & ~GlobalPriorityBit);
     }
 
     /// <summary>The effective priority relative to other clients' jobs.</summary>
-    public int GlobalPriority => Overtakes ? Priority : 0;
+    public int GlobalPriority => IsGlobalPriority ? Priority : 0;
 
     /// <summary>Whether checkpoints are retained in <see cref="Proofs"/>.</summary>
     public bool HasProof
@@ -92,12 +92,12 @@ internal readonly record struct JobRecord : ITableItem
     /// <summary>A paused job is not scheduled until it is resumed. Only pending jobs can be paused.</summary>
     public bool IsPaused => (PriorityByte & PausedBit) != 0;
 
-    public Hold Hold
+    public PauseLevel PauseLevel
     {
-        get => !IsPaused ? Hold.None : (PriorityByte & OperatorBit) == 0 ? Hold.Owner : Hold.Operator;
+        get => !IsPaused ? PauseLevel.None : (PriorityByte & OperatorBit) == 0 ? PauseLevel.Owner : PauseLevel.Operator;
         init => PriorityByte = (byte)((PriorityByte & ~(PausedBit | OperatorBit))
-            | (value == Hold.None ? 0 : PausedBit)
-            | (value == Hold.Operator ? OperatorBit : 0));
+            | (value == PauseLevel.None ? 0 : PausedBit)
+            | (value == PauseLevel.Operator ? OperatorBit : 0));
     }
 
     public int MaxProofPoints => (int)Math.Clamp(Iterations / IterationsPerPoint, 4, Limits.MaxProofPoints);
@@ -109,12 +109,12 @@ internal readonly record struct JobRecord : ITableItem
 
     UInt128 ITableItem.Key => Id;
 
-    /// <summary>Whether a change by somebody of this rank would modify the job, which must be pending.</summary>
-    public bool IsChangedBy(Change change, Hold rank) => change.Kind switch
+    /// <summary>Whether a change at this level would modify the job, which must be pending.</summary>
+    public bool IsChangedBy(Change change, PauseLevel level) => change.Kind switch
     {
         ChangeKind.Cancel => true,
-        ChangeKind.Pause => Hold < rank,
-        ChangeKind.Resume => IsPaused && Hold <= rank,
+        ChangeKind.Pause => PauseLevel < level,
+        ChangeKind.Resume => IsPaused && PauseLevel <= level,
         _ => Priority != change.Priority,
     };
 
@@ -137,11 +137,11 @@ internal readonly record struct JobRecord : ITableItem
         Iterations = Iterations,
         Priority = (uint)Priority,
         Client = Client,
-        Overtakes = Overtakes,
+        IsGlobalPriority = IsGlobalPriority,
         HasProof = HasProof,
         Hash = Function,
         IsPaused = IsPaused,
-        IsHeld = Hold == Hold.Operator,
+        IsPausedByOperator = PauseLevel == PauseLevel.Operator,
         State = State,
         EnqueuedMs = EnqueuedMs,
         FinishedMs = FinishedMs,

@@ -60,7 +60,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
             Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
             Command.KindOneofCase.Release => Result(Release(command.Release)),
-            Command.KindOneofCase.TurnBack => Tables.RewindClock(timeMs),
+            Command.KindOneofCase.RewindClock => Tables.RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
             Command.KindOneofCase.NameClients => Result(Tables.NameClients(command.NameClients)),
             Command.KindOneofCase.UseFairLimits => Result(Tables.UseFairLimits()),
@@ -93,10 +93,10 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             FinishedMs = isComplete ? Tables.LastTimeMs : 0,
             State = isComplete ? JobState.Completed : JobState.Pending,
             Priority = (int)command.Priority,
-            Overtakes = command.Overtakes,
+            IsGlobalPriority = command.IsGlobalPriority,
             HasProof = hasProof,
             Function = function,
-            Hold = isComplete ? Hold.None : Tables.Pauses.HoldOn(command, Tables.Clients.AreNamed),
+            PauseLevel = isComplete ? PauseLevel.None : Tables.Pauses.LevelFor(command, Tables.Clients.AreNamed),
         };
         if (Tables.Jobs.Find(job.Id) >= 0)
         {
@@ -296,19 +296,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         }
 
         JobRecord job = Tables.Jobs[slot];
-        Hold rank = command.ByOperator && Tables.Clients.AreNamed ? Hold.Operator : Hold.Owner;
+        PauseLevel level = command.ByOperator && Tables.Clients.AreNamed ? PauseLevel.Operator : PauseLevel.Owner;
         if (command.Kind == ChangeKind.Priority)
         {
-            if ((job.Priority, job.Overtakes) == ((int)command.Priority, command.Overtakes))
+            if ((job.Priority, job.IsGlobalPriority) == ((int)command.Priority, command.IsGlobalPriority))
             {
                 return true;
             }
 
-            Tables.SetPriority(slot, (int)command.Priority, command.Overtakes);
+            Tables.SetPriority(slot, (int)command.Priority, command.IsGlobalPriority);
         }
-        else if (job.IsChangedBy(command, rank))
+        else if (job.IsChangedBy(command, level))
         {
-            Tables.SetHold(slot, command.Kind == ChangeKind.Pause ? rank : Hold.None);
+            Tables.SetPauseLevel(slot, command.Kind == ChangeKind.Pause ? level : PauseLevel.None);
         }
         else
         {

@@ -233,7 +233,7 @@ internal sealed class JobTables
             Proofs.Add(job, before.Done);
         }
 
-        job = job with { Hold = Hold.None };
+        job = job with { PauseLevel = PauseLevel.None };
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 
@@ -277,18 +277,18 @@ internal sealed class JobTables
     }
 
     /// <summary>Pauses or resumes a pending job without changing its queue position.</summary>
-    public void SetHold(int slot, Hold hold)
+    public void SetPauseLevel(int slot, PauseLevel level)
     {
-        Update(slot, Jobs[slot] with { Hold = hold });
+        Update(slot, Jobs[slot] with { PauseLevel = level });
         MarkPaused(Jobs[slot]);
     }
 
     /// <summary>Moves a pending job to the back of the queue for its new priority.</summary>
-    public void SetPriority(int slot, int priority, bool overtakes)
+    public void SetPriority(int slot, int priority, bool isGlobalPriority)
     {
         JobRecord job = Jobs[slot];
         RemoveFromQueue(slot, job);
-        job = job with { Priority = priority, Overtakes = overtakes };
+        job = job with { Priority = priority, IsGlobalPriority = isGlobalPriority };
         Jobs.Replace(slot, job with { Sequence = AddToQueue(slot, job) });
     }
 

@@ -200,7 +200,7 @@ internal sealed partial class ClusterMonitor(
         _workload?.AddEstimates(report);
         foreach (Member member in report.Members)
         {
-            member.JobsHeld = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
+            member.JobsAssigned = (uint)(work?.JobsByNode.GetValueOrDefault(VoterName.Of(member)) ?? 0);
             member.Quarantine = quarantined.GetValueOrDefault(member.Id, "");
         }
 

@@ -24,7 +24,7 @@ internal sealed partial class ClockCorrection(
             if (wasAhead && isAhead)
             {
                 await ExpireLeasesAsync(leading);
-                await proposer.ProposeAsync([new Command { TurnBack = true }], leading);
+                await proposer.ProposeAsync([new Command { RewindClock = true }], leading);
                 LogTurnedBack(logger, latest);
             }
 

@@ -67,7 +67,7 @@ internal sealed class EntryClock(DebouncedClock clock)
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
             bool hasLeases = tables.Pulls.LastExpiryMs > nowMs;
-            if (jumpMs < 0 ? !TurnsBack(entry) : hasLeases && (jumpMs < MinJumpMs || !mayMoveLeases))
+            if (jumpMs < 0 ? !RewindsClock(entry) : hasLeases && (jumpMs < MinJumpMs || !mayMoveLeases))
             {
                 jumpMs = 0;
             }
@@ -81,7 +81,7 @@ internal sealed class EntryClock(DebouncedClock clock)
         }
     }
 
-    private static bool TurnsBack(Entry entry) => entry.Commands.Any(command => command.TurnBack);
+    private static bool RewindsClock(Entry entry) => entry.Commands.Any(command => command.RewindClock);
 
     private long NowMs(long appliedMs)
     {

@@ -119,7 +119,7 @@ internal sealed partial class DispatchLoop(
 
             _workers.Add(session, worker);
             worker.IsQuarantined = jobs.Read(tables => tables.Quarantined.Exists(node => node.Node == hello.Node.Id));
-            dispatcher.Join(worker, hello.Held, FindPending);
+            dispatcher.Join(worker, hello.Assigned, FindPending);
             dispatcher.Finish(worker, hello.Finished);
             return true;
         },

@@ -29,7 +29,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Priority within the client's own jobs.</summary>
     public int Priority { get; private set; } = job.Priority;
 
-    /// <summary>Priority across clients; 0 unless the job may overtake other clients' jobs.</summary>
+    /// <summary>Priority across clients; 0 unless the job's priority is global.</summary>
     public int Rank { get; private set; } = job.GlobalPriority;
 
     public bool IsPaused { get; private set; } = job.IsPaused;

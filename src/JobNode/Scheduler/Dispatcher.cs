@@ -29,10 +29,10 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// <summary>
     /// Adds a worker. Of the jobs that it still holds from an earlier session, it keeps those on which it is not behind.
     /// </summary>
-    public void Join(WorkerState worker, IEnumerable<Job> held, Func<JobId, JobRecord?> findPending)
+    public void Join(WorkerState worker, IEnumerable<Job> assigned, Func<JobId, JobRecord?> findPending)
     {
         Workers.Add(worker);
-        foreach (Job message in held)
+        foreach (Job message in assigned)
         {
             JobId id = JobId.From(message.Id);
             DispatchedJob? job = Jobs.Find(id) ?? (findPending(id) is { } pending ? Jobs.Add(pending) : null);

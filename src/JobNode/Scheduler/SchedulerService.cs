@@ -173,7 +173,7 @@ internal sealed class SchedulerService : ILeaderService, IWorkload
         for (FromWorker last = hello; last.Continues && await fromWorker.MoveNext(token);)
         {
             last = fromWorker.Current;
-            hello.Held.Add(last.Held);
+            hello.Assigned.Add(last.Assigned);
             hello.Finished.Add(last.Finished);
         }
 

@@ -61,7 +61,7 @@ internal class LocalRunQueue(int threads)
     /// </summary>
     protected AutoResetEvent[] WakeEvents { get; } = [.. Enumerable.Range(0, threads).Select(_ => new AutoResetEvent(false))];
 
-    /// <summary>Adds jobs. Idempotent: a job that is already held is ignored, and a finished one has its result resent.</summary>
+    /// <summary>Adds jobs. Idempotent: an unfinished duplicate is ignored, and a finished one has its result resent.</summary>
     public void Add(IEnumerable<Job> jobs)
     {
         lock (_lock)
@@ -78,7 +78,7 @@ internal class LocalRunQueue(int threads)
                 {
                     var chain = new Chain(job, _added++);
                     _chains.Add(id, chain);
-                    _waiting[chain.Function.Index].Held++;
+                    _waiting[chain.Function.Index].Assigned++;
                     Enqueue(chain);
                 }
             }
@@ -101,7 +101,7 @@ internal class LocalRunQueue(int threads)
                     continue;
                 }
 
-                _waiting[chain.Function.Index].Held--;
+                _waiting[chain.Function.Index].Assigned--;
                 if (chain.IsWaiting)
                 {
                     _waiting[chain.Function.Index].Remove(chain);
@@ -161,7 +161,7 @@ internal class LocalRunQueue(int threads)
         }
     }
 
-    /// <summary>Returns the initial message for a new session: all held jobs and all unacknowledged results.</summary>
+    /// <summary>Returns the initial message for a new session: all assigned jobs and all unacknowledged results.</summary>
     public FromWorker CreateHello()
     {
         lock (_lock)
@@ -169,7 +169,7 @@ internal class LocalRunQueue(int threads)
             _outbox.Finished.Clear();
             return new FromWorker
             {
-                Held = { _chains.Values.Select(chain => chain.TakeProgress()) },
+                Assigned = { _chains.Values.Select(chain => chain.TakeProgress()) },
                 Finished = { _unacked.Values },
             };
         }
@@ -217,7 +217,7 @@ internal class LocalRunQueue(int threads)
         lanes.Elapsed = TimeSpan.Zero;
         foreach (WaitingChains other in _waiting)
         {
-            other.VirtualTime = other.Held == 0 ? own.VirtualTime
+            other.VirtualTime = other.Assigned == 0 ? own.VirtualTime
                 : Math.Max(other.VirtualTime, own.VirtualTime - (MaxCreditSeconds * _threads.Length));
         }
     }
@@ -260,7 +260,7 @@ internal class LocalRunQueue(int threads)
             }
         }
 
-        int share = (waiting.Held + available - 1) / available;
+        int share = (waiting.Assigned + available - 1) / available;
         if (lanes.Active > share && fewest < share)
         {
             Release(lanes, lanes.Active - share, TimeSpan.Zero);
@@ -314,7 +314,7 @@ internal class LocalRunQueue(int threads)
         if (!chain.IsDropped)
         {
             _chains.Remove(chain.Id);
-            _waiting[chain.Function.Index].Held--;
+            _waiting[chain.Function.Index].Assigned--;
         }
 
         Job result = chain.TakeProgress();

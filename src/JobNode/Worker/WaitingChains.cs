@@ -17,7 +17,7 @@ internal sealed class WaitingChains
     public int Count { get; private set; }
 
     /// <summary>The number of the function's chains on this node, whether waiting or in a lane.</summary>
-    public int Held { get; set; }
+    public int Assigned { get; set; }
 
     /// <summary>The function's fraction of the CPU time (<see cref="FunctionShares"/>).</summary>
     public double Share { get; set; }

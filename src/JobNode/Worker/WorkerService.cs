@@ -71,7 +71,7 @@ internal sealed partial class WorkerService(
         var chunk = new FromWorker { Node = message.Node };
         int jobs = 0;
         foreach (Func<FromWorker, RepeatedField<Job>> list in
-            (Func<FromWorker, RepeatedField<Job>>[])[part => part.Held, part => part.Progress, part => part.Finished])
+            (Func<FromWorker, RepeatedField<Job>>[])[part => part.Assigned, part => part.Progress, part => part.Finished])
         {
             foreach (Job job in list(message))
             {

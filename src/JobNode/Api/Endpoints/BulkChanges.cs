@@ -32,7 +32,7 @@ internal sealed class BulkChanges(
         Caller caller = Caller.Of(http);
         bool allClients = Query.ParseBool(options.AllClients, "allClients", Problems.ParameterInvalid);
         bool isDryRun = Query.ParseBool(options.DryRun, "dryRun", Problems.ParameterInvalid);
-        change.Overtakes = change.Priority > 0 && caller.HasGlobalPriority;
+        change.IsGlobalPriority = change.Priority > 0 && caller.HasGlobalPriority;
         change.ByOperator = caller.IsOperator;
         string request = $"{caller.Name}\n{change.Kind}\n{change.Priority}\n{allClients}\n{requested}";
         long term = raft.Term;
@@ -56,7 +56,8 @@ internal sealed class BulkChanges(
             await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
         }
 
-        Hold rank = change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? Hold.Operator : Hold.Owner;
+        PauseLevel level =
+            change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? PauseLevel.Operator : PauseLevel.Owner;
         var summary = new BulkSummary(selection, change, hasRule: rule is not null)
         {
             IsWidened = selection is { Client: null, Id: null } && !allClients && Ownership.PrefersOwnJobs(http.Request),
@@ -65,7 +66,7 @@ internal sealed class BulkChanges(
         {
             using IDisposable turn = await _counting.EnterAsync(caller.Name, http.RequestAborted);
             var found = new JobSet();
-            var scan = new BulkScan(reader, change, rank);
+            var scan = new BulkScan(reader, change, level);
             await scans.CountAsync(scan, found.Add, http.RequestAborted);
             summary.Count(scan);
             string detail = summary.Describe(jobs, found.Count, isDryRun: true);
@@ -76,23 +77,23 @@ internal sealed class BulkChanges(
         return await sequencer.RunAsync(http, async (propose, isReplay) =>
             isReplay ? new JsonResponse(new ChangedJobs(WriteProgress.Of(http).Count, "This request was already carried out."))
             : options.DryRunId is not null && counted is null ? Problems.DryRunExpired()
-            : await ApplyAsync(http, new Plan(reader, change, rank, rule, summary), counted, propose));
+            : await ApplyAsync(http, new Plan(reader, change, level, rule, summary), counted, propose));
     }
 
     /// <summary>Changes the jobs that a dry run has counted or, if there was none, those that match now.</summary>
     private async Task<IResult> ApplyAsync(HttpContext http, Plan plan, DryRun? counted, Func<Command, Task<Outcome>> propose)
     {
-        (JobReader matching, Change change, Hold rank, Pause? rule, BulkSummary summary) = plan;
+        (JobReader matching, Change change, PauseLevel level, Pause? rule, BulkSummary summary) = plan;
         var progress = WriteProgress.Of(http);
         summary.IsResumed = progress.MayHaveEffect;
         long inherited = progress.Count;
-        var scan = new BulkScan(counted?.Candidates ?? matching, change, rank, counted?.Jobs);
+        var scan = new BulkScan(counted?.Candidates ?? matching, change, level, counted?.Jobs);
         try
         {
             await scans.ChangeAsync(scan, ApplyRuleAsync, ApplyPageAsync, http.RequestAborted);
             if (counted is not null)
             {
-                scan = new BulkScan(matching, change, rank);
+                scan = new BulkScan(matching, change, level);
                 await scans.CountAsync(
                     scan,
                     (tables, slot) => summary.LeftAlone += counted.Jobs.Contains(tables, slot) ? 0 : 1,
@@ -177,5 +178,5 @@ internal sealed class BulkChanges(
         return selection with { Client = Ownership.Authorize(caller, action, client, allClients) };
     }
 
-    private sealed record Plan(JobReader Reader, Change Change, Hold Rank, Pause? Rule, BulkSummary Summary);
+    private sealed record Plan(JobReader Reader, Change Change, PauseLevel Level, Pause? Rule, BulkSummary Summary);
 }

@@ -8,9 +8,9 @@ namespace JobNode.Api.Endpoints;
 /// <summary>Finds the jobs that a bulk change would modify, a page at a time, while other changes run in between.</summary>
 /// <param name="reader">The selected jobs.</param>
 /// <param name="change">The change.</param>
-/// <param name="rank">The caller's rank.</param>
+/// <param name="level">The caller's level.</param>
 /// <param name="counted">The only jobs to consider, or null.</param>
-internal sealed class BulkScan(JobReader reader, Change change, Hold rank, JobSet? counted = null)
+internal sealed class BulkScan(JobReader reader, Change change, PauseLevel level, JobSet? counted = null)
 {
     private readonly List<int> _slots = [];
     private readonly Queue<JobId[]> _moved = [];
@@ -19,7 +19,7 @@ internal sealed class BulkScan(JobReader reader, Change change, Hold rank, JobSe
 
     public ChangeKind Kind => change.Kind;
 
-    public Hold Rank => rank;
+    public PauseLevel Level => level;
 
     public bool IsDone => _next is null && _moved.Count == 0;
 
@@ -30,7 +30,7 @@ internal sealed class BulkScan(JobReader reader, Change change, Hold rank, JobSe
     public long Matched { get; private set; }
 
     /// <summary>How many of those the caller may not resume, because an operator paused them.</summary>
-    public long Held { get; private set; }
+    public long PausedByOperator { get; private set; }
 
     /// <summary>Returns the slots of the next jobs to modify. The list is valid until the next call.</summary>
     public List<int> ReadPage(JobTables tables)
@@ -46,8 +46,8 @@ internal sealed class BulkScan(JobReader reader, Change change, Hold rank, JobSe
         }
 
         Matched += _slots.Count;
-        Held += Kind == ChangeKind.Resume ? _slots.Count(slot => tables.Jobs[slot].Hold > rank) : 0;
-        _slots.RemoveAll(slot => !tables.Jobs[slot].IsChangedBy(change, rank) || counted?.Contains(tables, slot) == false);
+        PausedByOperator += Kind == ChangeKind.Resume ? _slots.Count(slot => tables.Jobs[slot].PauseLevel > level) : 0;
+        _slots.RemoveAll(slot => !tables.Jobs[slot].IsChangedBy(change, level) || counted?.Contains(tables, slot) == false);
         return _slots;
     }
 
@@ -64,7 +64,7 @@ internal sealed class BulkScan(JobReader reader, Change change, Hold rank, JobSe
     {
         if ((Kind, later.Kind) is (ChangeKind.Priority, ChangeKind.Priority)
             || ((Kind, later.Kind) is (ChangeKind.Pause, ChangeKind.Resume) or (ChangeKind.Resume, ChangeKind.Pause)
-                && later.Rank >= rank))
+                && later.Level >= level))
         {
             _overriding.Add(later);
         }

@@ -15,7 +15,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
     private long _matched;
 
     /// <summary>Jobs that the caller may not resume, because an operator paused them.</summary>
-    private long _held;
+    private long _pausedByOperator;
 
     /// <summary>Jobs that match now, but that the dry run did not count.</summary>
     public long LeftAlone { get; set; }
@@ -34,7 +34,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         _ => $"moved to priority {change.Priority}",
     };
 
-    public void Count(BulkScan scan) => (_matched, _held) = (scan.Matched, scan.Held);
+    public void Count(BulkScan scan) => (_matched, _pausedByOperator) = (scan.Matched, scan.PausedByOperator);
 
     public string ToEvent(long changed) => change.Kind == ChangeKind.Priority
         ? $"gave priority {change.Priority} to {Subject(changed)}"
@@ -43,17 +43,18 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
     /// <exception cref="ProblemException">The only jobs to resume were paused by an operator.</exception>
     public string Describe(ReplicatedJobs jobs, long changed, bool isDryRun)
     {
-        string held = $"An operator paused {HumanFormat.Count(_held, "job")}: resuming that needs a token with the admin scope.";
-        if (changed == 0 && _held > 0)
+        string refusal =
+            $"An operator paused {HumanFormat.Count(_pausedByOperator, "job")}: resuming that needs a token with the admin scope.";
+        if (changed == 0 && _pausedByOperator > 0)
         {
-            throw new ProblemException(Problems.Forbidden(held));
+            throw new ProblemException(Problems.Forbidden(refusal));
         }
 
         string?[] sentences =
         [
             $"{Subject(changed)}{(isDryRun ? " would be" : "")} {Verb}.",
             changed == 0 && LeftAlone == 0 ? ExplainNoMatch(jobs) : null,
-            _held > 0 ? held : null,
+            _pausedByOperator > 0 ? refusal : null,
             LeftAlone > 0 ? $"The dry run did not count {HumanFormat.Count(LeftAlone, "newer job")}, so repeat the request."
                 : null,
             hasRule && change.Kind == ChangeKind.Pause ? $"Jobs enqueued later {(isDryRun ? "would" : "will")} also be paused."

@@ -75,7 +75,7 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         job.BatchKey = batchKey;
         job.Client = (uint)caller.Bucket;
         job.ClientName = caller.Name;
-        job.Overtakes = caller.HasGlobalPriority && job.Priority > 0;
+        job.IsGlobalPriority = caller.HasGlobalPriority && job.Priority > 0;
         job.ClientJobsMax = (uint)options.ClientQuota;
 
         // A key of the client's own choice identifies the job instead of its path.

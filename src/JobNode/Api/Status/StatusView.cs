@@ -197,7 +197,7 @@ internal sealed class StatusView(
         (int)member.Threads,
         (int)member.Lanes,
         (int)member.LanesBusy,
-        (int)member.JobsHeld,
+        (int)member.JobsAssigned,
         member.FullRate,
         member.Rate,
         member.IsVoter ? member.Lag : null,

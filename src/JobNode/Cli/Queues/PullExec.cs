@@ -132,10 +132,10 @@ internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, Parse
     /// <summary>Renews the lease until cancelled or until the lease is lost.</summary>
     private async Task RenewLeaseAsync(string id, string key, CancellationToken token)
     {
-        for (bool isHeld = true; isHeld;)
+        for (bool isLeased = true; isLeased;)
         {
             await Task.Delay(_lease / 3, client.Time, token);
-            isHeld = (await RetryAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
+            isLeased = (await RetryAsync(() => PullAsync(key, "0", token), token)).Exists(job => job.Id == id);
         }
     }
 

@@ -56,7 +56,7 @@ internal static class Deliveries
         }
 
         ulong emptyPull = existing?.EmptyPullId ?? 0;
-        bool isFenced = existing is not null && emptyPull != pull.Again && (command.Lease is null || pull.IsOnce);
+        bool isFenced = existing is not null && emptyPull != pull.Fence && (command.Lease is null || pull.IsOnce);
         return isFenced || (pull.MayForget && !tables.HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner, nowMs))
             ? new Outcome { EmptyPull = emptyPull }
             : null;
@@ -75,7 +75,7 @@ internal static class Deliveries
         long timeMs = tables.LastTimeMs + (leaseMs ?? 0);
         int pullSlot = tables.Pulls.Records.Find(key);
         ulong emptyPull = pullSlot < 0 ? 0 : tables.Pulls.Records[pullSlot].EmptyPullId;
-        if (pullSlot >= 0 && (emptyPull == 0 || (leaseMs is null && command.Again != emptyPull)))
+        if (pullSlot >= 0 && (emptyPull == 0 || (leaseMs is null && command.Fence != emptyPull)))
         {
             if (leaseMs is not null && tables.Pulls.Records[pullSlot].Kind == PullKind.Leased)
             {

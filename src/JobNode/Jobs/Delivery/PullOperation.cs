@@ -62,7 +62,7 @@ internal sealed class PullOperation(Pull pull, uint leaseMs, PullKeyKind keyKind
     {
         _attempts++;
         _isLast = isLast;
-        var next = new Pull(pull) { Again = _emptyPull, IsOnce = keyKind == PullKeyKind.Once };
+        var next = new Pull(pull) { Fence = _emptyPull, IsOnce = keyKind == PullKeyKind.Once };
         if (_isClosing)
         {
             // No batch has this key, so the pull finds nothing and only logs the fence.

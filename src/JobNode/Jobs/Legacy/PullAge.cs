@@ -28,7 +28,7 @@ internal static class PullAge
             return true;
         }
 
-        pull.Again = existing.EmptyPullId;
+        pull.Fence = existing.EmptyPullId;
         return pull.OpenMs <= nowMs - existing.TimeMs;
     }
 

@@ -47,26 +47,26 @@ internal sealed class Pauses
         return normalized;
     }
 
-    /// <summary>Returns the strongest hold that a rule puts on a new job.</summary>
+    /// <summary>Returns the highest level at which a rule pauses a new job.</summary>
     /// <param name="job">The enqueue command.</param>
     /// <param name="areClientsNamed">See <see cref="Clients.AreNamed"/>.</param>
-    public Hold HoldOn(Job job, bool areClientsNamed)
+    public PauseLevel LevelFor(Job job, bool areClientsNamed)
     {
         if (_rules.Count == 0)
         {
-            return Hold.None;
+            return PauseLevel.None;
         }
 
         UInt128 batch = job.BatchKey.ToUInt128();
         Target client = areClientsNamed ? new(null, Clients.NameOf(job), 0) : new(job.Client, "", 0);
-        Hold hold = Hold.None;
+        PauseLevel level = PauseLevel.None;
         foreach (Target target in (ReadOnlySpan<Target>)
             [client, client with { Batch = batch }, new(null, "", batch), new(null, "", 0)])
         {
-            hold = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && HoldOf(rule) > hold ? HoldOf(rule) : hold;
+            level = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && LevelOf(rule) > level ? LevelOf(rule) : level;
         }
 
-        return hold;
+        return level;
     }
 
     /// <summary>Whether a rule for all clients names this batch or, if its key is zero, whether there is any such rule.</summary>
@@ -79,7 +79,7 @@ internal sealed class Pauses
     {
         if (_byTarget.GetValueOrDefault(Target.Of(rule)).Node is { } existing)
         {
-            if (HoldOf(existing.Value) >= HoldOf(rule))
+            if (LevelOf(existing.Value) >= LevelOf(rule))
             {
                 return Code.Duplicate;
             }
@@ -124,7 +124,7 @@ internal sealed class Pauses
         Target[] targets = isEverything ? [.. _byTarget.Keys] : [outer, .. _narrower.GetValueOrDefault(outer) ?? []];
         foreach (Target target in targets)
         {
-            if (_byTarget.GetValueOrDefault(target).Node is { } existing && HoldOf(existing.Value) <= HoldOf(rule))
+            if (_byTarget.GetValueOrDefault(target).Node is { } existing && LevelOf(existing.Value) <= LevelOf(rule))
             {
                 Unlink(existing);
             }
@@ -182,7 +182,7 @@ internal sealed class Pauses
         }
     }
 
-    private static Hold HoldOf(Pause rule) => rule.ByOperator ? Hold.Operator : Hold.Owner;
+    private static PauseLevel LevelOf(Pause rule) => rule.ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
 
     /// <summary>What a rule applies to. Null, empty and zero mean any.</summary>
     private readonly record struct Target(uint? Bucket, string Client, UInt128 Batch)
@@ -198,20 +198,20 @@ internal sealed class Pauses
     /// <summary>
     /// Rules that share a limit. Clients never use up the operators' rules, and rules for batches never those for whole clients.
     /// </summary>
-    /// <param name="Rank">Who made the rules.</param>
+    /// <param name="Level">Who made the rules.</param>
     /// <param name="HasBatch">Whether they name a batch.</param>
     /// <param name="Client">The client that they name, or null to count those of all.</param>
-    private readonly record struct Pool(Hold Rank, bool HasBatch, string? Client)
+    private readonly record struct Pool(PauseLevel Level, bool HasBatch, string? Client)
     {
         public static readonly Pool[] Kinds =
-            [.. from rank in (Hold[])[Hold.Owner, Hold.Operator]
+            [.. from level in (PauseLevel[])[PauseLevel.Owner, PauseLevel.Operator]
                 from hasBatch in (bool[])[false, true]
-                select new Pool(rank, hasBatch, null)];
+                select new Pool(level, hasBatch, null)];
 
         public int Size => Client is null ? Limits.MaxPausesPerKind : Limits.MaxPausesPerClient;
 
         public static Pool[] Of(Pause rule) =>
-            [new(HoldOf(rule), !rule.BatchKey.IsEmpty, null), new(HoldOf(rule), !rule.BatchKey.IsEmpty, rule.ClientName)];
+            [new(LevelOf(rule), !rule.BatchKey.IsEmpty, null), new(LevelOf(rule), !rule.BatchKey.IsEmpty, rule.ClientName)];
     }
 }
 
@@ -226,8 +226,8 @@ internal enum PauseLimit
     Fair,
 }
 
-/// <summary>Who has paused a job. Only somebody of at least the same rank can resume it.</summary>
-internal enum Hold
+/// <summary>Who has paused a job. Resuming it needs at least the same level.</summary>
+internal enum PauseLevel
 {
     None,
     Owner,

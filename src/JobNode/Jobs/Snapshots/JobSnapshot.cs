@@ -95,7 +95,7 @@ internal sealed class JobSnapshot : IDisposable
             ToMessages(Freeze(tables.Leases.Records), lease => new SnapshotLease
             {
                 Job = lease.Job.ToBytes(),
-                Held = lease.Sequence,
+                LeaseSequence = lease.Sequence,
                 Deliveries = lease.Deliveries,
             }),
             ToMessages(Freeze(tables.Proofs.Points), point => new SnapshotProofPoint
@@ -265,7 +265,7 @@ internal sealed class JobSnapshot : IDisposable
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
-            var record = new LeaseRecord(lease.Job.ToUInt128(), lease.Held, lease.Deliveries);
+            var record = new LeaseRecord(lease.Job.ToUInt128(), lease.LeaseSequence, lease.Deliveries);
             Require(tables.RestoreLease(record), "a lease has no result, or an invalid sequence number");
         }
 
@@ -328,11 +328,11 @@ internal sealed class JobSnapshot : IDisposable
             Function = function,
             Priority = (int)priority,
             Client = (ushort)client,
-            Overtakes = input.Varint(Job.OvertakesFieldNumber) != 0,
+            IsGlobalPriority = input.Varint(Job.IsGlobalPriorityFieldNumber) != 0,
             HasProof = input.Varint(Job.HasProofFieldNumber) != 0,
-            Hold = input.Varint(Job.IsPausedFieldNumber) == 0 ? Hold.None
-                : input.Varint(Job.IsHeldFieldNumber) == 0 ? Hold.Owner
-                : Hold.Operator,
+            PauseLevel = input.Varint(Job.IsPausedFieldNumber) == 0 ? PauseLevel.None
+                : input.Varint(Job.IsPausedByOperatorFieldNumber) == 0 ? PauseLevel.Owner
+                : PauseLevel.Operator,
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
