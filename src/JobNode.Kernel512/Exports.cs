@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Kernels.Generated;
 
 namespace JobNode.Kernel512;
