@@ -17,7 +17,8 @@ export MSBUILDDISABLENODEREUSE := 1
 SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
-.PHONY: help run test promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 kubernetes alerts lint clean
+.PHONY: help run test test-tools promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 kubernetes \
+	alerts lint clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' Makefile
@@ -25,10 +26,13 @@ help: ## list the targets
 run: publish ## start one node on port 5000 (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)"
 
-test: publish ## run the tests (FILTER=, for example FILTER=Hashing)
-	@bash scripts/install-tools.sh chromium curl python3 node=nodejs ip=iproute2 promtool=prometheus readelf=binutils \
-		busybox git npm zsh /usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
+test: publish test-tools ## run the tests (FILTER=, for example FILTER=Hashing)
 	@bash scripts/test.sh "$(FILTER)"
+
+test-tools:
+	@command -v chromium >/dev/null || bash scripts/install-tools.sh chromium-headless-shell
+	@bash scripts/install-tools.sh curl python3 node=nodejs ip=iproute2 promtool=prometheus readelf=binutils \
+		busybox git npm zsh /usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 
 promise: ## add new commands, flags, routes, fields and metrics to the compatibility promise
 	@PROMISE=add bash scripts/test.sh PromiseTests

@@ -11,13 +11,17 @@ public sealed class Browser : IAsyncLifetime
     /// <summary>Generous, so that a busy machine does not cause failures. Only a failing test waits this long.</summary>
     private const int TimeoutMs = 120_000;
 
+    /// <summary>In order of preference. The full browser builds a window with its toolbars for every page.</summary>
+    private static readonly string[] Programs = ["chromium-headless-shell", "chromium"];
+
     private IPlaywright? _playwright;
     private IBrowser? _browser;
 
     public async Task InitializeAsync()
     {
-        string? program = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')
-            .Select(folder => Path.Combine(folder, "chromium")).FirstOrDefault(File.Exists);
+        string[] folders = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':');
+        string? program = Programs.SelectMany(name => folders.Select(folder => Path.Combine(folder, name)))
+            .FirstOrDefault(File.Exists);
         Assert.True(program is not null, "Chromium is missing: 'make test' installs it.");
         _playwright = await Playwright.CreateAsync();
         _browser = await _playwright.Chromium.LaunchAsync(new()
