@@ -19,3 +19,6 @@ jobs:
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with: {name: test-logs, path: "artifacts/test*", if-no-files-found: ignore}

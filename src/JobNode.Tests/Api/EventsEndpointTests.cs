@@ -61,18 +61,22 @@ public sealed class EventsEndpointTests
         await UntilListedAsync(cluster, $"{name} is unreachable");
 
         await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1));
+        int logged = cluster.Log.Lines.Count;
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
         await cluster.WaitForLeaderAsync();
 
-        // Let them rediscover that it is unreachable, this time without knowing its API address.
-        await Task.Delay(TimeSpan.FromSeconds(6));
+        // This time, they may not know its API address. Unlike the history, their logs show every repetition.
+        string[] addresses = [name, cluster.OptionsOf(2).ClusterListen.ToString()];
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(cluster.Running.All(node => cluster.Log.Lines.Skip(logged).Any(line =>
+                line.Node == node && line.Text.EndsWith("is unreachable") && addresses.Any(line.Text.Contains)))),
+            () => $"both notice again that it is unreachable:\n{string.Join('\n', cluster.Log.Lines)}");
         await cluster.StartAsync(2);
         await UntilListedAsync(cluster, $"{name} is back");
 
         foreach (int node in cluster.Running)
         {
             EventHistoryView day = await ReadAsync(cluster, node);
-            string[] addresses = [name, cluster.OptionsOf(2).ClusterListen.ToString()];
             Assert.Single(day.Events, entry => entry.Kind == "lost" && addresses.Contains(entry.Text.Split(' ')[0]));
         }
     }
@@ -109,7 +113,7 @@ public sealed class EventsEndpointTests
         foreach (int node in cluster.Running)
         {
             string[] texts = [];
-            await ClusterUnderTest.UntilAsync(
+            await cluster.SkipUntilAsync(
                 async () =>
                 {
                     texts = [.. (await ReadAsync(cluster, node)).Events.Select(entry => entry.Text)];

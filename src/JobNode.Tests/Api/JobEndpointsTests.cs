@@ -271,14 +271,10 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         Assert.Equal("[]\n", await PollAsync("batch=poll"));
         Assert.Equal("[]\n", await PollAsync("batch=poll"));
         string id = await node.EnqueueAsync("poll", "iterations=1&batch=poll");
-        string found = "[]\n";
-        for (int left = 2400; found == "[]\n" && left > 0; left--)
-        {
-            // A new leader needs a moment to negotiate the protocol version.
-            found = await PollAsync("batch=poll");
-            await Task.Delay(50);
-        }
 
+        // A new leader needs a moment to negotiate the protocol version.
+        string found = "";
+        await ClusterUnderTest.UntilAsync(async () => (found = await PollAsync("batch=poll")) != "[]\n", () => "a poll finds it");
         Assert.Contains(id, found, StringComparison.Ordinal);
         await node.EnqueueAsync("poll", "iterations=1&batch=poll");
         Assert.Equal(found, await PollAsync("batch=poll"));
@@ -433,16 +429,16 @@ public sealed class JobEndpointsTests(OneNode node) : IClassFixture<OneNode>
         }
 
         (long Pending, long Running) counted = default, listed = default;
-        for (int left = 2400; left > 0 && (counted != listed || counted.Running == 0); left--)
-        {
-            await Task.Delay(50);
-            QueueStatus queue = (await cluster.StatusAsync(0)).Queue;
-            counted = (queue.Pending, queue.Running);
-            JobPage page = (await cluster.Http.GetAsync(cluster.Api(0, "/jobs"))).Read(ApiJson.Default.JobPage);
-            listed = (page.Jobs.Count(job => job.State == "pending"), page.Jobs.Count(job => job.State == "running"));
-        }
-
-        Assert.Equal(counted, listed);
+        await ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                QueueStatus queue = (await cluster.StatusAsync(0)).Queue;
+                counted = (queue.Pending, queue.Running);
+                JobPage page = (await cluster.Http.GetAsync(cluster.Api(0, "/jobs"))).Read(ApiJson.Default.JobPage);
+                listed = (page.Jobs.Count(job => job.State == "pending"), page.Jobs.Count(job => job.State == "running"));
+                return counted == listed && counted.Running > 0;
+            },
+            () => $"the status counts {counted} and the list has {listed} pending and running jobs");
         Assert.InRange(listed.Running, 1, 99);
     }
 

@@ -1,9 +1,11 @@
+using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
+using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
 
@@ -27,8 +29,11 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     public async Task An_expired_lease_redelivers_the_result_to_a_waiting_pull()
     {
         string id = await node.EnqueueAsync("b", "iterations=1&batch=back");
-        await PullAsync("batch=back&lease=1s");
-        PulledJob again = Assert.Single(await PullAsync("batch=back&lease=1m&wait=30s"));
+        await PullAsync("batch=back&lease=3m");
+        Task<List<PulledJob>> waiting = PullAsync("batch=back&lease=1m&wait=5m");
+        await node.Cluster.UntilPullsWaitAsync(1);
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(3));
+        PulledJob again = Assert.Single(await waiting);
         Assert.Equal((id, 2U), (again.Id, again.Deliveries));
     }
 
@@ -37,19 +42,37 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     {
         await node.EnqueueAsync("c", "iterations=1&batch=renewed");
         await PullAsync("batch=renewed&lease=1h", key: "c");
-        PulledJob leased = Assert.Single(await PullAsync("batch=renewed&lease=1s", key: "c"));
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(50));
+        PulledJob leased = Assert.Single(await PullAsync("batch=renewed&lease=30m", key: "c"));
         Assert.Equal(1U, leased.Deliveries);
 
-        // The renewal's duration applies. The long lease comes first because a short one could expire before the renewal.
-        Assert.Equal(2U, Assert.Single(await PullAsync("batch=renewed&lease=1h&wait=90s")).Deliveries);
+        // The renewal's duration applies, from the time of the renewal.
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(20));
+        Assert.Empty(await PullAsync("batch=renewed&lease=1h"));
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(11));
+        Assert.Equal(2U, Assert.Single(await PullAsync("batch=renewed&lease=1h")).Deliveries);
     }
 
     [Fact]
     public async Task A_pull_whose_client_has_already_disconnected_takes_no_result()
     {
         const int Cork = 3;
+        const int Calls = 20;
         string id = await node.EnqueueAsync("g", "iterations=1&batch=gone");
-        for (int call = 0; call < 20; call++)
+
+        // Kestrel records a connection's duration once the last of its requests has been handled.
+        int ended = 0;
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Name == "kestrel.connection.duration" && instrument.Meter.Scope == node.Cluster.Get<IMeterFactory>(0))
+            {
+                listener.EnableMeasurementEvents(instrument);
+            }
+        };
+        listener.SetMeasurementEventCallback<double>((_, _, _, _) => Interlocked.Increment(ref ended));
+        listener.Start();
+        for (int call = 0; call < Calls; call++)
         {
             using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
             await socket.ConnectAsync(node.Http.BaseAddress!.Host, node.Http.BaseAddress.Port);
@@ -61,7 +84,7 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
             socket.Shutdown(SocketShutdown.Both);
         }
 
-        await Task.Delay(200);
+        await ClusterUnderTest.UntilAsync(() => Volatile.Read(ref ended) >= Calls, "the node has handled every call");
         Assert.Equal(id, Assert.Single(await PullAsync("batch=gone")).Id);
     }
 
@@ -78,8 +101,10 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task A_long_poll_returns_as_soon_as_a_result_arrives()
     {
-        Task<List<PulledJob>> waiting = PullAsync("batch=soon&wait=60s");
-        Task<List<PulledJob>> other = PullAsync("batch=soon&wait=1s");
+        Task<List<PulledJob>> waiting = PullAsync("batch=soon&wait=5m");
+        Task<List<PulledJob>> other = PullAsync("batch=soon&wait=1m");
+        await node.Cluster.UntilPullsWaitAsync(2);
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(1));
         Assert.Empty(await other);
         Assert.False(waiting.IsCompleted);
         string id = await node.EnqueueAsync("e", "iterations=1&batch=soon");
@@ -90,9 +115,11 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     public async Task Empty_long_polls_write_nothing_to_the_log()
     {
         long before = node.Cluster.JobsOf(0).AppliedIndex;
-        List<PulledJob>[] found = await Task.WhenAll(Enumerable.Range(0, 40).Select(consumer => PullAsync(
-            $"batch=none&wait=2s{(consumer % 2 == 0 ? "&lease=5s" : "")}", consumer % 2 == 0 ? $"vain {consumer}" : null)));
-        Assert.All(found, Assert.Empty);
+        Task<List<PulledJob>[]> waiting = Task.WhenAll(Enumerable.Range(0, 40).Select(consumer => PullAsync(
+            $"batch=none&wait=1m{(consumer % 2 == 0 ? "&lease=5s" : "")}", consumer % 2 == 0 ? $"vain {consumer}" : null)));
+        await node.Cluster.UntilPullsWaitAsync(40);
+        node.Cluster.Clock.Skip(TimeSpan.FromMinutes(1));
+        Assert.All(await waiting, Assert.Empty);
 
         // Leave slack for the few entries that other tests write.
         Assert.InRange(node.Cluster.JobsOf(0).AppliedIndex - before, 0, 30);
@@ -103,7 +130,8 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     {
         Assert.Empty(await PullAsync("batch=repeated&wait=100ms", key: "f"));
         Task<List<PulledJob>> waiting = PullAsync("batch=repeated&wait=60s", key: "f");
-        await Task.Delay(1_200);
+        await node.Cluster.UntilPullsWaitAsync(1);
+        node.Cluster.Clock.Skip(TimeSpan.FromSeconds(10));
         string id = await node.EnqueueAsync("f", "iterations=1&batch=repeated");
         Assert.Equal(id, Assert.Single(await waiting).Id);
         Assert.Equal(id, Assert.Single(await PullAsync("batch=repeated", key: "f")).Id);

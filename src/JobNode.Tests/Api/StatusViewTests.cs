@@ -1,6 +1,8 @@
 using JobNode.Api;
 using JobNode.Api.Status;
+using JobNode.Storage;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Storage;
 
 namespace JobNode.Tests.Api;
 
@@ -19,7 +21,9 @@ public sealed class StatusViewTests
             async () => (await cluster.StatusAsync(1)).Queue == new QueueStatus(2, 0, 0, 0, 0), () => "the leader reports both");
 
         // The commit index is persisted once a second.
-        await Task.Delay(TimeSpan.FromSeconds(3));
+        long committed = cluster.Running.Max(node => cluster.JobsOf(node).AppliedIndex);
+        await cluster.SkipUntilAsync(
+            () => Task.FromResult(ReadDurableCommitIndex(cluster.DiskOf(1)) >= committed), () => "both are committed on disk");
         await cluster.CrashAsync(0, 1, 2);
         cluster.Network.Heal();
         await cluster.StartAsync(1);
@@ -67,5 +71,20 @@ public sealed class StatusViewTests
         Assert.Contains("jobnode_has_leader", metrics, StringComparison.Ordinal);
         Assert.DoesNotContain("jobnode_jobs{", metrics, StringComparison.Ordinal);
         Assert.DoesNotContain("jobnode_iterations_remaining{", metrics, StringComparison.Ordinal);
+    }
+
+    private static long ReadDurableCommitIndex(SimulatedDisk disk)
+    {
+        string copy = Directory.CreateTempSubdirectory("jobnode").FullName;
+        try
+        {
+            disk.CopySurvivors(copy);
+            using var journal = new Journal(Path.Combine(copy, "journal"), _ => { });
+            return journal.CommitIndex;
+        }
+        finally
+        {
+            Directory.Delete(copy, recursive: true);
+        }
     }
 }

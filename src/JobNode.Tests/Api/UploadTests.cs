@@ -214,7 +214,6 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task A_client_that_sends_everything_before_reading_still_sees_the_rejection()
     {
-        // Kestrel itself would reset the connection after five seconds.
         const int Segments = 14;
         using var client = new TcpClient();
         await client.ConnectAsync("127.0.0.1", new Uri(node.Url).Port);
@@ -223,6 +222,7 @@ public sealed class UploadTests(OneNode node) : IClassFixture<OneNode>
             $"PUT /enqueue?iterations=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: {Segments}\r\nConnection: close\r\n\r\n"));
         for (int i = 0; i < Segments; i++)
         {
+            // Real time: Kestrel itself would reset the connection after five seconds on the system clock.
             await Task.Delay(500);
             await stream.WriteAsync(new byte[1]);
         }

@@ -1,5 +1,6 @@
 using System.Net;
 using JobNode.Cli.Http;
+using JobNode.Tests.Cluster;
 using Microsoft.Extensions.Time.Testing;
 
 namespace JobNode.Tests.Cli;
@@ -26,11 +27,7 @@ public sealed class UploadWatchdogTests
             Livez,
             _time,
             default);
-        while (!transfer.IsCompleted)
-        {
-            _time.Advance(TimeSpan.FromSeconds(1));
-            await Task.Delay(1);
-        }
+        await AdvanceUntilAsync(() => transfer.IsCompleted, "the transfer ends");
 
         await Assert.ThrowsAsync<TimeoutException>(() => transfer);
         Assert.True(given.IsCancellationRequested);
@@ -43,15 +40,19 @@ public sealed class UploadWatchdogTests
         using var http = new HttpClient(node);
         var response = new TaskCompletionSource<int>();
         Task<int> transfer = UploadWatchdog.RunAsync(end => response.Task.WaitAsync(end), http, Livez, _time, default);
-        while (node.Calls < 20)
-        {
-            _time.Advance(TimeSpan.FromSeconds(1));
-            await Task.Delay(1);
-        }
+        await AdvanceUntilAsync(() => node.Calls >= 20, "the node is probed again and again");
 
         response.SetResult(7);
         Assert.Equal(7, await transfer);
     }
+
+    private Task AdvanceUntilAsync(Func<bool> condition, string expectation) => ClusterUnderTest.UntilAsync(
+        () =>
+        {
+            _time.Advance(TimeSpan.FromSeconds(3));
+            return condition();
+        },
+        expectation);
 
     private sealed class Node(bool isAlive) : HttpMessageHandler
     {
@@ -61,7 +62,7 @@ public sealed class UploadWatchdogTests
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
             Calls++;
-            await Task.Delay(isAlive ? TimeSpan.Zero : Timeout.InfiniteTimeSpan, cancellationToken);
+            await (isAlive ? Task.CompletedTask : Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken));
             return new HttpResponseMessage(HttpStatusCode.NotFound);
         }
     }

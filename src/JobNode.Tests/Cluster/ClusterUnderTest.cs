@@ -14,8 +14,10 @@ using JobNode.Raft;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Storage;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Cluster;
@@ -26,6 +28,7 @@ namespace JobNode.Tests.Cluster;
 internal sealed class ClusterUnderTest : IAsyncDisposable
 {
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
     private static int s_lastPort = Random.Shared.Next(22_000);
 
@@ -41,6 +44,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         int[] ports = TakePorts(2 * nodes);
         _seed = seed;
         Network = new FaultyNetwork(seed);
+        Log = new ClusterLog(Clock);
         HostPort[] peers = [.. ports[..nodes].Select(port => new HostPort("127.0.0.1", port))];
         _options =
         [
@@ -61,6 +65,11 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     }
 
     public FaultyNetwork Network { get; }
+
+    /// <summary>The clock of all nodes.</summary>
+    public SkippingClock Clock { get; } = new();
+
+    public ClusterLog Log { get; }
 
     public HttpClient Http { get; } = new();
 
@@ -98,10 +107,12 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public async Task StartAsync(int node)
     {
+        Log.Note($"starts node {node} at {_options[node].Listen}, cluster port {_options[node].ClusterListen.Port}");
         var directory = new DataDirectory(_options[node].DataDirectory);
         var disk = new SimulatedDisk(directory.Root);
         WebApplication app = NodeApp.Create(
-            _options[node], directory, Kernel, Network.HooksFor(_options[node].ClusterListen.Port));
+            _options[node], directory, Kernel, Clock, Network.HooksFor(_options[node].ClusterListen.Port));
+        app.Services.GetRequiredService<ILoggerFactory>().AddProvider(Log.ProviderFor(node));
         app.Lifetime.ApplicationStopping.Register(() =>
         {
             if (_nodes[node]?.App == app && disk.HasPower)
@@ -117,6 +128,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     {
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
         {
+            Log.Note($"stops node {node}");
             await running.StopAsync();
             running.Disk.Dispose();
         }
@@ -126,6 +138,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     /// synced. With a nonzero seed, a random subset of the unsynced writes survives too.</summary>
     public async Task CrashAsync(params int[] nodes)
     {
+        Log.Note($"cuts the power of node {string.Join(", ", nodes)}");
         Interlocked.Increment(ref _powerFailures);
         foreach (int node in nodes)
         {
@@ -146,7 +159,11 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }));
     }
 
-    public void Wipe(int node) => Directory.Delete(_options[node].DataDirectory, recursive: true);
+    public void Wipe(int node)
+    {
+        Log.Note($"wipes node {node}");
+        Directory.Delete(_options[node].DataDirectory, recursive: true);
+    }
 
     /// <exception cref="HttpRequestException">The request was rejected, or the response was lost.</exception>
     public async Task<string> EnqueueAsync(
@@ -183,6 +200,30 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         }
     }
 
+    /// <summary>Waits until this many long polls are waiting for results.</summary>
+    public Task UntilPullsWaitAsync(int count) =>
+        UntilAsync(() => Running.Sum(node => Get<ResultWaiters>(node).Count) == count, $"{count} pulls are waiting");
+
+    /// <summary>Waits until a node has begun this many more elections, as seen by another node.</summary>
+    public Task UntilCampaignedAsync(int candidate, int voter, int elections)
+    {
+        int Asked() => Network.CountPreVotes(_options[candidate].ClusterListen.Port, _options[voter].ClusterListen.Port);
+        int before = Asked();
+        return UntilAsync(() => Asked() >= before + elections, () => $"node {candidate} begins elections\n{Describe()}");
+    }
+
+    /// <summary>
+    /// Waits for something that the nodes do on a timer, with their clock at up to five times the normal speed. Each skip is
+    /// shorter than any timeout between nodes, and a busy machine delays the next one as it delays their messages.
+    /// </summary>
+    public Task SkipUntilAsync(Func<Task<bool>> condition, Func<string> expectation) => UntilAsync(
+        () =>
+        {
+            Clock.Skip(4 * PollInterval);
+            return condition();
+        },
+        expectation);
+
     /// <summary>Waits until all running nodes have the same applied index and state digest, and fails if they never do.</summary>
     public async Task AssertConvergedAsync()
     {
@@ -205,7 +246,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
         for (int left = 2400; !await condition(); left--)
         {
             Assert.True(left > 0, $"within two minutes: {expectation()}");
-            await Task.Delay(50);
+            await Task.Delay(PollInterval);
         }
     }
 

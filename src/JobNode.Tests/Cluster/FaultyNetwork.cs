@@ -13,6 +13,7 @@ internal sealed class FaultyNetwork(int seed)
     private readonly Random _random = new(seed);
     private readonly ConcurrentDictionary<(int From, int To), CancellationTokenSource> _links = new();
     private readonly ConcurrentDictionary<(int From, int To), Bandwidth> _bandwidths = new();
+    private readonly ConcurrentDictionary<(int From, int To), int> _preVotes = new();
 
     /// <summary>The fraction of messages that are dropped.</summary>
     public double Loss { get; set; }
@@ -54,6 +55,9 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>Total bytes sent to the node with this cluster port.</summary>
     public long BytesTo(int port) => _bandwidths.Where(link => link.Key.To == port).Sum(link => link.Value.Bytes);
+
+    /// <summary>How often one node has asked another for a pre-vote, whether or not the request arrived.</summary>
+    public int CountPreVotes(int from, int to) => _preVotes.GetValueOrDefault((from, to));
 
     public void Cut(int port)
     {
@@ -121,7 +125,13 @@ internal sealed class FaultyNetwork(int seed)
             double roll = isRaft ? network.Next() : 1;
             try
             {
-                bool isSnapshot = isRaft && request.Headers.GetValues("X-Raft-Message-Type").Contains("InstallSnapshot");
+                string? type = isRaft ? request.Headers.GetValues("X-Raft-Message-Type").Single() : null;
+                if (type == "PreVote")
+                {
+                    network._preVotes.AddOrUpdate((from, request.RequestUri.Port), 1, (_, count) => count + 1);
+                }
+
+                bool isSnapshot = type == "InstallSnapshot";
                 if (isSnapshot && network.VanishesWithSnapshot)
                 {
                     var truncated = new TruncatedContent(request.Content!);

@@ -1,3 +1,4 @@
+using JobNode.Forwarding;
 using JobNode.Membership;
 using JobNode.Runtime;
 using JobNode.Settings;
@@ -76,9 +77,8 @@ public sealed class JourneyTests(ITestOutputHelper output)
             await cluster.Get<LeadershipTransfer>(0).TransferAsync([]);
         }
 
-        // Wait until the leader has stopped searching for its peers, which would reveal its address to the partitioned voter.
         await cluster.EnqueueAsync(1);
-        await Task.Delay(1_000);
+        await UntilSearchesEndAsync(cluster, 0, 1);
         cluster.Network.Heal();
 
         await cluster.EnqueueAsync(2);
@@ -100,9 +100,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
         await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
         await cluster.EnqueueAsync(1);
-
-        // Wait until they have stopped searching for their peers, which would reveal their addresses to the partitioned voter.
-        await Task.Delay(1_000);
+        await UntilSearchesEndAsync(cluster, 1, 2);
         cluster.Network.Heal();
 
         await cluster.EnqueueAsync(0);
@@ -334,6 +332,11 @@ public sealed class JourneyTests(ITestOutputHelper output)
     private static Task StopAsync(ClusterUnderTest cluster) => Task.WhenAll(cluster.Running.ToArray().Select(cluster.StopAsync));
 
     /// <summary>Gives stopped nodes new addresses and updates <c>--peers</c> on all nodes, as an operator would.</summary>
+    /// <summary>A node that searches for the leader would reveal its new address to a partitioned voter.</summary>
+    private static Task UntilSearchesEndAsync(ClusterUnderTest cluster, params int[] nodes) => ClusterUnderTest.UntilAsync(
+        () => nodes.Select(node => cluster.Get<LeaderDiscovery>(node).Current).Distinct().ToArray() is [not null],
+        "they agree on the leader");
+
     private static void Move(ClusterUnderTest cluster, params int[] nodes)
     {
         int[] ports = ClusterUnderTest.TakePorts(nodes.Length);

@@ -48,6 +48,8 @@ internal sealed class Schedule : IAsyncDisposable
 
     public List<Fault> Injected { get; } = [];
 
+    public ClusterLog Log => _cluster.Log;
+
     private int AnyNode => _random.Next(_cluster.Count);
 
     private int LeaderOrAnyNode => (IsHeads(), AnyNode, _cluster.Leader()) switch
@@ -104,6 +106,7 @@ internal sealed class Schedule : IAsyncDisposable
 
     private async Task InjectAsync(Fault fault)
     {
+        Log.Note($"injects {fault}");
         await (fault switch
         {
             Fault.PowerFailure => RestartAsync(AllOr(AnyNode)),
@@ -116,6 +119,7 @@ internal sealed class Schedule : IAsyncDisposable
             _ => ReplaceByForeignClusterAsync(LeaderOrAnyNode),
         });
         _cluster.Network.Heal();
+        Log.Note($"ends {fault}");
     }
 
     private async Task RestartAsync(params int[] nodes)
@@ -127,7 +131,9 @@ internal sealed class Schedule : IAsyncDisposable
 
     private Task CutOffLeaderAsync()
     {
-        _cluster.Network.Cut(PortOf(Math.Max(0, _cluster.Leader())));
+        int leader = Math.Max(0, _cluster.Leader());
+        Log.Note($"cuts off node {leader}");
+        _cluster.Network.Cut(PortOf(leader));
         return HoldFaultAsync();
     }
 
@@ -143,6 +149,7 @@ internal sealed class Schedule : IAsyncDisposable
     private async Task HangDisksAsync(int[] nodes)
     {
         await UntilAllVoteAsync();
+        Log.Note($"hangs the disk of node {string.Join(", ", nodes)}");
         Array.ForEach(nodes, node => _cluster.DiskOf(node).Hang());
         await HoldFaultAsync();
         if (nodes is [int only] && IsHeads())
@@ -161,6 +168,7 @@ internal sealed class Schedule : IAsyncDisposable
     private Task LimitBandwidthAsync(int node)
     {
         int bytesPerSecond = 1_000 << _random.Next(7);
+        Log.Note($"limits node {node} to {bytesPerSecond} bytes per second");
         foreach (int other in _cluster.Running.Where(other => other != node))
         {
             _cluster.Network.Limit(PortOf(node), PortOf(other), bytesPerSecond);

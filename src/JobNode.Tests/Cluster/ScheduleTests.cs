@@ -36,7 +36,7 @@ public sealed class ScheduleTests
             }
             catch (Exception error)
             {
-                failures.Enqueue($"SEED={seed} ({string.Join(", ", schedule.Injected)}): {error}");
+                failures.Enqueue(schedule.Log.SaveFailure("schedule", seed, $"{string.Join(", ", schedule.Injected)}: {error}"));
             }
         });
         Assert.True(failures.IsEmpty, string.Join('\n', failures));

@@ -16,8 +16,7 @@ public sealed class WaitingPullTests
         for (int node = 0; node < 4; node++)
         {
             Task<List<PulledJob>> waiting = PullAsync(cluster, node, "wait=1m");
-            await Task.Delay(200);
-            Assert.False(waiting.IsCompleted);
+            await cluster.UntilPullsWaitAsync(1);
             string id = await cluster.EnqueueAsync((node + 1) % 4);
             Assert.Equal(id, Assert.Single(await waiting).Id);
         }
@@ -34,7 +33,7 @@ public sealed class WaitingPullTests
         string leased = await cluster.EnqueueAsync(other, body: "held");
         Assert.Single(await PullAsync(cluster, other, "lease=1h&wait=1m"));
         Task<List<PulledJob>> waiting = PullAsync(cluster, other, "lease=1h&wait=1m");
-        await Task.Delay(200);
+        await cluster.UntilPullsWaitAsync(1);
 
         await cluster.CrashAsync(leader);
         string next = await cluster.EnqueueAsync(other, body: "next");
@@ -52,15 +51,15 @@ public sealed class WaitingPullTests
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         Task<List<PulledJob>>[] waiting = [.. Enumerable.Range(0, 6).Select(i => PullAsync(cluster, i % 3, "wait=1m"))];
-        await Task.Delay(1_500);
+        await cluster.UntilPullsWaitAsync(6);
         await cluster.Http.PostAsync(cluster.Api(0, "/jobs"), new StringContent(
             string.Concat(Enumerable.Range(0, 20).Select(i => $"{{\"text\":\"{i}\",\"iterations\":1}}\n"))));
         await ClusterUnderTest.UntilAsync(
             () => waiting.Where(pull => pull.IsCompleted).Sum(pull => pull.Result.Count) == 20, "the results are taken");
-        await Task.Delay(1_500);
 
         for (int left = waiting.Count(pull => !pull.IsCompleted); left > 0; left--)
         {
+            await cluster.UntilPullsWaitAsync(left);
             string id = await cluster.EnqueueAsync(left % 3);
             await ClusterUnderTest.UntilAsync(() => waiting.Count(pull => !pull.IsCompleted) == left - 1, "one pull gets it");
             Assert.Contains(waiting, pull => pull.IsCompleted && pull.Result.Any(job => job.Id == id));
@@ -73,18 +72,25 @@ public sealed class WaitingPullTests
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         string first = await cluster.EnqueueAsync(0);
-        Assert.Equal(first, Assert.Single(await PullAsync(cluster, 0, "lease=1s", "one")).Id);
-        await Task.Delay(2_000);
+        Assert.Equal(first, Assert.Single(await PullAsync(cluster, 0, "lease=1m", "one")).Id);
+        cluster.Clock.Skip(TimeSpan.FromMinutes(2));
         Assert.Equal(first, Assert.Single(await PullAsync(cluster, 0, "lease=1h", "one")).Id);
         Assert.Equal(first, Assert.Single(await PullAsync(cluster, 0, "lease=1h", "one")).Id);
         await cluster.Http.PostAsync(cluster.Api(0, "/ack"), new StringContent($"[\"{first}\"]"));
         long before = cluster.JobsOf(0).AppliedIndex;
 
         Task<List<PulledJob>> waiting = PullAsync(cluster, 0, "lease=1h&wait=1m", "one");
-        await Task.Delay(1_500);
+        for (int second = 0; second < 3; second++)
+        {
+            // A pull that kept retrying would never come to wait.
+            await cluster.UntilPullsWaitAsync(1);
+            cluster.Clock.Skip(TimeSpan.FromSeconds(1));
+        }
+
+        await cluster.UntilPullsWaitAsync(1);
         Assert.InRange(cluster.JobsOf(0).AppliedIndex - before, 0, 5);
-        string second = await cluster.EnqueueAsync(0, body: "second");
-        Assert.Equal(second, Assert.Single(await waiting).Id);
+        string next = await cluster.EnqueueAsync(0, body: "next");
+        Assert.Equal(next, Assert.Single(await waiting).Id);
     }
 
     private static async Task<List<PulledJob>> PullAsync(

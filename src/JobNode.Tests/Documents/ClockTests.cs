@@ -54,6 +54,15 @@ public sealed partial class ClockTests
     public void Uses_of_the_system_clock_are_recognized(string code, bool isFound) =>
         Assert.Equal(isFound, FindSystemClock(code).Any());
 
+    /// <summary>Whether a call waits for a finite time on the system clock.</summary>
+    internal static bool IsSleep(InvocationExpressionSyntax call) => $"{call.Expression}" switch
+    {
+        "Thread.Sleep" => true,
+        "Task.Delay" => !HasClock(call.ArgumentList)
+            && !$"{call.ArgumentList}".StartsWith("(Timeout.Infinite", StringComparison.Ordinal),
+        _ => false,
+    };
+
     private static IEnumerable<SyntaxNode> FindSystemClock(string source)
     {
         SyntaxNode[] nodes = [.. CSharpSyntaxTree.ParseText(source).GetRoot().DescendantNodes()];
@@ -66,11 +75,10 @@ public sealed partial class ClockTests
                 "CancellationTokenSource" or "PeriodicTimer" => !HasClock(list),
                 _ => false,
             },
+            InvocationExpressionSyntax call when IsSleep(call) => true,
             InvocationExpressionSyntax { Expression: MemberAccessExpressionSyntax method, ArgumentList: var list } =>
                 (method.Name.Identifier.Text, $"{method.Expression}") switch
                 {
-                    ("Sleep", "Thread") => true,
-                    ("Delay", "Task") => !HasClock(list) && !$"{list}".StartsWith("(Timeout.Infinite", StringComparison.Ordinal),
                     ("WaitAsync", _) => list.Arguments is [var first, _] && Duration().IsMatch($"{first}") && !HasClock(list),
                     ("CancelAfter", var name) => nodes.OfType<VariableDeclaratorSyntax>().Any(
                         variable => variable.Identifier.Text == name && SourceWithoutClock().IsMatch($"{variable.Initializer}")),

@@ -6,6 +6,7 @@ using System.Threading.Channels;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
+using JobNode.Tests.Cluster;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;
@@ -117,12 +118,14 @@ public sealed partial class FileHasherTests : IDisposable
 
         await hasher.Start(_stop.Token).ReadAllAsync().Take(47).ToArrayAsync();
 
-        do
-        {
-            s_calls.Clear();
-            await Task.Delay(100, _stop.Token);
-        }
-        while (s_calls.Distinct().Select(call => call.Lanes).ToArray() is not [1, 1, 1]);
+        await ClusterUnderTest.UntilAsync(
+            () =>
+            {
+                int[] lanes = [.. s_calls.Distinct().Select(call => call.Lanes)];
+                s_calls.Clear();
+                return lanes is [1, 1, 1];
+            },
+            "each thread hashes one file");
     }
 
     [Theory]
@@ -158,10 +161,7 @@ public sealed partial class FileHasherTests : IDisposable
         }
 
         ChannelReader<HashedFile> results = new FileHasher(HashFunction.Sha512, 100, Hang, _ => true).Start(_stop.Token);
-        while (started.Count < FileHasher.MaxPipes)
-        {
-            await Task.Delay(10, _stop.Token);
-        }
+        await ClusterUnderTest.UntilAsync(() => started.Count >= FileHasher.MaxPipes, "the first pipes are being opened");
 
         await _stop.CancelAsync();
 

@@ -12,6 +12,8 @@ namespace JobNode.Tests.Hashing;
 
 public sealed unsafe partial class KernelCatalogTests
 {
+    private static volatile bool s_isWaitingForTimer;
+
     [Theory]
     [InlineData("scalar", 1)]
     [InlineData(null, 0)]
@@ -130,7 +132,7 @@ public sealed unsafe partial class KernelCatalogTests
         LaneKernel waiting = new(1, 1, &WaitForTimer);
         Thread thread = new(() => waiting.Advance(new ulong[8], (ulong)timer));
         thread.Start();
-        Thread.Sleep(200);
+        Assert.True(SpinWait.SpinUntil(() => s_isWaitingForTimer, TimeSpan.FromMinutes(2)), "the kernel has not started");
         GC.Collect(0);
         long* left = stackalloc long[4];
 
@@ -235,8 +237,11 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Same(fast, Assert.Single(kernel.Best.Kernels));
     }
 
-    private static void WaitForTimer(ulong* state, ulong* scratch, ulong* constants, ulong timer) =>
+    private static void WaitForTimer(ulong* state, ulong* scratch, ulong* constants, ulong timer)
+    {
+        s_isWaitingForTimer = timer != 0;
         Read((int)timer, scratch, timer == 0 ? 0u : sizeof(ulong));
+    }
 
     [LibraryImport("libc", EntryPoint = "timerfd_create")]
     private static partial int CreateTimer(int clock, int flags);

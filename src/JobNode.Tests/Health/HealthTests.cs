@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Net;
 using JobNode.Api.Status;
+using JobNode.Membership;
+using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Tests.Api;
@@ -29,6 +31,7 @@ public sealed class HealthTests
     [Fact]
     public async Task A_dead_leader_is_not_forgotten_while_the_next_one_takes_over()
     {
+        const int Reports = 3;
         await using ClusterUnderTest cluster = await StartAsync();
         await cluster.StopAsync(await cluster.WaitForLeaderAsync());
         int[] nodes = [.. cluster.Running];
@@ -37,11 +40,14 @@ public sealed class HealthTests
             await WaitForVerdictAsync(cluster, node, "is unreachable");
         }
 
-        // Poll continuously, because any window in which it is missing would be short.
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < TimeSpan.FromSeconds(3);)
+        // Poll continuously through the next leader's first reports, because any window in which it is missing is short.
+        HashSet<Report?>[] reports = [.. nodes.Select(_ => new HashSet<Report?>(ReferenceEqualityComparer.Instance))];
+        for (var watch = Stopwatch.StartNew(); reports.Any(seen => seen.Count <= Reports);)
         {
-            foreach (int node in nodes)
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"the next leader sends no reports\n{cluster.Describe()}");
+            foreach ((int node, HashSet<Report?> seen) in nodes.Zip(reports))
             {
+                seen.Add(cluster.Get<ClusterMonitor>(node).Report);
                 Assert.NotEqual("well", (await cluster.StatusAsync(node)).Verdict.Health);
             }
         }

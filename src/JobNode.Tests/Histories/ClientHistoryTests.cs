@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using JobNode.Chaos;
 using JobNode.Chaos.Load;
+using JobNode.Raft;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Histories;
@@ -25,13 +26,13 @@ public sealed class ClientHistoryTests
         {
             if (await RunAsync(seed) is { } failure)
             {
-                failures.Enqueue($"SEED={seed}: {failure}");
+                failures.Enqueue(failure);
             }
         });
         Assert.True(failures.IsEmpty, string.Join('\n', failures));
     }
 
-    /// <returns>The run's log if it found an anomaly, otherwise null.</returns>
+    /// <returns>The failure message if the run found an anomaly, otherwise null.</returns>
     private static async Task<string?> RunAsync(int seed)
     {
         var random = new Random(seed);
@@ -66,6 +67,7 @@ public sealed class ClientHistoryTests
 
         for (int fault = random.Next(1, 4); fault > 0; fault--)
         {
+            // Real time: how long the clients run before the fault.
             await Task.Delay(random.Next(500, 2_500));
             await InjectFaultAsync(cluster, power, random);
             await cluster.UntilHealthyAsync();
@@ -75,7 +77,12 @@ public sealed class ClientHistoryTests
         await Task.WhenAll(running);
         await ClusterUnderTest.UntilAsync(
             async () => (await cluster.StatusAsync(0)).Queue is { Pending: 0, Running: 0 }, () => "all jobs are finished");
-        await Task.Delay(TimeSpan.FromSeconds(Consumer.LeaseSeconds + 1));
+
+        // The checker times leases on the system clock, so a skip would look as if they had ended early.
+        await ClusterUnderTest.UntilAsync(
+            () => cluster.Running.All(node => cluster.JobsOf(node).Read(
+                tables => tables.Pulls.LastExpiryMs <= cluster.Get<EntryClock>(node).NowMs(tables))),
+            "all leases have ended");
         await clients[0].Consumer.PullAllAsync();
         await clients[0].ReadAllAsync(history.FindOutstanding());
 
@@ -85,7 +92,7 @@ public sealed class ClientHistoryTests
         report.Dispose();
         string? failure = report.IsClean ? null : await File.ReadAllTextAsync(Path.Combine(directory, "run.log"));
         Directory.Delete(directory, recursive: true);
-        return failure;
+        return failure is null ? null : cluster.Log.SaveFailure("history", seed, failure);
     }
 
     private static async Task InjectFaultAsync(ClusterUnderTest cluster, PowerFailures power, Random random)
@@ -100,7 +107,11 @@ public sealed class ClientHistoryTests
         }
         else
         {
-            cluster.Network.Cut(cluster.OptionsOf(Math.Max(0, cluster.Leader())).ClusterListen.Port);
+            int leader = Math.Max(0, cluster.Leader());
+            cluster.Log.Note($"cuts off node {leader}");
+            cluster.Network.Cut(cluster.OptionsOf(leader).ClusterListen.Port);
+
+            // Real time: how long the fault lasts.
             await Task.Delay(random.Next(200, 1_500));
         }
 

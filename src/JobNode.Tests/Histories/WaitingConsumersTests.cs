@@ -11,6 +11,7 @@ namespace JobNode.Tests.Histories;
 public sealed class WaitingConsumersTests
 {
     private const int Consumers = 5;
+    private const int Bursts = 12;
     private const int WaitSeconds = 6;
 
     /// <summary>More than a second, because other tests keep the machine busy.</summary>
@@ -31,17 +32,21 @@ public sealed class WaitingConsumersTests
         await cluster.WaitForLeaderAsync();
         await cluster.UntilHealthyAsync();
 
-        double end = Now + (2 * WaitSeconds);
-        Task[] consumers = [.. Enumerable.Range(0, Consumers).Select(consumer => ConsumeAsync(cluster, consumer, end))];
-        for (int burst = 0; Now < end - WaitSeconds; burst++)
+        using var end = new CancellationTokenSource();
+        Task consumers = Task.WhenAll(Enumerable.Range(0, Consumers).Select(number => ConsumeAsync(cluster, number, end.Token)));
+        for (int burst = 0; burst < Bursts; burst++)
         {
-            await Task.Delay(500);
+            await cluster.UntilPullsWaitAsync(Consumers);
             await Task.WhenAll(Enumerable.Range(0, burst % 2 == 0 ? 20 : 1).Select(i => SendAsync(cluster, i % nodes)));
+            await ClusterUnderTest.UntilAsync(() => CountJobs(OpKind.Pull) == CountJobs(OpKind.Enqueue), "all are pulled");
         }
 
-        await Task.WhenAll(consumers);
-        Assert.Empty(new HistoryChecker(_ops).FindStalled([(0, end)], MaxDelaySeconds));
+        await end.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => consumers);
+        Assert.Empty(new HistoryChecker(_ops).FindStalled([(0, Now)], MaxDelaySeconds));
     }
+
+    private int CountJobs(OpKind kind) => _ops.Where(op => op.Kind == kind).Sum(op => op.Jobs.Count);
 
     private async Task SendAsync(ClusterUnderTest cluster, int node)
     {
@@ -50,20 +55,20 @@ public sealed class WaitingConsumersTests
         _ops.Add(new ClientOp(OpKind.Enqueue, begin, Now) { Jobs = [id], HasResult = true });
     }
 
-    private async Task ConsumeAsync(ClusterUnderTest cluster, int consumer, double end)
+    private async Task ConsumeAsync(ClusterUnderTest cluster, int consumer, CancellationToken end)
     {
-        while (Now < end)
+        while (true)
         {
             double begin = Now;
             Uri pull = cluster.Api(consumer % cluster.Count, $"/pullCompleted?top=100&wait={WaitSeconds}s");
-            using HttpResponseMessage response = await cluster.Http.PostAsync(pull, content: null);
+            using HttpResponseMessage response = await cluster.Http.PostAsync(pull, content: null, end);
             if (!response.IsSuccessStatusCode)
             {
                 // On a busy machine, the cluster may lose its leader for a while.
                 continue;
             }
 
-            List<PulledJob>? jobs = await response.Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob);
+            List<PulledJob>? jobs = await response.Content.ReadFromJsonAsync(ApiJson.Default.ListPulledJob, end);
             _ops.Add(new ClientOp(OpKind.Pull, begin, Now)
             {
                 Key = Guid.NewGuid().ToString(),

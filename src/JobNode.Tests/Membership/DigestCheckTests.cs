@@ -101,6 +101,8 @@ public sealed class DigestCheckTests
         {
             alarms += cluster.Running.Count(node =>
                 cluster.Get<ClusterMonitor>(node).Report?.Members.Any(member => member.Divergence.Length > 0) == true);
+
+            // Real time: the sampling interval. Each report stays for a second.
             await Task.Delay(50, CancellationToken.None);
         }
 

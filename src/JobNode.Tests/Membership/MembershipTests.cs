@@ -22,13 +22,15 @@ public sealed class MembershipTests
     {
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
+        await cluster.UntilVotersAsync(0, 1, 2);
         int unreachable = await cluster.WaitForLeaderAsync();
+        (int one, int other) = ((unreachable + 1) % 3, (unreachable + 2) % 3);
         int port = cluster.OptionsOf(unreachable).ClusterListen.Port;
 
         cluster.Network.UnresponsivePort = port;
         cluster.Network.Cut(port);
         cluster.Network.Loss = 1;
-        await Task.Delay(TimeSpan.FromSeconds(3));
+        await Task.WhenAll(cluster.UntilCampaignedAsync(one, other, 5), cluster.UntilCampaignedAsync(other, one, 5));
         cluster.Network.Heal();
 
         await ClusterUnderTest.UntilAsync(
@@ -130,6 +132,7 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_wiped_voter_takes_no_part_in_raft_until_the_leader_admits_it()
     {
+        const string Reason = "a node without its data now runs there";
         await using var cluster = new ClusterUnderTest(3);
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
@@ -140,14 +143,15 @@ public sealed class MembershipTests
         // Only one of the three voters is up with its log. The wiped one must not count toward a quorum.
         await cluster.StartAsync(2);
         await ClusterUnderTest.UntilAsync(
-            async () => (await cluster.StatusAsync(0)).Node.State == "noQuorum", () => "the survivor has no majority");
+            async () => $"{(await cluster.StatusAsync(0)).Verdict}".Contains(Reason, StringComparison.Ordinal),
+            () => "the survivor has found the wiped node");
 
-        // Long enough for an election.
-        await Task.Delay(2000);
+        // It would stop campaigning if it won.
+        await cluster.UntilCampaignedAsync(candidate: 0, voter: 1, elections: 5);
         Assert.True(cluster.Get<VoterSet>(2).IsEmpty);
         ClusterStatus status = await cluster.StatusAsync(0);
         Assert.Equal(("noQuorum", "Stopped"), (status.Node.State, status.Verdict.Headline));
-        Assert.Contains("a node without its data now runs there", status.Verdict.ToString(), StringComparison.Ordinal);
+        Assert.Contains(Reason, status.Verdict.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]

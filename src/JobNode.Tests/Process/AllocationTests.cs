@@ -24,6 +24,7 @@ public sealed class AllocationTests
         double idleBytesPerSecond = double.PositiveInfinity;
         for (int sample = 0; sample < 3; sample++)
         {
+            // Real time: what the node allocates per second while idle.
             idleBytesPerSecond = Math.Min(idleBytesPerSecond, await MeasureAsync(() => Task.Delay(1_000)));
         }
 
@@ -63,7 +64,7 @@ public sealed class AllocationTests
 
         async Task<double> ReadAsync()
         {
-            // The node caches its metrics briefly.
+            // Real time: the node caches its metrics briefly, and polling would allocate.
             await Task.Delay(400);
             string metrics = await http.GetStringAsync("/metrics");
             string line = metrics.Split('\n')

@@ -59,12 +59,11 @@ public sealed class ClientTests
         })!;
         Task<string> output = client.StandardOutput.ReadToEndAsync();
         using var http = new HttpClient();
-        while (!client.HasExited
-            && (await http.GetFromJsonAsync($"http://{cluster.Api(1)}/status", ApiJson.Default.ClusterStatus))!
-                .Queue.Completed < 100)
-        {
-            await Task.Delay(50);
-        }
+        await ClusterUnderTest.UntilAsync(
+            async () => client.HasExited
+                || (await http.GetFromJsonAsync($"http://{cluster.Api(1)}/status", ApiJson.Default.ClusterStatus))!
+                    .Queue.Completed >= 100,
+            () => "100 jobs are completed");
 
         await cluster.KillAsync(0);
         string printed = await output.WaitAsync(TimeSpan.FromMinutes(4));

@@ -297,7 +297,7 @@ public sealed class ClientUseTests
                 await stream.WriteAsync(Encoding.ASCII.GetBytes(
                     $"HTTP/1.1 {line}\r\nContent-Length: {body.Length}\r\nConnection: close\r\n\r\n{body}"));
 
-                // Like a node, linger so that the client can read the response.
+                // Real time: like a node, linger so that the client can read the response.
                 await Task.Delay(isStatus ? 0 : 1000, _stop.Token);
             }
         }

@@ -191,13 +191,8 @@ public sealed class ConsumerTests
         async Task<ClusterStatus> StatusAsync(int node) =>
             (await http.GetFromJsonAsync($"http://{cluster.Api(node)}/status", ApiJson.Default.ClusterStatus))!;
 
-        async Task UntilAsync(Func<Task<bool>> condition)
-        {
-            for (var watch = Stopwatch.StartNew(); !await condition(); await Task.Delay(100))
-            {
-                Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), $"{acknowledged.Count} lines; {status.Queue}");
-            }
-        }
+        Task UntilAsync(Func<Task<bool>> condition) =>
+            ClusterUnderTest.UntilAsync(condition, () => $"the next step, after {acknowledged.Count} lines; {status.Queue}");
     }
 
     private static string Fill(string program, FakeNode node, string arguments, string body) => program

@@ -61,10 +61,13 @@ public sealed class FolderRunTests : IDisposable
             string[] before = Expected();
             using (Process sender = Start($"exec {Binary} {enqueue} --node {cluster.Api(node)} >out 2>err"))
             {
+                // Real time: the faults hit the command at random points.
                 await Task.Delay(random.Next(80));
                 File.Delete(random.GetItems([.. Directory.GetFiles($"{_root}/in").Order(StringComparer.Ordinal)], 1)[0]);
                 await (round == leaderDies ? cluster.KillAsync(leader) : Task.CompletedTask);
                 node = round == leaderDies ? (leader + 1) % 3 : node;
+
+                // Real time: so does the kill.
                 await Task.Delay(random.Next(80));
                 if (round != leaderDies || random.Next(2) == 0)
                 {

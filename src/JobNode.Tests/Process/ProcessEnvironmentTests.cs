@@ -3,6 +3,7 @@ using System.Net;
 using System.Runtime.Intrinsics.X86;
 using JobNode.Hashing.Kernels;
 using JobNode.Storage;
+using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
@@ -118,11 +119,12 @@ public sealed class ProcessEnvironmentTests : IDisposable
             await KillAsync(signal, node.Id);
         }
 
-        await Task.Delay(TimeSpan.FromSeconds(1));
-        Assert.DoesNotContain("Stopping", await File.ReadAllTextAsync(Log), StringComparison.Ordinal);
-        await KillAsync("TERM", node.Id);
+        // Their handlers are ahead of this request in the thread pool's queue. The log names the first reason to stop.
+        await OneNode.CurlAsync("--fail", $"http://127.0.0.1:{_ports[0]}/readyz");
+        await KillAsync("QUIT", node.Id);
         await node.WaitForExitAsync();
         Assert.Equal(0, node.ExitCode);
+        Assert.Contains("Stopping: it got SIGQUIT", await File.ReadAllTextAsync(Log), StringComparison.Ordinal);
     }
 
     private bool IsDataDirUnlocked()

@@ -21,6 +21,8 @@ public sealed class SlowConnectionTests
                 for (int second = 0; second < 40; second++)
                 {
                     await http.Request.Body.ReadExactlyAsync(megabyte);
+
+                    // Real time: the speed of the link, which the clients' own processes measure.
                     await Task.Delay(100);
                 }
 

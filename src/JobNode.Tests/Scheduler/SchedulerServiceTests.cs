@@ -167,6 +167,21 @@ public sealed class SchedulerServiceTests
             () => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) == 0, "all jobs have expired");
     }
 
+    [Fact]
+    public async Task A_pulled_job_expires_after_a_day_but_an_unpulled_one_stays()
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+        Assert.Single(await cluster.PullAsync(0, top: 1));
+        string unpulled = await cluster.EnqueueAsync(0);
+
+        cluster.Clock.Skip(TimeSpan.FromDays(1));
+
+        await ClusterUnderTest.UntilAsync(() => cluster.JobsOf(0).Read(tables => tables.Jobs.Count) < 2, "a job has expired");
+        Assert.Equal(unpulled, Assert.Single(await cluster.PullAsync(0, top: 2)).Id);
+    }
+
     private static string Hash(string text, int iterations)
     {
         byte[] digest = Encoding.UTF8.GetBytes(text);

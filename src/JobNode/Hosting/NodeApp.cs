@@ -34,6 +34,7 @@ internal static class NodeApp
         NodeOptions options,
         DataDirectory directory,
         KernelCatalog kernel,
+        TimeProvider clock,
         NetworkHooks? hooks = null)
     {
         NodeAddress self = NodeAddress.Of(options);
@@ -86,7 +87,7 @@ internal static class NodeApp
             .AddSingleton(options)
             .AddSingleton<IHostLifetime, NoopLifetime>()
             .AddSingleton<IMemoryPoolFactory<byte>, ReceiveBuffers>()
-            .AddRuntime()
+            .AddRuntime(clock)
             .AddStorage(directory)
             .AddSecurity()
             .AddTransport(self, hooks ?? NetworkHooks.None)

@@ -36,7 +36,7 @@ internal static partial class NodeHost
         string? failure = null;
         while (!signals.Stop.IsCancellationRequested)
         {
-            await using WebApplication app = NodeApp.Create(options, directory, kernel);
+            await using WebApplication app = NodeApp.Create(options, directory, kernel, TimeProvider.System);
             var lifetime = app.Services.GetRequiredService<NodeLifetime>();
             var time = app.Services.GetRequiredService<TimeProvider>();
             lifetime.Failure = failure;

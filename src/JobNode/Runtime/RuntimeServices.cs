@@ -4,8 +4,8 @@ namespace JobNode.Runtime;
 
 internal static class RuntimeServices
 {
-    public static IServiceCollection AddRuntime(this IServiceCollection services) => services
-        .AddSingleton(new DebouncedClock(TimeProvider.System))
+    public static IServiceCollection AddRuntime(this IServiceCollection services, TimeProvider time) => services
+        .AddSingleton(new DebouncedClock(time))
         .AddSingleton<TimeProvider>(provider => provider.GetRequiredService<DebouncedClock>())
         .AddSingleton<NodeLifetime>();
 

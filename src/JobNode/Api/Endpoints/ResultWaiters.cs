@@ -36,6 +36,18 @@ internal sealed class ResultWaiters : IDisposable
         jobs.Changed += OnChanged;
     }
 
+    /// <summary>The number of pulls that are waiting on this node.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _waiting.Values.SelectMany(queue => queue).Distinct().Count();
+            }
+        }
+    }
+
     /// <summary>Waits until a pull is likely to find results, or the timeout expires.</summary>
     /// <param name="batches">Batch keys; zero means any batch.</param>
     /// <param name="owner">The client whose results are wanted, or null.</param>
