@@ -31,6 +31,21 @@ public sealed class CertsVerbTests : IDisposable
             File.GetUnixFileMode(Path.Combine(_directory.FullName, "a-key.pem")));
     }
 
+    [Theory]
+    [InlineData("", true)]
+    [InlineData("--days 825", true)]
+    [InlineData("--days 826", false)]
+    public async Task A_certificate_is_within_the_825_days_of_Apple_or_comes_with_a_warning(string days, bool isWithin)
+    {
+        await RunAsync("init", 0);
+        CliRun run = await RunAsync($"node a {days}".Trim(), 0);
+
+        using X509Certificate2 certificate = Read("a");
+        TimeSpan lifetime = certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime();
+        Assert.Equal(isWithin, lifetime < TimeSpan.FromDays(825));
+        Assert.Equal(isWithin, !run.Errors.Contains("Apple"));
+    }
+
     [Fact]
     public async Task With_a_ca_that_has_expired_the_error_says_what_to_do()
     {

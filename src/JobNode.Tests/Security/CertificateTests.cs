@@ -140,6 +140,7 @@ public sealed class CertificateTests : IDisposable
         string warning = FindWarning(_cluster.Make("a", endsInDays: 30), days);
         Assert.StartsWith(start, warning);
         Assert.Equal(start.Length == 0, warning.Length == 0);
+        Assert.Equal(days > 0, warning.Contains("--replace") && warning.Contains("deploy/renew.sh"));
     }
 
     [Fact]

@@ -6,6 +6,8 @@ namespace JobNode.Security;
 /// <summary>Warns before a certificate expires.</summary>
 internal static class CertificateExpiry
 {
+    private const string Deployments = "On EC2, run deploy/renew.sh. On Kubernetes, follow docs/kubernetes.md.";
+
     private static readonly TimeSpan MaxWarningPeriod = TimeSpan.FromDays(30);
 
     /// <summary>
@@ -24,10 +26,10 @@ internal static class CertificateExpiry
             authority => authority.Subject == own.Issuer && authority.NotAfter <= own.NotAfter.AddDays(1));
         return expiringCa is not null && Describe(expiringCa, now) is { } end
             ? $"The cluster's CA in {files.Ca} {end}. Replace it, and then the certificates of all nodes, as docs/security.md "
-                + "describes."
+                + $"describes. {Deployments}"
             : Describe(own, now) is { } ownEnd
-            ? $"The certificate {files.Certificate} {ownEnd}. Replace it and its key, for example with new ones from "
-                + "'jobnode certs node NAME --replace'. No restart is needed."
+            ? $"The certificate {files.Certificate} {ownEnd}. Renew it, for example with 'jobnode certs node NAME --replace'; "
+                + $"no restart is needed. {Deployments}"
             : null;
     }
 

@@ -11,7 +11,10 @@ namespace JobNode.Cli.Operations;
 internal static class CertsVerb
 {
     private const int DefaultCaDays = 3650;
+
+    /// <summary>Also the most that Apple's systems accept for a server certificate.</summary>
     private const int DefaultNodeDays = 825;
+
     private const int MaxNameLength = 63;
 
     /// <summary>Certificates are backdated by this much so that hosts with slow clocks accept them immediately.</summary>
@@ -112,13 +115,19 @@ internal static class CertsVerb
             X509AuthorityKeyIdentifierExtension.CreateFromCertificate(ca, true, false));
         request.CertificateExtensions.Add(SubjectAltNames(names));
 
-        // The validity period must lie within the CA's.
-        DateTimeOffset now = DateTimeOffset.UtcNow;
-        DateTimeOffset[] notBefore = [now - ClockSkew, new(ca.NotBefore)];
-        DateTimeOffset[] notAfter = [now.AddDays(parsed.GetValue<int?>("--days") ?? DefaultNodeDays), new(ca.NotAfter)];
+        // The validity period must lie within the CA's. It includes the backdating, and its last second (RFC 5280, 4.1.2.5).
+        DateTimeOffset start = DateTimeOffset.UtcNow - ClockSkew;
+        int days = parsed.GetValue<int?>("--days") ?? DefaultNodeDays;
+        DateTimeOffset[] notBefore = [start, new(ca.NotBefore)];
+        DateTimeOffset[] notAfter = [start.AddDays(days).AddSeconds(-1), new(ca.NotAfter)];
         using X509Certificate2 certificate = request.Create(
             ca, notBefore.Max(), notAfter.Min(), RandomNumberGenerator.GetBytes(16));
         Write(dir, name, certificate, key, parsed.GetValue<bool>("--replace"));
+        if (notAfter.Min() >= notBefore.Max().AddDays(DefaultNodeDays))
+        {
+            parsed.Remark($"Apple's systems reject this certificate for HTTPS: it is valid for over {DefaultNodeDays} days.");
+        }
+
         await parsed.WriteAsync(
             $"""
             Created {dir}/{name}.pem and {dir}/{name}-key.pem for {string.Join(", ", names)}.
