@@ -1,5 +1,64 @@
-# Sourced by deploy.sh. Checks the caller's permissions before anything is created.
+# Sourced by deploy.sh. Checks the settings and the caller's permissions before anything is changed.
 # shellcheck shell=bash disable=SC2154
+
+# declared NAME KEY: prints a property of a parameter in the template, without quotes.
+declared() { sed -n "/^  $1:\$/,/^  [A-Za-z]/s/^    $2: //p" "$template" | tr -d "\"'"; }
+
+# effective NAME: its value after this run, or else the template's default.
+effective() { if is_set "$1"; then parameter "$1"; else declared "$1" Default; fi; }
+
+check_settings() {
+    local name
+    [[ $(parameter AllowedCidr) =~ ^[0-9]+(\.[0-9]+){3}/[0-9]+$ ]] || fail "AllowedCidr must be a range, such as 203.0.113.0/24."
+    for name in $(overrides | cut -d= -f1); do
+        check_constraints "$name" "$(given "$name")"
+        [ "$name" != DrainTarget ] || is_duration "$(given DrainTarget)" ||
+            fail "DrainTarget=$(given DrainTarget) is not a time that the nodes accept. Write it like 90s, 10m, 1h30m or 2d."
+    done
+    for name in $(given HostNames | tr , ' '); do
+        is_host "$name" || fail "HostNames has $name, which is neither a host name nor an IP address."
+    done
+    [ "$(effective WorkersMin)" -le "$(effective WorkersMax)" ] ||
+        fail "WorkersMin=$(effective WorkersMin) is more than WorkersMax=$(effective WorkersMax)."
+    has_balancer || [ -z "$(parameter CertificateArn)" ] || fail "CertificateArn does not work with LoadBalancer=no."
+    [[ -z $existing || $(parameter VpcId) = "$(deployed VpcId)" ]] ||
+        fail "VpcId cannot be changed: the new nodes could not reach the existing ones. Deploy another STACK there."
+}
+
+# check_constraints NAME VALUE: CloudFormation checks these too, but only after deploy.sh has made other changes.
+check_constraints() {
+    local values pattern min max
+    values=$(declared "$1" AllowedValues | tr -d '[]') pattern="^($(declared "$1" AllowedPattern))\$"
+    min=$(declared "$1" MinValue) max=$(declared "$1" MaxValue)
+    [[ -z $values || ", $values, " = *", $2, "* ]] || fail "$1 must be one of: $values."
+    [[ $pattern = '^()$' || $2 =~ $pattern ]] || fail "$1=$2 does not match $pattern. See $template."
+    [[ -z $min || ($2 =~ ^(0|[1-9][0-9]{0,8})$ && $2 -ge $min && $2 -le ${max:-$2}) ]] ||
+        fail "$1 must be a whole number from $min${max:+ to $max}."
+}
+
+# The node's own rules (InputParser and HostPort), because its binary does not run on every machine that deploys. Ec2Tests
+# compares the two. 10M could be months, and 1.000s a thousand seconds. The user data cannot pass on spaces.
+is_duration() {
+    TEXT=$1 awk 'BEGIN {
+        count = split("ms .001 msec .001 millisecond .001 s 1 sec 1 second 1 m 60 min 60 minute 60 h 3600 hr 3600 hour 3600 " \
+            "d 86400 day 86400 w 604800 week 604800", table)
+        for (i = 1; i < count; i += 2) units[table[i]] = units[table[i] "s"] = table[i + 1]
+        units["ms"] = .001
+        rest = ENVIRON["TEXT"] ~ /[0-9]$/ && ENVIRON["TEXT"] !~ /[A-DF-Za-df-z]/ ? ENVIRON["TEXT"] "s" : ENVIRON["TEXT"]
+        do {
+            if (!match(rest, /^[0-9]*\.?[0-9]+([eE][0-9]+)?/)) exit 1
+            number = substr(rest, 1, RLENGTH)
+            rest = substr(rest, RLENGTH + 1)
+            unit = match(rest, /^[A-Za-z]+/) ? substr(rest, 1, RLENGTH) : ""
+            rest = substr(rest, length(unit) + 1)
+            if (unit == "M" || !(tolower(unit) in units)) exit 1
+            if (number ~ /^[0-9][0-9]?[0-9]?\.[0-9][0-9][0-9]$/ && number !~ /^0\./) exit 1
+            seconds += number * units[tolower(unit)]
+        } while (rest != "")
+        exit seconds > 36500 * 86400
+    }'
+}
+is_host() { [[ ${#1} -le 253 && ! $1 =~ ^[1-9][0-9]*$|^([0-9]+\.)*0[0-9][0-9.]*$ ]]; }
 
 # The IAM actions that deploy.sh and the stack need, in order of use.
 required_actions=(

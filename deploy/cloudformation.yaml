@@ -3,6 +3,7 @@ Description: >-
   A jobnode cluster across three availability zones, with a load balancer and spot workers that scale with the queue.
   Created by deploy/deploy.sh, removed by deploy/teardown.sh, and documented in docs/ec2.md.
 
+# deploy/checks.sh also reads the constraints, so each takes one line, and patterns are POSIX extended regular expressions.
 Parameters:
   VpcId:
     Type: AWS::EC2::VPC::Id
@@ -12,7 +13,7 @@ Parameters:
   AllowedCidr:
     Type: String
     Description: The address range allowed to call the API, for example 203.0.113.0/24. deploy.sh defaults to your public IP.
-    AllowedPattern: '(\d{1,3}\.){3}\d{1,3}/\d{1,2}'
+    AllowedPattern: '([0-9]{1,3}\.){3}[0-9]{1,3}/[0-9]{1,2}'
   LoadBalancer:
     Type: String
     Default: "yes"
@@ -40,7 +41,7 @@ Parameters:
   SsmPath:
     Type: String
     Default: ""
-    AllowedPattern: "|/[A-Za-z0-9_./-]+"
+    AllowedPattern: "(/[A-Za-z0-9_./-]+)?"
     Description: >-
       Path of the parameters ca.pem, node.pem, node-key.pem, join-token and api-tokens (SecureString), for TLS and tokens.
       deploy.sh creates them. If empty, TLS and tokens are off, and only the security groups restrict access.
@@ -56,7 +57,7 @@ Parameters:
   WorkerInstanceTypes:
     Type: String
     Default: ""
-    AllowedPattern: "|[a-z0-9.-]+(,[a-z0-9.-]+){0,5}"
+    AllowedPattern: "([a-z0-9.-]+(,[a-z0-9.-]+){0,5})?"
     Description: >-
       Up to six comma-separated types, best first. deploy.sh chooses among those that the zones offer. If empty, a fixed list
       applies, which only the largest regions offer in full.
@@ -75,7 +76,7 @@ Parameters:
   DrainTarget:
     Type: String
     Default: 10m
-    Description: Workers are added until the queue can be drained within this time.
+    Description: Workers are added until the queue can be drained within this time, such as 90s, 10m or 1h30m.
   ImageId:
     Type: AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>
     Default: /aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64
@@ -83,7 +84,7 @@ Parameters:
   PinnedImageId:
     Type: String
     Default: ""
-    AllowedPattern: "|ami-[0-9a-f]+"
+    AllowedPattern: "(ami-[0-9a-f]+)?"
     Description: >-
       Set by deploy.sh, and used instead of ImageId. CloudFormation resolves that anew in every update, so each image that
       Amazon publishes would replace all nodes.
@@ -170,6 +171,9 @@ Resources:
                 Resource: !Sub "arn:${AWS::Partition}:autoscaling:${AWS::Region}:${AWS::AccountId}:autoScalingGroup:*:\
                   autoScalingGroupName/${AWS::StackName}-*"
               - Effect: Allow
+                Action: cloudformation:SignalResource
+                Resource: !Ref AWS::StackId
+              - Effect: Allow
                 Action: s3:GetObject
                 Resource: !Sub "arn:${AWS::Partition}:s3:::${Bucket}/*"
               - Effect: Allow
@@ -197,6 +201,9 @@ Resources:
                 Resource: !Sub
                   - "arn:${AWS::Partition}:ssm:${AWS::Region}:${AWS::AccountId}:parameter${Path}/*"
                   - Path: !If [HasSecrets, !Ref SsmPath, !Sub "/jobnode/${AWS::StackName}"]
+              - Effect: Deny
+                Action: ssm:GetParameter
+                Resource: !Sub "arn:${AWS::Partition}:ssm:${AWS::Region}:${AWS::AccountId}:parameter/*/ca-key.pem"
 
   NodeProfile:
     Type: AWS::IAM::InstanceProfile
@@ -225,12 +232,26 @@ Resources:
         BlockDeviceMappings:
           - DeviceName: /dev/xvda
             Ebs: {VolumeType: gp3, VolumeSize: !Ref DataGiB, Encrypted: true, DeleteOnTermination: true}
+        # /root/userdata returns once /readyz/voter succeeds. A version before 0.12 lacks that, so it gets five minutes to catch
+        # up. The signal is sent from here, so that it depends neither on the package's version nor on its download.
         UserData:
           Fn::Base64: !Sub
             - |
               #!/bin/bash
               set -eu
               export AWS_DEFAULT_REGION=${AWS::Region} AWS_MAX_ATTEMPTS=10
+              metadata() {
+                url=http://169.254.169.254/latest
+                token=$(curl -fsS --max-time 5 --retry 5 -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' $url/api/token)
+                curl -fsS --max-time 5 --retry 5 -H "X-aws-ec2-metadata-token: $token" "$url/meta-data/$1"
+              }
+              signal() {
+                [ "$(metadata instance-life-cycle)" = spot ] ||
+                  aws cloudformation signal-resource --stack-name ${AWS::StackName} --logical-resource-id CoreGroup \
+                    --unique-id "$(metadata instance-id)" --status "$1" ||
+                  echo "jobnode: CloudFormation took no signal. It expects one only while it creates or updates the stack."
+              }
+              trap 'signal FAILURE' ERR
               aws s3 cp --only-show-errors s3://${Bucket}/userdata-${UserDataSha256} /root/userdata
               echo "${UserDataSha256}  /root/userdata" | sha256sum --check --status
               export PACKAGE_URL=s3://${Bucket}/package-${PackageSha256} PACKAGE_SHA256=${PackageSha256}
@@ -238,6 +259,8 @@ Resources:
               export SSM_PATH=${SsmPath} LOG_GROUP=${Logs} CLUSTER_NAME=${AWS::StackName}
               export NODE_SETTINGS="JOBNODE_DRAIN_TARGET=${DrainTarget} JOBNODE_ALLOW_HOST=${BalancerName},${HostNames}"
               bash /root/userdata
+              curl -fs --max-time 5 --retry 5 -o /dev/null http://127.0.0.1:5000/readyz/voter || sleep 300
+              signal SUCCESS
             - BalancerName: !If [HasBalancer, !GetAtt Balancer.DNSName, ""]
 
   Balancer:
@@ -260,6 +283,7 @@ Resources:
       Port: 5000
       TargetType: instance
       HealthCheckProtocol: HTTP
+      # A voter with a full queue passes, because pulling is the remedy. If all nodes fail, the load balancer uses them all.
       HealthCheckPath: /readyz
       HealthCheckIntervalSeconds: 10
       HealthyThresholdCount: 2
@@ -284,13 +308,20 @@ Resources:
   CoreGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
     DependsOn: [BetweenNodes]
+    # Rolls back a cluster that never forms. No update could repair it, because a new node would have nothing to join.
+    CreationPolicy:
+      ResourceSignal:
+        Count: !Ref CoreNodes
+        Timeout: PT30M
+    # Launches an extra node, and terminates an old one only after each new one has signaled success. Anything else rolls back.
+    # The timeouts nest: the node gives up after 20 minutes (deploy/ec2.sh), then the lifecycle hook, then CloudFormation.
     UpdatePolicy:
-      # The pause is long enough for a new node to become a voter.
       AutoScalingRollingUpdate:
         MaxBatchSize: 1
         MinInstancesInService: !Ref CoreNodes
-        PauseTime: PT5M
-        SuspendProcesses: [AZRebalance, ScheduledActions, AlarmNotification]
+        WaitOnResourceSignals: true
+        PauseTime: PT30M
+        SuspendProcesses: [HealthCheck, ReplaceUnhealthy, AZRebalance, ScheduledActions, AlarmNotification]
     Properties:
       AutoScalingGroupName: !Sub "${AWS::StackName}-core"
       VPCZoneIdentifier: !Ref SubnetIds
@@ -298,6 +329,8 @@ Resources:
       MaxSize: 10
       DesiredCapacity: !Ref CoreNodes
       HealthCheckType: EC2
+      # A rollback shrinks the group again. The default policy would pick an old instance, which votes, over the failed one.
+      TerminationPolicies: [NewestInstance]
       TargetGroupARNs: !If [HasBalancer, [!Ref Nodes], !Ref AWS::NoValue]
       LaunchTemplate:
         LaunchTemplateId: !Ref NodeTemplate
@@ -305,12 +338,13 @@ Resources:
       LifecycleHookSpecificationList:
         - LifecycleHookName: jobnode-launching
           LifecycleTransition: autoscaling:EC2_INSTANCE_LAUNCHING
-          HeartbeatTimeout: 900
+          HeartbeatTimeout: 1500
           DefaultResult: ABANDON
       Tags:
         - {Key: Name, Value: !Sub "${AWS::StackName}-core", PropagateAtLaunch: true}
 
   # The leader sets the desired capacity (deploy/ec2.sh). An AWS scaling policy reacts minutes later and cannot scale from zero.
+  # Its update waits for no signals: workers store nothing, and a lack of spot capacity must not roll back the core nodes.
   WorkerGroup:
     Type: AWS::AutoScaling::AutoScalingGroup
     DependsOn: [CoreGroup]
@@ -373,7 +407,7 @@ Resources:
       LifecycleHookSpecificationList:
         - LifecycleHookName: jobnode-launching
           LifecycleTransition: autoscaling:EC2_INSTANCE_LAUNCHING
-          HeartbeatTimeout: 900
+          HeartbeatTimeout: 1500
           DefaultResult: ABANDON
       Tags:
         - {Key: Name, Value: !Sub "${AWS::StackName}-worker", PropagateAtLaunch: true}

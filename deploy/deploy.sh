@@ -3,8 +3,8 @@
 # Usage: deploy/deploy.sh [Name=Value...]
 # Names are the parameters of deploy/cloudformation.yaml. On update, omitted parameters keep their values.
 # Environment: PACKAGE (default: artifacts/jobnode-linux-x64.tar.gz; 'deployed' keeps the cluster's), TOKEN (API token; default:
-# the first in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions and quotas), and the
-# variables of deploy/account.sh.
+# the first in SsmPath), PLAN=free (if the account's plan cannot be read), CHECKS=no (ignore permissions and quotas),
+# BACKUP=no (update without saving a backup first), and the variables of deploy/account.sh.
 # See docs/ec2.md for the architecture and costs. deploy/teardown.sh removes everything.
 set -euo pipefail
 
@@ -21,6 +21,8 @@ template=$folder/cloudformation.yaml
 . "$folder/instances.sh"
 # shellcheck source=deploy/secrets.sh
 . "$folder/secrets.sh"
+# shellcheck source=deploy/nodes.sh
+. "$folder/nodes.sh"
 # shellcheck source=deploy/client.sh
 . "$folder/client.sh"
 
@@ -33,28 +35,38 @@ for parameter in "$@"; do
     parameters+=("$parameter")
 done
 
+explain_status() {
+    case $(deployed StackStatus) in
+        UPDATE_ROLLBACK_FAILED) echo "the stack could not be rolled back, so it replaces no more nodes. Fix the cause, which" \
+            "its events name, then run: aws cloudformation continue-update-rollback --region $AWS_REGION --stack-name $stack" ;;
+        *_IN_PROGRESS) echo "the stack is still busy ($(deployed StackStatus)). Run this again once it has finished." ;;
+        *) echo "the update failed, see above, so the stack keeps its settings. Fix the cause and run this again." ;;
+    esac
+}
+
 read_stack
 rolled_back=''
 case $(deployed StackStatus) in
     # Such a stack has no resources, and can only be deleted.
     ROLLBACK_COMPLETE) rolled_back=yes existing='' ;;
     ROLLBACK_*) fail "a previous attempt failed; see the events of stack $stack. Run deploy/teardown.sh, then try again." ;;
+    *_IN_PROGRESS | UPDATE_ROLLBACK_FAILED) fail "$(explain_status)" ;;
 esac
-has_balancer || [ -z "$(parameter CertificateArn)" ] || fail "CertificateArn does not work with LoadBalancer=no."
 
-choose_processor
-choose_package
 if [ -z "$(parameter AllowedCidr)" ]; then
     own=$(own_address)
     [ -n "$own" ] || fail "cannot determine your public IP. Specify who may call the API, for example AllowedCidr=203.0.113.0/24."
     default AllowedCidr "$own/32"
 fi
-[[ $(parameter AllowedCidr) =~ ^[0-9]+(\.[0-9]+){3}/[0-9]+$ ]] || fail "AllowedCidr must be a range, such as 203.0.113.0/24."
 if [ -z "$(parameter VpcId)" ]; then
     vpc=$(run aws ec2 describe-vpcs --filters Name=is-default,Values=true --query 'Vpcs[0].VpcId' --output text)
     [[ $vpc = vpc-* ]] || fail "this region has no default VPC: specify VpcId=... and SubnetIds=...,...,..."
     default VpcId "$vpc"
 fi
+check_settings
+
+choose_processor
+choose_package
 [ -n "$existing" ] || [ "${CHECKS:-}" = no ] || check_permissions
 choose_instances
 [ "$processor" != "$fallback" ] || choose_package
@@ -88,21 +100,9 @@ else
         "deploy.sh SsmPath=/jobnode/$stack." >&2
 fi
 
-# on_nodes COMMAND: runs a command as root on every node, with the settings of deploy/ec2.sh, and waits for it.
-on_nodes() {
-    local id status second
-    id=$(run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId \
-        --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" \
-        --parameters "commands=set -a; . /etc/jobnode/ec2.env; $1")
-    for ((second = 0; second < 300; second += 5)); do
-        status=$(run aws ssm list-commands --command-id "$id" --query 'Commands[0].Status' --output text)
-        case $status in Pending | InProgress | None) sleep 5 ;; *) break ;; esac
-    done
-    [ "$status" = Success ] || fail "not every node got its secrets ($status). See AWS Systems Manager, Run Command, and retry."
-}
 # Nodes reload their tokens only every 15 minutes, but the security group opens at once.
 if [ -n "$(deployed SsmPath)" ] && is_public "$(parameter AllowedCidr)" && ! is_public "$(deployed AllowedCidr)"; then
-    on_nodes "/usr/lib/jobnode/ec2 fetch_secrets"
+    push_secrets
 fi
 
 # Object names include the checksum, so that a changed file triggers a rolling replacement of the instances.
@@ -123,14 +123,14 @@ show_log() {
         --query 'events[].[message]' --output text 2>&1 | tail -n 40 || true
 }
 
-# update_stack [Name=Value...]
+# update_stack Name=Value...
 update_stack() {
     local reasons
     [ -z "$rolled_back" ] || delete_stack
     # A log group left by an earlier stack would fail this one.
     [ -n "$existing" ] || delete_log
     run aws cloudformation deploy --stack-name "$stack" --template-file "$template" --capabilities CAPABILITY_IAM \
-        --no-fail-on-empty-changeset --parameter-overrides ${parameters[@]+"${parameters[@]}"} "$@" && return
+        --no-fail-on-empty-changeset --parameter-overrides "$@" && return
     reasons=$(run aws cloudformation describe-stack-events --stack-name "$stack" --max-items 100 --output text --query \
         "StackEvents[?ends_with(ResourceStatus, '_FAILED')].[Timestamp, LogicalResourceId, ResourceStatusReason]" || true)
     echo "$reasons" >&2
@@ -140,22 +140,56 @@ update_stack() {
         echo "This account may not create load balancers, so the cluster gets none. Any node answers every request."
         parameters+=(LoadBalancer=no)
         rolled_back=yes
-        update_stack
+        update_stack "${parameters[@]}"
         return
     fi
     show_log >&2
     [[ $reasons != *"not eligible for Free Tier"* ]] || fail "this account is on the free plan. Run this again with PLAN=free."
-    fail "the stack could not be deployed, see above. Fix the cause and run this again, or run deploy/teardown.sh."
+    [ -n "$existing" ] ||
+        fail "the stack could not be deployed, see above. Fix the cause and run this again, or run deploy/teardown.sh."
+    read_stack
+    fail "$(explain_status)${backup:+ The backup from before the update is $backup.}"
 }
+
+# Takes the steps that would not be safe as part of one update, with the cluster's current settings.
+prepare_update() {
+    local image policy count wanted
+    image=$(deployed PinnedImageId)
+    image=PinnedImageId=${image:-$(deployed ResolvedImageId)}
+
+    # A rollback follows the policy of the previous template. Without signals, it could replace every voter with an older version
+    # that can no longer join.
+    policy=$(run aws cloudformation get-template --stack-name "$stack" --query TemplateBody --output text)
+    if [[ $policy != *WaitOnResourceSignals* ]]; then
+        echo "This stack does not wait for its nodes during an update. To change that, they will be replaced one at a time."
+        [ "$checksum" = "$(deployed PackageSha256)" ] || update_stack "$image"
+    fi
+
+    # Auto Scaling terminates all surplus instances at once, also when it rolls back growth, and they might be most voters.
+    count=$(deployed CoreNodes) wanted=$(parameter CoreNodes)
+    while ((count += wanted > count ? 1 : wanted < count ? -1 : 0, count != wanted)); do
+        echo "The cluster changes by one core node per update: next, it gets $count."
+        update_stack "$image" "CoreNodes=$count"
+    done
+}
+
 # The AWS CLI needs at least one.
 [ ${#parameters[@]} -gt 0 ] || parameters=("SsmPath=$path")
 
+backup=''
+if [ -n "$existing" ] && [ "${BACKUP:-}" != no ]; then
+    backup=s3://$(deployed Bucket)/backup-$stack-$(date -u +%Y%m%dT%H%M%SZ)
+    save_backup "$backup" || fail "no backup could be saved, see above, so the stack is unchanged. To update it without one," \
+        "set BACKUP=no."
+    echo "Saved a backup as $backup."
+fi
+[ -z "$existing" ] || prepare_update
 if [ -n "$was_open" ]; then
     # The existing nodes would reject new nodes with TLS. Switch them all over at once first, which causes a brief outage.
-    update_stack SsmPath=
+    update_stack "${parameters[@]}" SsmPath=
     on_nodes "SSM_PATH=$path /usr/lib/jobnode/ec2 secure"
 fi
-update_stack
+update_stack "${parameters[@]}"
 
 # wait_until WHAT COMMAND...
 wait_until() {

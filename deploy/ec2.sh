@@ -8,7 +8,7 @@ NODE_SETTINGS=${NODE_SETTINGS:-}
 # AWS throttles API calls, and a new Auto Scaling group makes many at once.
 export AWS_MAX_ATTEMPTS=10
 readonly SETTINGS=/etc/jobnode AGENT=/usr/lib/jobnode/ec2 UNITS=/etc/systemd/system API=http://127.0.0.1:5000
-readonly IDLE=/run/jobnode-workers-idle LOG=/var/log/jobnode.log
+readonly IDLE=/run/jobnode-workers-idle LOG=/var/log/jobnode.log READY_SECONDS=1200
 
 fail() {
     echo "jobnode-ec2: $*" >&2
@@ -208,19 +208,39 @@ probe() {
     echo "$answer"
 }
 
-# Completes the launch lifecycle hook once the node is in service. The group replaces instances that never complete it.
-report_when_ready() {
-    local before group
+wait_until_ready() {
+    local before
     until [[ $(probe) = *' 200' ]]; do
-        [ "$SECONDS" -lt 600 ] || fail "the node is not ready after 10 minutes: $(probe)"
+        # systemd does not restart the node after this exit code.
+        [ "$(systemctl show --property ExecMainStatus --value jobnode)" != 2 ] || fail "the node rejects a setting; see its log."
+        [ "$SECONDS" -lt $READY_SECONDS ] || fail "the node is not ready after $((READY_SECONDS / 60)) minutes: $(probe)"
         sleep 3
         before=$(<"$SETTINGS/jobnode.env")
         $AGENT configure || continue
         [ "$before" = "$(<"$SETTINGS/jobnode.env")" ] || systemctl restart jobnode
     done
+}
+
+# is_terminating GROUP: whether one of its instances is. If AWS cannot tell, assume so.
+is_terminating() {
+    [ "$(aws autoscaling describe-auto-scaling-groups --auto-scaling-group-names "$1" --output text \
+        --query "length(AutoScalingGroups[].Instances[?starts_with(LifecycleState, 'Terminating')][])")" != 0 ]
+}
+
+# Completes the launch lifecycle hook once the node is in service. The group replaces instances that never complete it.
+report_when_ready() {
+    local group
+    wait_until_ready
     group=$(aws autoscaling describe-auto-scaling-instances --instance-ids "$(metadata instance-id)" --output text \
         --query 'AutoScalingInstances[].AutoScalingGroupName')
-    [ -z "$group" ] || aws autoscaling complete-lifecycle-action --lifecycle-hook-name jobnode-launching \
+    [ -n "$group" ] || return 0
+    # The instance that this one replaces still votes while the load balancer deregisters it, so no voter seems to be missing.
+    while is_terminating "$group"; do
+        [ "$SECONDS" -lt $READY_SECONDS ] || fail "another instance of $group is still terminating."
+        sleep 5
+    done
+    wait_until_ready
+    aws autoscaling complete-lifecycle-action --lifecycle-hook-name jobnode-launching \
         --auto-scaling-group-name "$group" --instance-id "$(metadata instance-id)" --lifecycle-action-result CONTINUE ||
         echo "jobnode-ec2: the Auto Scaling group is not waiting for this instance."
 }

@@ -35,7 +35,6 @@ choose_processor() {
         if [ -r "$(package_for x86_64)" ]; then fallback=arm64; else processor=arm64; fi
     fi
     processor=${processor:-x86_64}
-    [[ $processor = x86_64 || $processor = arm64 ]] || fail "Processor must be x86_64 or arm64."
     [ "$processor" = "${current:-$processor}" ] || switching=yes
 }
 

@@ -1,4 +1,4 @@
-# Sourced by deploy.sh and connect.sh. The stack's parameters: those that are deployed, and those of this run.
+# Sourced by deploy.sh, connect.sh and renew.sh. The stack's parameters: those that are deployed, and those of this run.
 # shellcheck shell=bash disable=SC2154
 
 # Lines of Name=Value. $existing also has StackStatus and ResolvedImageId, and is empty if there is no stack.

@@ -1,7 +1,11 @@
-# Sourced by deploy.sh, connect.sh and teardown.sh. Manages the certificates and tokens, which nodes read from Parameter Store.
+# Sourced by the scripts beside it. Manages the certificates and tokens, which nodes read from Parameter Store.
 # shellcheck shell=bash disable=SC2154,SC2034
 
+# What the nodes need. Beside them is ca-key.pem, which only renew.sh reads.
 secret_names=(ca.pem node.pem node-key.pem join-token api-tokens)
+
+# Apple's systems reject a server certificate that is valid for more than 825 days, counting both ends.
+node_days=824
 
 anonymous='^[[:space:]]*\*'
 
@@ -14,11 +18,15 @@ write_secret() {
     run aws ssm put-parameter --overwrite --type SecureString --name "$path/$1" --value "file://$work/$1" >/dev/null
 }
 
+create_work_directory() {
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+}
+
 # prepare_secrets: creates the missing secrets, and repairs what an earlier attempt or cluster has left in $path.
 prepare_secrets() {
     local found
-    work=$(mktemp -d)
-    trap 'rm -rf "$work"' EXIT
+    create_work_directory
     found=$(run aws ssm get-parameters --names "${secret_names[@]/#/$path/}" --query 'Parameters[].Name' --output text)
     [ "$(wc -w <<<"$found")" -eq ${#secret_names[@]} ] || [ -z "$(deployed SsmPath)" ] ||
         fail "the cluster's secrets in $path are incomplete (found: ${found:-none}). Restore them from /etc/jobnode on a node."
@@ -41,13 +49,20 @@ has_secret() { [[ $found$'\t' = *"$path/$1"[[:space:]]* ]]; }
 prepare_certificates() {
     local name text='' problem=''
     for name in ca.pem node.pem; do
-        ! has_secret $name || text+=$(read_secret $name | { openssl x509 -noout -text 2>/dev/null || cat >/dev/null; })
+        has_secret $name || continue
+        read_secret $name >"$work/$name"
+        text+=$(openssl x509 -noout -text -in "$work/$name" 2>/dev/null || true)
     done
     if ! { has_secret ca.pem && has_secret node.pem && has_secret node-key.pem; }; then
         problem="are incomplete"
     elif [[ $text = *"Field Type:"* ]]; then
         problem="have explicit curve parameters (openssl needs -pkeyopt ec_param_enc:named_curve)"
+    elif [[ $text != *"jobnode CA of "* ]] || ! needs_renewal; then
+        return 0
+    elif [ -z "$(deployed SsmPath)" ] && ! lasts node.pem 0; then
+        problem="have expired"
     else
+        echo "Warning: the nodes' certificate expires within a month, or some clients reject it. Run deploy/renew.sh." >&2
         return 0
     fi
     if has_secret ca.pem || has_secret node.pem || has_secret node-key.pem; then
@@ -58,7 +73,15 @@ prepare_certificates() {
     fi
     create_certificates
     # node.pem goes last, so that an interrupted run leaves a set that the next run replaces.
-    for name in ca.pem node-key.pem node.pem; do write_secret $name; done
+    for name in ca-key.pem ca.pem node-key.pem node.pem; do write_secret $name; done
+}
+
+# lasts NAME DAYS: whether the first certificate in $work/NAME is still valid after that time.
+lasts() { openssl x509 -noout -checkend $(($2 * 86400)) -in "$work/$1" >/dev/null; }
+
+needs_renewal() {
+    ! lasts node.pem 30 || lasts node.pem $((node_days + 1)) ||
+        [[ $(openssl x509 -noout -text -in "$work/node.pem") != *"Authority Key Identifier"* ]]
 }
 
 # Removes anonymous access before the security group admits strangers.
@@ -72,8 +95,32 @@ require_tokens() {
         "anyway, add the line '* enqueue,pull' to the parameter $path/api-tokens again." >&2
 }
 
-# Uses only options that LibreSSL on macOS supports too. It writes explicit curve parameters unless told otherwise.
 create_certificates() {
+    create_ca
+    create_key node-key.pem
+    sign_node_certificate
+}
+
+create_ca() {
+    create_key ca-key.pem
+    run_openssl req -config openssl.cnf -new -x509 -extensions ca -sha256 -days 3650 -key ca-key.pem -out ca.pem \
+        -subj "/CN=jobnode CA of $stack $(openssl rand -hex 4)"
+}
+
+create_key() {
+    run_openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:named_curve -out "$1"
+}
+
+# Writes node.pem for node-key.pem, signed by the first certificate in ca.pem.
+sign_node_certificate() {
+    run_openssl req -config openssl.cnf -new -sha256 -subj /CN=node -key node-key.pem -out node.csr
+    run_openssl x509 -req -in node.csr -CA ca.pem -CAkey ca-key.pem -set_serial "0x$(openssl rand -hex 15)" -sha256 \
+        -days $node_days -extfile openssl.cnf -extensions node -out node.pem
+}
+
+# run_openssl ARGUMENT...: runs in $work. Use only options that LibreSSL on macOS supports too. Unless told otherwise, it writes
+# explicit curve parameters, which the nodes reject, and no key identifiers, which Python requires from 3.13.
+run_openssl() {
     cat >"$work/openssl.cnf" <<CONFIG
 [req]
 distinguished_name = name
@@ -86,18 +133,10 @@ subjectKeyIdentifier = hash
 basicConstraints = critical, CA:false
 keyUsage = critical, digitalSignature
 extendedKeyUsage = serverAuth, clientAuth
+subjectKeyIdentifier = hash
+authorityKeyIdentifier = keyid:always
 subjectAltName = $(printf 'DNS:%s,' "*.elb.$AWS_REGION.amazonaws.com" "*.$AWS_REGION.compute.amazonaws.com" \
     "*.compute-1.amazonaws.com")DNS:node
 CONFIG
-    (
-        cd "$work"
-        umask 077
-        new=(openssl req -config openssl.cnf -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:named_curve
-            -nodes -sha256)
-        "${new[@]}" -x509 -extensions ca -days 3650 -subj "/CN=jobnode CA of $stack $(openssl rand -hex 4)" \
-            -keyout ca-key.pem -out ca.pem
-        "${new[@]}" -subj /CN=node -keyout node-key.pem -out node.csr
-        openssl x509 -req -in node.csr -CA ca.pem -CAkey ca-key.pem -set_serial "0x$(openssl rand -hex 15)" -sha256 \
-            -days 3649 -extfile openssl.cnf -extensions node -out node.pem
-    ) 2>"$work/log" || fail "openssl cannot create certificates: $(cat "$work/log")"
+    (cd "$work" && umask 077 && openssl "$@") 2>"$work/log" || fail "openssl cannot create certificates: $(cat "$work/log")"
 }

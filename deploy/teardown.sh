@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Removes what deploy/deploy.sh created, and prints every operation. This deletes the queue and all results, so save them
-# with a backup first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
+# Removes what deploy/deploy.sh created, and prints every operation. This deletes the queue and all results, so download a
+# backup first. Usage: deploy/teardown.sh [--yes] [--secrets]     Environment: see deploy/account.sh
 # --secrets also deletes the certificates and tokens. They cost nothing, and the next cluster of this name reuses them.
 set -euo pipefail
 
@@ -19,8 +19,8 @@ for flag in "$@"; do
     esac
 done
 if [ -z "$sure" ]; then
-    echo "This removes the stack $stack in $AWS_REGION, with its queue and all results${with_secrets:+, and its secrets}." \
-        "Type its name to continue:"
+    echo "This removes the stack $stack in $AWS_REGION, with its queue, all results and the backups in its own" \
+        "bucket${with_secrets:+, and its secrets}. Type its name to continue:"
     read -r answer || true
     [ "${answer:-}" = "$stack" ] || fail "nothing was removed."
 fi
@@ -36,7 +36,7 @@ elif run aws s3api head-bucket --bucket "$bucket" >/dev/null 2>&1; then
     run aws s3 rb --force "s3://$bucket"
 fi
 if [ -n "$with_secrets" ] && [ -n "$path" ]; then
-    run aws ssm delete-parameters --names "${secret_names[@]/#/$path/}" --output text
+    run aws ssm delete-parameters --names "${secret_names[@]/#/$path/}" "$path/ca-key.pem" --output text
     run rm -rf "$secrets"
 elif [ -n "$path" ]; then
     echo "Its certificates and tokens are still in $path and $secrets. To delete them: deploy/teardown.sh --secrets"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the steps of docs/ec2.md against a mock of AWS (scripts/ec2-rehearsal/cloud.py) and simulated hosts. Each host is a
 # network namespace with an overlay of this machine's file system, booted by systemd. Requires root.
-# Usage: scripts/ec2-rehearsal.sh [newcomer] [student] [regions] [open] [-- COMMAND...]
+# Usage: scripts/ec2-rehearsal.sh [newcomer] [student] [regions] [open] [update] [-- COMMAND...]
 # Runs the named scenarios (default: all), or runs COMMAND in a sandbox that can reach only the mock.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,7 +13,7 @@ if [ "${1:-}" != inside ]; then
         "$tools/bin/pip" install -q 'awscli>=1.40' 'moto[server]>=5.1'
         touch "$tools/ready"
     fi
-    [ $# -gt 0 ] || set -- newcomer student regions open
+    [ $# -gt 0 ] || set -- newcomer student regions open update
     while [ $# -gt 0 ]; do
         part=("$1")
         [ "$1" != -- ] || part=("$@")
@@ -43,6 +43,7 @@ fail() {
 api() { curl -fsS --max-time 5 "$address/$1" "${@:2}"; }
 voters_are() { [ "$(api status | grep -o '"role":"[a-z]*","alive"' | grep -c 'voter\|leader')" = "$1" ]; }
 are_in_service() { [ "$(grep -c 'autoscaling CompleteLifecycleAction answered' "$work/cloud.log")" = "$1" ]; }
+have_signaled() { [ "$(grep -c 'signal for CoreGroup SUCCESS' "$work/cloud.log")" = "$1" ]; }
 is_refused() { [ "$(curl -s -o /dev/null -w '%{http_code}' -X "$1" "$address/$2")" = 401 ]; }
 deployed() {
     aws cloudformation describe-stacks --stack-name jobnode --output text \
@@ -60,16 +61,13 @@ document() {
 deploy() {
     document "A cluster" | sed "s|^deploy/deploy.sh|& $*|; s/eu-central-1/$AWS_REGION/" >"$work/lines"
     bash -eu "$work/lines" >"$work/deploy.log" 2>&1 &
-    local deploying=$! name first
+    local deploying=$!
     until_true has_created_stack
     launch_new
-    # Simulate the load balancer by resolving its name to the first node.
-    name=$(aws elbv2 describe-load-balancers --output text --query 'LoadBalancers[].DNSName')
-    first=$(aws ec2 describe-instances --output text --query 'Reservations[0].Instances[0].PrivateIpAddress')
-    [ -z "$name" ] || add_host_name "$name" "$first"
-    address=http://${name:-$first}:5000
+    route_balancer
     wait $deploying || fail "deploy.sh failed"
     are_in_service 3 || fail "deploy.sh did not wait for the nodes"
+    until_true have_signaled 3
 }
 
 has_created_stack() {
@@ -148,11 +146,9 @@ play_growth() {
     iterations=$(($(count_iterations) - iterations))
     [ $iterations -le $((size * 220)) ] || fail "200 jobs of $size iterations took $iterations"
     for _ in {1..5}; do let_a_minute_pass; done
-    for id in $(aws ec2 describe-instances --filters Name=instance-state-name,Values=terminated --output text \
-        --query 'Reservations[].Instances[].InstanceId'); do
-        inside "$id" systemctl poweroff 2>/dev/null || true
-    done
+    stop_terminated
     until_true workers_are_gone
+    have_signaled 4 || fail "a worker signaled for the core nodes"
     until_true events_are_complete
     jobnode events
     step "the queue is empty, nothing was computed twice, and the workers have left"
@@ -164,8 +160,7 @@ terminate_last() {
         --query 'Reservations[-1].Instances[-1].InstanceId')
     aws autoscaling terminate-instance-in-auto-scaling-group --no-should-decrement-desired-capacity --instance-id "$last" \
         >/dev/null
-    # The host may be gone before it replies.
-    inside "$last" systemctl poweroff || true
+    stop_terminated
     until_true voters_are 2
 }
 
@@ -188,7 +183,7 @@ play_open() {
     until_true all_done 20
     step "an open cluster has 20 results"
 
-    deploy/deploy.sh >"$work/deploy.log" 2>&1 || fail "deploy.sh failed"
+    with_hosts deploy/deploy.sh || fail "deploy.sh failed"
     terminate_last
     launch_new
     until_true are_in_service 4
@@ -196,26 +191,79 @@ play_open() {
     all_done 20 || fail "the update lost results"
     step "an update keeps them, and replaced one instance"
 
-    deploy/deploy.sh "SsmPath=/jobnode/jobnode" >"$work/deploy.log" 2>&1 &
-    deploying=$!
-    until_true command_was_sent
-    command=$(aws ssm list-commands --output text --query 'Commands[0].Parameters.commands[0]')
-    commands=()
-    for id in "${!unshared[@]}"; do
-        inside "$id" bash -c "$command" >>"$work/command.log" 2>&1 &
-        commands+=($!)
-    done
-    # One of these hosts has been terminated.
-    wait "${commands[@]}" || true
-    account command "done"
-    wait $deploying || fail "deploy.sh failed"
+    before=$(running_instances)
+    with_hosts deploy/deploy.sh SsmPath=/jobnode/jobnode || fail "deploy.sh failed"
+    ! running_instances | grep -qxF "$before" || fail "the update kept an old node"
+    until_true voters_are 3
     all_done 20 || fail "enabling TLS lost results"
     is_refused DELETE jobs/1 || fail "anybody can cancel jobs"
-    step "TLS and tokens are enabled, and the results are intact"
+    step "TLS and tokens are enabled, every node was replaced after a signal, and the results are intact"
+}
+
+# An update to a package whose nodes cannot start, and a renewal of the certificate.
+play_update() {
+    local before jobs
+    deploy WorkersMin=0
+    # shellcheck source=/dev/null
+    . "$HOME/.aws/jobnode-eu-central-1/env"
+    for _ in {1..20}; do api "enqueue?iterations=1000" -d data >/dev/null; done
+    until_true all_done 20
+    before=$(running_instances) jobs=$(list_results)
+    step "a cluster has 20 results"
+
+    ! deploy/deploy.sh DrainTarget=10M >"$work/deploy.log" 2>&1 || fail "deploy.sh accepted DrainTarget=10M"
+    says "is not a time that the nodes accept"
+    step "deploy.sh refuses DrainTarget=10M"
+
+    mkdir "$work/broken"
+    tar -C "$work/broken" -xzf artifacts/jobnode-linux-x64.tar.gz
+    sed -i '/^\[Service\]/a Environment=JOBNODE_RETENTION=10M' "$work/broken/usr/lib/systemd/system/jobnode.service"
+    (cd "$work/broken" && find usr -type f | tar -T - -c | gzip -1 >../broken.tar.gz)
+    ! PACKAGE=$work/broken.tar.gz with_hosts deploy/deploy.sh || fail "deploy.sh ignored a node that cannot start"
+    says "Received FAILURE signal"
+    says "minutes or months"
+    says "the stack keeps its settings"
+    [ "$(running_instances)" = "$before" ] || fail "the failed update replaced a node"
+    voters_are 3 || fail "the failed update lost a voter"
+    [ "$(list_results)" = "$jobs" ] || fail "the failed update lost results"
+    step "an update whose node cannot start says why and rolls back: the same three voters have all 20 results"
+
+    aws s3 cp --only-show-errors "$(sed -n 's/^Saved a backup as \(.*\)\.$/\1/p' "$work/deploy.log")" "$work/jobs.backup"
+    jobnode restore "$work/jobs.backup" --data-dir "$work/restored" >"$work/deploy.log" 2>&1 || fail "the backup is unusable"
+    # The test job of deploy.sh is there too.
+    says "21 jobs"
+    step "the backup that it saved first has them too"
+
+    before=$(served_certificate)
+    document Renewing >"$work/lines"
+    with_hosts bash -eu "$work/lines" || fail "renew.sh failed"
+    until_true serves_other_than "$before"
+    [ "$(list_results)" = "$jobs" ] || fail "a client does not trust the renewed certificate"
+    step "renew.sh replaced the certificate, and clients keep their CA"
+
+    before=$(served_certificate)
+    aws ssm delete-parameter --name /jobnode/jobnode/ca-key.pem
+    ! with_hosts deploy/renew.sh || fail "renew.sh did not wait for the clients to get the new CA"
+    with_hosts deploy/renew.sh || fail "renew.sh failed"
+    until_true serves_other_than "$before"
+    api "enqueue?iterations=1000" -d data >/dev/null
+    until_true all_done 21
+    jobnode status
+    step "without the CA's key, it moved the running cluster to a new CA"
+}
+
+running_instances() {
+    aws ec2 describe-instances --filters Name=instance-state-name,Values=running --output text \
+        --query 'Reservations[].Instances[].[InstanceId]'
+}
+list_results() { jobnode jobs --state completed --json | grep -o '"id":"[^"]*"'; }
+served_certificate() { openssl s_client -connect "${address#http://}" </dev/null 2>/dev/null | openssl x509 -noout -serial; }
+serves_other_than() {
+    local serial
+    serial=$(served_certificate) && [ "$serial" != "$1" ]
 }
 
 all_done() { api status | grep -q "\"completed\":$1,"; }
-command_was_sent() { grep -q 'SendCommand answered' "$work/cloud.log"; }
 
 # shellcheck source=scripts/ec2-rehearsal/accounts.sh
 . scripts/ec2-rehearsal/accounts.sh

@@ -8,7 +8,7 @@ Each setting is a file that the rehearsal may change at any time:
     image      newer: Amazon has published another machine image
     boot       what the nodes log before they fail to start
     hosts      none: instances and commands succeed without simulated hosts
-    command    done: the hosts have run the latest SSM command
+    ID         the status of the SSM command with this ID, once the hosts have run it
 """
 
 import base64

@@ -83,8 +83,8 @@ class Cloud:
             return self.moto
         if call == "DescribeAutoScalingGroups" and len(self.in_service) < 3:
             return self.rewrite(environ, b">InService<", b">Pending:Wait<")
-        if call.endswith("ListCommands") and account.setting("command") != "done":
-            return self.rewrite(environ, b'"Success"', b'"InProgress"')
+        if call.endswith("ListCommands") and (command := json.loads(environ["wsgi.input"].getvalue()).get("CommandId")):
+            return self.rewrite(environ, b'"Success"', json.dumps(account.setting(command) or "InProgress").encode())
         return self.moto
 
     def rewrite(self, environ: dict[str, Any], old: bytes, new: bytes) -> Response:

@@ -174,3 +174,59 @@ launch_new() {
         "Reservations[].Instances[].[InstanceId,PrivateIpAddress,Placement.AvailabilityZone,PublicIpAddress,PublicDnsName,
         Tags[?Key=='Name']|[0].Value]")
 }
+
+# stop_terminated: powers off the host of each instance that has been terminated.
+declare -A stopped=()
+stop_terminated() {
+    local id
+    for id in $(aws ec2 describe-instances --filters Name=instance-state-name,Values=terminated --output text \
+        --query 'Reservations[].Instances[].InstanceId'); do
+        # The host may be gone before it replies.
+        [[ -z ${unshared[$id]:-} || -n ${stopped[$id]:-} ]] || inside "$id" systemctl poweroff || true
+        stopped[$id]=yes
+    done
+}
+
+# route_balancer: simulates the load balancer by resolving its name to the oldest node. Sets $address.
+route_balancer() {
+    local name first others
+    name=$(aws elbv2 describe-load-balancers --output text --query 'LoadBalancers[].DNSName')
+    first=$(aws ec2 describe-instances --filters Name=instance-state-name,Values=running --output text \
+        --query 'Reservations[0].Instances[0].PrivateIpAddress')
+    # shellcheck disable=SC2034
+    address=http://${name:-$first}:5000
+    [ -n "$name" ] || return 0
+    others=$(grep -vF "$name" /etc/hosts)
+    printf '%s\n%s %s\n' "$others" "$first" "$name" >/etc/hosts
+}
+
+# run_commands: acts as the SSM agents, and runs each new command on all of its hosts at once.
+run_commands() {
+    local id targets command host runs status
+    while IFS=$'\t' read -r id targets command; do
+        [ ! -e "$work/account/$id" ] || continue
+        runs=() status=Success
+        for host in "${!unshared[@]}"; do
+            [[ -z ${stopped[$host]:-} && ($targets = None || $targets = "$host") ]] || continue
+            inside "$host" sh -c "$command" </dev/null >>"$work/command.log" 2>&1 &
+            runs+=($!)
+        done
+        for host in "${runs[@]}"; do wait "$host" || status=Failed; done
+        account "$id" $status
+    done < <(aws ssm list-commands --output text \
+        --query "Commands[].[CommandId, Targets && 'None' || InstanceIds[0], Parameters.commands[0]]")
+}
+
+# with_hosts COMMAND...: runs a script while the hosts do what it asks of AWS, and returns its status.
+with_hosts() {
+    "$@" >"$work/deploy.log" 2>&1 &
+    local script=$!
+    while kill -0 $script 2>/dev/null; do
+        stop_terminated
+        launch_new
+        route_balancer
+        run_commands
+        sleep 3
+    done
+    wait $script
+}

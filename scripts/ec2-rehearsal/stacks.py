@@ -1,10 +1,11 @@
 """Makes moto's CloudFormation behave like the real one.
 
-It updates only resources whose resolved properties have changed, resolves SSM parameters anew in every update, and rolls back a
-stack that account.py refuses.
+It updates only resources whose resolved properties have changed, resolves SSM parameters anew in every update, replaces the core
+nodes as their update policy says, and rolls back if one signals a failure or account.py refuses the stack.
 """
 
 import copy
+import threading
 import time
 from typing import Any
 
@@ -12,12 +13,16 @@ import account
 from moto.cloudformation import parsing
 from moto.cloudformation.models import ChangeSet, CloudFormationBackend, Stack
 from moto.cloudformation.responses import CloudFormationResponse
-from moto.core.responses import ActionResult
+from moto.core.responses import ActionResult, EmptyResult
 from moto.ec2.models.security_groups import SecurityGroup
 from moto.logs.models import logs_backends
 
 # The resolved properties of each stack's resources.
 applied: dict[str, dict[str, Any]] = {}
+# What each stack rolls back to.
+last_good: dict[str, ChangeSet] = {}
+# The status that each instance has signaled.
+signals: dict[str, str] = {}
 
 
 def apply_change_set(changes: ChangeSet) -> None:
@@ -57,13 +62,40 @@ def apply_resource(stack: Stack, name: str, resource: dict[str, Any], properties
     if name not in before:
         resources[name]
     elif resource["Type"].endswith("::AutoScalingGroup"):
-        # AWS would replace the instances one at a time; here, the rehearsal script does.
         resources[name].launch_template_version = "$Latest"
+        if name == "CoreGroup" and account.setting("hosts") != "none":
+            roll(resources[name], resource["UpdatePolicy"]["AutoScalingRollingUpdate"], int(properties["DesiredCapacity"]))
     elif resource["Type"].endswith(("::LaunchTemplate", "::SecurityGroup")):
         resources._parsed_resources[name] = parsing.parse_and_update_resource(
             name, resource, resources, stack.account_id, stack.region_name)
         if name == "NodeTemplate":
             print("replacing the nodes", flush=True)
+
+
+def roll(group: Any, policy: dict[str, Any], size: int) -> None:
+    """Adds an instance, then replaces the obsolete ones in turn. The last gets no successor."""
+    obsolete = [state.instance.id for state in group.instances if str(state.instance.user_data) != str(group.user_data)]
+    if obsolete:
+        group.set_desired_capacity(size + 1)
+    for old in obsolete:
+        for new in [state.instance.id for state in group.instances if state.instance.id not in obsolete]:
+            if policy.get("WaitOnResourceSignals"):
+                wait_for_signal(new)
+        group.autoscaling_backend.terminate_instance(old, should_decrement=old == obsolete[-1])
+
+
+def wait_for_signal(instance: str) -> None:
+    deadline = time.monotonic() + 600
+    while instance not in signals and time.monotonic() < deadline:
+        time.sleep(0.5)
+    if signals.get(instance) != "SUCCESS":
+        raise account.Refusal(f"Received {signals.get(instance, 'no')} signal with UniqueId {instance}")
+
+
+def signal_resource(response: CloudFormationResponse) -> ActionResult:
+    signals[response._get_param("UniqueId")] = response._get_param("Status")
+    print("signal for", response._get_param("LogicalResourceId"), response._get_param("Status"), flush=True)
+    return EmptyResult()
 
 
 def get_logs(stack: Stack) -> Any:
@@ -75,16 +107,26 @@ def install() -> None:
     replace_security_group = SecurityGroup.update_from_cloudformation_json
     describe = CloudFormationResponse.describe_stacks
 
-    def execute_or_roll_back(backend: CloudFormationBackend, change_set_name: str, stack_name: str | None = None) -> None:
+    def start_change_set(backend: CloudFormationBackend, change_set_name: str, stack_name: str | None = None) -> None:
+        """Waits a while, because the AWS CLI polls an unfinished stack only every 30 seconds."""
         changes = backend.describe_change_set(change_set_name)
+        changes.stack.status = f"{changes.change_set_type}_IN_PROGRESS"
+        thread = threading.Thread(target=execute_or_roll_back, args=(backend, changes), daemon=True)
+        thread.start()
+        thread.join(30)
+
+    def execute_or_roll_back(backend: CloudFormationBackend, changes: ChangeSet) -> None:
+        stack = changes.stack
         try:
-            execute(backend, change_set_name, stack_name)
+            execute(backend, changes.change_set_id)
+            last_good[stack.stack_id] = changes
         except account.Refusal as reason:
-            stack = changes.stack
             stack._add_stack_event(f"{changes.change_set_type}_FAILED", resource_status_reason=str(reason))
             if changes.change_set_type == "CREATE":
                 stack.resource_map.delete()
                 stack.resource_map._resource_json_map = {}
+            else:
+                apply_change_set(last_good[stack.stack_id])
             stack.status = "ROLLBACK_COMPLETE" if changes.change_set_type == "CREATE" else "UPDATE_ROLLBACK_COMPLETE"
 
     def update_security_group(_: type, original_resource: SecurityGroup, **more: Any) -> SecurityGroup:
@@ -113,7 +155,8 @@ def install() -> None:
         ]})
 
     ChangeSet.apply = apply_change_set
-    CloudFormationBackend.execute_change_set = execute_or_roll_back
+    CloudFormationBackend.execute_change_set = start_change_set
+    CloudFormationResponse.signal_resource = signal_resource
     CloudFormationResponse.describe_stacks = describe_stacks
     # CreateChangeSet does not fail on an empty change set.
     CloudFormationResponse._validate_different_update = lambda *_: None

@@ -1,7 +1,10 @@
 using System.Formats.Tar;
 using System.Globalization;
 using System.IO.Compression;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
+using JobNode.Settings;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Deploy;
@@ -15,8 +18,10 @@ public sealed class Ec2Tests : IDisposable
 
     /// <summary>The AWS CLI's description of a cluster that has the default package.</summary>
     private const string Deployed = "STACK_HAS=\"SsmPath=/jobnode/jobnode AllowedCidr=203.0.113.0/24 VpcId=vpc-1 Bucket=mine "
-        + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 ResolvedImageId=ami-01d "
+        + "SubnetIds=subnet-1,subnet-2,subnet-3 CoreInstanceType=c7a.large Processor=x86_64 ResolvedImageId=ami-01d CoreNodes=3 "
         + "PackageSha256=$(sha256sum <$PACKAGE | cut -c-64)\" SECRETS=all";
+
+    private const string VerifyStrictly = "openssl verify -x509_strict -CAfile ~/.aws/jobnode-eu-central-1/ca.pem ~/node.pem";
 
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode-test-").FullName;
 
@@ -38,10 +43,17 @@ public sealed class Ec2Tests : IDisposable
                 *describe-instance-type-offerings*)
                     printf '%s\n' "c8a.large a" "c8a.large b" {c7a.large,c7a.medium,m7i-flex.large,c8g.large}\ {a,b,c} ;;
                 *get-parameters*ami-amazon*) echo ami-0e3 ;;
+                *get-parameters*ca-key.pem*) cat "$HOME/ca-key.pem" 2>/dev/null || true ;;
                 *get-parameters*) [ -z "${SECRETS:-}" ] || echo "$*" | grep -o '/jobnode/[^ ]*' ;;
-                *"get-parameter --name"*.pem*) cat "$HOME/node.pem" 2>/dev/null || true ;;
+                *"get-parameter --name"*.pem*) cat "$HOME/${4##*/}" 2>/dev/null || true ;;
                 *put-parameter*) cp "${9#file://}" "$HOME/${7##*/}" ;;
-                *list-commands*) echo Success ;;
+                *list-commands*) echo "${COMMANDS:-Success}" ;;
+                *NodeRole*) echo the-role ;;
+                *get-template*) echo "${TEMPLATE:-WaitOnResourceSignals}" ;;
+                "cloudformation deploy"*) exit "${DEPLOY_CODE:-0}" ;;
+                *Terminating*) if mkdir "$HOME/terminated" 2>/dev/null; then echo 1; else echo 0; fi ;;
+                *describe-auto-scaling-instances*) echo jobnode-core ;;
+                *describe-auto-scaling-groups*InstanceId) echo i-1 i-2 ;;
                 *describe-auto-scaling-groups*) echo True ;;
                 *describe-subnets*) printf '%s\n' "a subnet-1" "b subnet-2" "c subnet-3" ;;
                 *head-bucket*) exit 254 ;;
@@ -88,7 +100,8 @@ public sealed class Ec2Tests : IDisposable
         IEnumerable<string> called = Regex.Matches(s_userData + s_agent + s_template, @"\baws ([a-z0-9]+) ([a-z-]+) ")
             .Select(call => $"{call.Groups[1]} {call.Groups[2]}")
             .Select(call => call == "s3 cp" ? "s3:GetObject" : IamActionOf(call));
-        IEnumerable<string> allowed = Regex.Matches(s_template, @"\b(ec2|autoscaling|s3|cloudwatch|ssm|logs):[A-Z][a-z]\w+")
+        IEnumerable<string> allowed = Regex
+            .Matches(s_template, @"\b(ec2|autoscaling|cloudformation|s3|cloudwatch|ssm|logs):[A-Z][a-z]\w+")
             .Select(action => action.Value)
             .Where(action => action is not ("ssm:UpdateInstanceInformation" or "logs:DescribeLogStreams")); // AWS's agents
         Assert.Equal(called.Distinct().Order(), allowed.Distinct().Order());
@@ -146,7 +159,7 @@ public sealed class Ec2Tests : IDisposable
 
         Assert.True(run.Code == code, run.Output);
         Assert.Contains(message, run.Output);
-        Assert.Equal(code == 0 ? 3 : 0, File.ReadAllLines(Calls).Count(call => call.Contains("put-parameter")));
+        Assert.Equal(code == 0 ? 4 : 0, File.ReadAllLines(Calls).Count(call => call.Contains("put-parameter")));
     }
 
     [IsolatedTheory]
@@ -204,7 +217,116 @@ public sealed class Ec2Tests : IDisposable
         Assert.True(run.Code == 0, run.Output);
         Assert.Contains("--parameter-overrides CoreNodes=4 PinnedImageId=ami-01d Bucket=", File.ReadAllText(Calls));
         Assert.Contains("anyone in 203.0.113.0/24 can cancel jobs", run.Output);
-        Assert.DoesNotContain("aws ssm", File.ReadAllText(Calls));
+        Assert.DoesNotMatch("aws ssm (get|put)-parameter", File.ReadAllText(Calls));
+    }
+
+    [Theory]
+    [InlineData("is_duration", "10m 10M 10Min 90 1.5 1h30m 1H30M 2days 500ms 5secs 1e3 1e3s .5h 1.000s 0.125s 1000.000s 1,5h")]
+    [InlineData("is_duration", "0 ten m 1h30 -5m 10mo 1y 10% 36500d 36501d 5000w1501d 1..5s $(id)")]
+    [InlineData("is_host", "jobs.example.com JOBS 10.0.0.1 127.1 0 5000 010.0.0.1 10.0.0.01 01.example.com 1a")]
+    public async Task The_script_accepts_the_same_values_as_a_node(string check, string values)
+    {
+        Shell run = await Shell.TryAsync(
+            $"set -f; . deploy/checks.sh; for value in $VALUES; do ! {check} $value || echo $value; done", ("VALUES", values));
+
+        Assert.Equal(
+            values.Split(' ').Where(value => check == "is_host"
+                ? HostPort.TryParse(value, HostPort.DefaultApiPort, out _, out _)
+                : InputParser.TryParseDuration(value, needsUnit: false, out _, out _)),
+            run.Output.TrimEnd().Split('\n'));
+    }
+
+    [IsolatedTheory]
+    [InlineData("deploy/deploy.sh DrainTarget=5m", 0, "grant, backup i-1, revoke, DrainTarget=5m")]
+    [InlineData("COMMANDS=Failed deploy/deploy.sh DrainTarget=5m", 1, "grant, backup i-1, backup i-2, revoke")]
+    [InlineData("BACKUP=no deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
+    [InlineData("BACKUP=no deploy/deploy.sh CoreNodes=6", 0, "Pinned CoreNodes=4, Pinned CoreNodes=5, CoreNodes=6")]
+    [InlineData("BACKUP=no DEPLOY_CODE=1 deploy/deploy.sh CoreNodes=6", 1, "Pinned CoreNodes=4")]
+    [InlineData("STACK_HAS+=' CoreNodes=5' BACKUP=no deploy/deploy.sh CoreNodes=3", 0, "Pinned CoreNodes=4, CoreNodes=3")]
+    [InlineData("BACKUP=no TEMPLATE=old deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
+    [InlineData("BACKUP=no TEMPLATE=old PACKAGE=README.md deploy/deploy.sh DrainTarget=5m", 0, "Pinned, DrainTarget=5m")]
+    public async Task An_update_begins_with_a_backup_and_takes_only_steps_that_can_be_rolled_back(
+        string command, int code, string expected)
+    {
+        Shell run = await RunAsync($"export {Deployed}; {command}");
+
+        Assert.True(run.Code == code, run.Output);
+        Assert.DoesNotContain("teardown", run.Output);
+        IEnumerable<string?> steps = File.ReadAllLines(Calls).Select(call => call.Split(' ') switch
+        {
+            [_, _, "put-role-policy", ..] => "grant",
+            [_, _, "delete-role-policy", ..] => "revoke",
+            [_, _, "send-command", ..] => $"backup {Regex.Match(call, @"i-\d")}",
+            [_, _, "deploy", ..] => Regex.Match(call, "(?<=overrides )(PinnedImageId=ami-01d.*|[^ ]*)").Value
+                .Replace("ImageId=ami-01d", ""),
+            _ => null,
+        });
+        Assert.Equal(expected, string.Join(", ", steps.OfType<string>()));
+    }
+
+    [IsolatedFact]
+    public async Task A_new_node_checks_the_voters_again_once_its_predecessor_has_terminated()
+    {
+        CreateStub("curl", "[[ $* != */readyz/voter ]] || echo probe >>$CALLS; echo ready 200");
+        CreateStub("sleep", "");
+
+        Assert.Equal(0, (await RunAsync("bash deploy/ec2.sh report_when_ready")).Code);
+        Assert.Matches("Terminating.*\n.*Terminating.*\nprobe\n.*complete-lifecycle-action", File.ReadAllText(Calls));
+    }
+
+    [IsolatedFact]
+    public async Task Renewing_changes_only_the_certificate_which_is_one_that_Apple_accepts()
+    {
+        Assert.Equal(0, (await RunAsync("deploy/deploy.sh")).Code);
+        Shell run = await RunAsync($"cp ~/node.pem ~/old.pem; : >$CALLS; {Deployed} deploy/renew.sh; {VerifyStrictly}");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Equal(["push", "node.pem", "push"], ReadChangesToSecrets());
+        using X509Certificate2 old = X509CertificateLoader.LoadCertificateFromFile($"{_directory}/old.pem");
+        using var renewed = X509Certificate2.CreateFromPemFile($"{_directory}/node.pem", $"{_directory}/node-key.pem");
+        Assert.NotEqual(old.SerialNumber, renewed.SerialNumber);
+        Assert.InRange((renewed.NotAfter - renewed.NotBefore).TotalDays, 800, 824.9);
+    }
+
+    [IsolatedTheory]
+    [InlineData("rm ~/ca-key.pem")]
+    [InlineData("cp ~/node-key.pem ~/ca-key.pem")]
+    [InlineData("openssl x509 -in ~/ca.pem -signkey ~/ca-key.pem -days 800 -out ~/short.pem; mv ~/short.pem ~/ca.pem")]
+    public async Task A_CA_that_cannot_sign_gets_a_successor_which_all_trust_before_it_is_used(string change)
+    {
+        Shell first = await RunAsync($"deploy/deploy.sh; {change}; : >$CALLS; {Deployed} deploy/renew.sh");
+
+        Assert.Equal(1, first.Code);
+        Assert.Contains("not renewed yet", first.Output);
+        Shell second = await RunAsync($"{VerifyStrictly}; {Deployed} deploy/renew.sh; {VerifyStrictly}");
+        Assert.True(second.Code == 0, second.Output);
+        Assert.Equal(["ca-key.pem", "ca.pem", "push", "node.pem", "push"], ReadChangesToSecrets());
+    }
+
+    [IsolatedTheory]
+    [InlineData(100, true, Deployed, "")]
+    [InlineData(20, true, Deployed, "Run deploy/renew.sh")]
+    [InlineData(3649, true, "SECRETS=all", "Run deploy/renew.sh")]
+    [InlineData(100, false, Deployed, "Run deploy/renew.sh")]
+    [InlineData(-1, true, Deployed, "Run deploy/renew.sh")]
+    [InlineData(-1, true, "SECRETS=all", "they have expired")]
+    public async Task An_outdated_certificate_is_reported_and_replaced_only_if_no_node_can_be_using_it(
+        int days, bool hasKeyIdentifier, string account, string expected)
+    {
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        var request = new CertificateRequest("CN=jobnode CA of jobnode", key, HashAlgorithmName.SHA256);
+        if (hasKeyIdentifier)
+        {
+            request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromSubjectKeyIdentifier([1]));
+        }
+
+        using X509Certificate2 old = request.CreateSelfSigned(DateTime.UtcNow.AddDays(-2), DateTime.UtcNow.AddDays(days));
+        await File.WriteAllTextAsync($"{_directory}/node.pem", old.ExportCertificatePem());
+        Shell run = await RunAsync($"{account} deploy/deploy.sh");
+
+        Assert.True(run.Code == 0, run.Output);
+        Assert.Equal(expected, Regex.Match(run.Output, "Run deploy/renew.sh|they have expired").Value);
+        Assert.Equal(expected == "they have expired", ReadChangesToSecrets() is not []);
     }
 
     [IsolatedTheory]
@@ -222,6 +344,19 @@ public sealed class Ec2Tests : IDisposable
     [InlineData($"{Deployed} deploy/deploy.sh CoreInstanceType=c8g.large", "is not an instance type for Processor=x86_64")]
     [InlineData("deploy/deploy.sh LoadBalancer=no CertificateArn=arn:aws:acm:1", "does not work with LoadBalancer=no")]
     [InlineData("deploy/deploy.sh AllowedCidr=203.0.113.7", "AllowedCidr must be a range")]
+    [InlineData($"{Deployed} deploy/deploy.sh DrainTarget=10M", "DrainTarget=10M is not a time")]
+    [InlineData($"{Deployed} deploy/deploy.sh 'DrainTarget=10 min'", "DrainTarget=10 min is not a time")]
+    [InlineData($"{Deployed} deploy/deploy.sh DrainTarget=", "DrainTarget= is not a time")]
+    [InlineData($"{Deployed} deploy/deploy.sh HostNames=a.example.com,5000", "HostNames has 5000")]
+    [InlineData($"{Deployed} deploy/deploy.sh HostNames=https://a.example.com", "does not match")]
+    [InlineData($"{Deployed} deploy/deploy.sh CoreNodes=10", "CoreNodes must be a whole number from 3 to 9")]
+    [InlineData($"{Deployed} deploy/deploy.sh DataGiB=20G", "DataGiB must be a whole number from 8.")]
+    [InlineData($"{Deployed} deploy/deploy.sh WorkersMin=11", "WorkersMin=11 is more than WorkersMax=10")]
+    [InlineData($"{Deployed} deploy/deploy.sh LoadBalancer=false", "LoadBalancer must be one of: yes, no.")]
+    [InlineData($"{Deployed} deploy/deploy.sh VpcId=vpc-2", "VpcId cannot be changed")]
+    [InlineData("STACK_HAS=StackStatus=UPDATE_IN_PROGRESS deploy/deploy.sh", "the stack is still busy")]
+    [InlineData("STACK_HAS=StackStatus=UPDATE_ROLLBACK_FAILED deploy/deploy.sh", "continue-update-rollback")]
+    [InlineData("deploy/renew.sh", "there is no stack jobnode in eu-central-1")]
     [InlineData("deploy/connect.sh", "there is no stack jobnode in eu-central-1")]
     [InlineData("VCPUS=2.0 deploy/deploy.sh", "your quota is 2 vCPUs, of which 0 are in use. This cluster needs 3.")]
     [InlineData("deploy/deploy.sh CoreInstanceType=c8a.large", "three zones that offer c8a.large")]
@@ -276,7 +411,14 @@ public sealed class Ec2Tests : IDisposable
         .Insert(0, call[..call.IndexOf(' ')] + ":");
 
     private static string MakeCertificate(string encoding, string name) => "openssl req -x509 -nodes -newkey ec -pkeyopt "
-        + $"ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:{encoding} -subj '/CN={name}' -keyout ~/key -out ~/node.pem";
+        + $"ec_paramgen_curve:prime256v1 -pkeyopt ec_param_enc:{encoding} -subj '/CN={name}' -keyout ~/key -out ~/node.pem; "
+        + "cp ~/node.pem ~/ca.pem; cp ~/key ~/node-key.pem";
+
+    private string[] ReadChangesToSecrets() =>
+    [
+        .. Regex.Matches(File.ReadAllText(Calls), @"(?<=put-parameter .*--name \S+/)[^/ ]+(?= )|fetch_secrets")
+            .Select(change => change.Value.Replace("fetch_secrets", "push")),
+    ];
 
     private void CreatePackage(string name, byte elfMachine)
     {

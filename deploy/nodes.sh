@@ -1,0 +1,50 @@
+# Sourced by deploy.sh and renew.sh. Runs commands on the nodes through Systems Manager, which works from any address.
+# shellcheck shell=bash disable=SC2154
+
+# run_command COMMAND TARGET-OPTION...: runs a command as root, with the settings of deploy/ec2.sh, and waits for it. The command
+# must not contain double quotes or backslashes.
+run_command() {
+    local id status second
+    id=$(run aws ssm send-command --document-name AWS-RunShellScript --output text --query Command.CommandId "${@:2}" \
+        --parameters "{\"commands\": [\"set -ae; . /etc/jobnode/ec2.env; $1\"]}") || return
+    for ((second = 0; second < 900; second += 5)); do
+        status=$(run aws ssm list-commands --command-id "$id" --query 'Commands[0].Status' --output text) || return
+        case $status in Pending | InProgress | None) sleep 5 ;; *) break ;; esac
+    done
+    [ "$status" != Success ] || return 0
+    echo "The command's status is $status. Its output:" >&2
+    run aws ssm list-command-invocations --command-id "$id" --details --output text \
+        --query "CommandInvocations[?Status!='Success'].[InstanceId, CommandPlugins[0].Output]" >&2
+    return 1
+}
+
+# on_nodes COMMAND: runs one that fetches the secrets on every node.
+on_nodes() {
+    run_command "$1" --targets "Key=tag:aws:autoscaling:groupName,Values=$stack-core,$stack-workers" ||
+        fail "not every node got its secrets, see above. Run this again."
+}
+
+# The nodes would otherwise fetch them within 15 minutes.
+push_secrets() { on_nodes "/usr/lib/jobnode/ec2 fetch_secrets"; }
+
+# save_backup URL: has a core node upload a backup to S3. The nodes may write only that object, and only meanwhile. The template
+# cannot grant this, because the backup precedes the update that would apply it.
+save_backup() (
+    local role id command
+    role=$(run aws cloudformation describe-stack-resource --stack-name "$stack" --logical-resource-id NodeRole --output text \
+        --query StackResourceDetail.PhysicalResourceId) || exit
+    run aws iam put-role-policy --role-name "$role" --policy-name backup --policy-document "{\"Version\": \"2012-10-17\",\
+ \"Statement\": [{\"Effect\": \"Allow\", \"Action\": \"s3:PutObject\", \"Resource\": \"arn:*:s3:::${1#s3://}\"}]}" || exit
+    # shellcheck disable=SC2064  # $role is local
+    trap "run aws iam delete-role-policy --role-name $role --policy-name backup" EXIT
+
+    # shellcheck disable=SC2016  # expanded on the node
+    command='. /etc/jobnode/jobnode.env; cd $(mktemp -d -p /var/tmp); trap '\''rm -r $PWD'\'' EXIT; jobnode backup backup;'
+    # IAM takes a while to apply the policy.
+    command+=" for try in 1 2 3 4 5 6; do aws s3 cp --only-show-errors backup $1 && exit; sleep 10; done; exit 1"
+    for id in $(run aws autoscaling describe-auto-scaling-groups --auto-scaling-group-names "$stack-core" --output text \
+        --query "AutoScalingGroups[].Instances[?LifecycleState=='InService'][].InstanceId"); do
+        ! run_command "$command" --instance-ids "$id" || exit 0
+    done
+    exit 1
+)
