@@ -9,7 +9,7 @@ from jobnode import Cluster, EnqueueError, IncompleteBatch
 
 if len(sys.argv) not in (2, 3):
     sys.exit(__doc__)
-folder, cluster = sys.argv[1], Cluster(sys.argv[2:] or "127.0.0.1:5000")
+folder, cluster = sys.argv[1], Cluster(sys.argv[2:] or None)
 try:
     jobs = set(cluster.enqueue_files(folder, iterations=1, batch=folder))
     cluster.wait_batch(folder)

@@ -6,7 +6,7 @@ import uuid
 
 from jobnode import Cluster
 
-cluster = Cluster(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1:5000")
+cluster = Cluster(sys.argv[1:] or None)
 texts = [f"job {number}" for number in range(1000)]
 # A new name keeps the results of an interrupted run out of this one.
 batch = f"many jobs {uuid.uuid4().hex[:8]}"

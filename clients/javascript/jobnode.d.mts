@@ -145,8 +145,20 @@ export type Data =
   | string | ArrayBufferLike | ArrayBufferView | URLSearchParams | Blob | FormData | URL | ReadableStream
   | { createReadStream(): unknown } | AsyncIterable<string | Uint8Array> | Iterator<string | Uint8Array>;
 
+export interface ClusterOptions {
+  /** An API token. The default comes from JOBNODE_TOKEN_FILE or JOBNODE_TOKEN. */
+  token?: string;
+  /** In Node.js, the certificate of a private CA. The default is JOBNODE_CA. */
+  caFile?: string | URL;
+  /** How many seconds to keep retrying a request. The default is 60. */
+  retryTimeout?: number;
+  /** @deprecated Use `retryTimeout`. */
+  patience?: number;
+}
+
 export class Cluster {
-  constructor(nodes?: string | string[], options?: { token?: string; patience?: number });
+  /** The default for `nodes` is JOBNODE_NODE, or else 127.0.0.1:5000. */
+  constructor(nodes?: string | string[], options?: ClusterOptions);
   enqueue(
     data: Data,
     iterations: number | string,

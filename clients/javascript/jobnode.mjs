@@ -83,6 +83,8 @@ const MAX_SLOW_FILES = 4;
 const MAX_NAME_BYTES = 255;
 const SHORTENED = "␛…";
 
+const CA_HINT = " If the cluster has a private CA, pass caFile or set JOBNODE_CA.";
+
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
 
@@ -205,6 +207,9 @@ const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-
 
 /** Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional. */
 function urlOf(node, scheme) {
+  if (node.split("://").at(-1).split("/")[0].includes("@")) {
+    throw new TypeError("A node's address cannot have a user or password: remove them, and pass a token.");
+  }
   let url = node;
   if (!node.includes("://")) {
     const [, host, port = 5000, path = ""] = ADDRESS.exec(node) ?? [];
@@ -234,6 +239,56 @@ const isNode = Boolean(globalThis.process?.versions?.node);
 const load = name => (modules[name] ??= import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${name}`));
 const modules = {};
 
+/** Removes quotes and a comment, since Docker passes on the lines of an env file verbatim. @param {string} text */
+function unwrap(text) {
+  const [, , quoted, bare] = /^(?:(["'])(.*?)\1(?:\s+#(?:\s.*)?)?|(.+?)\s+#(?:\s.*)?)$/s.exec(text.trim()) ?? [];
+  return quoted ?? bare ?? text.trim();
+}
+
+/** @param {string} name */
+const variable = name => unwrap(globalThis.process?.env?.[name] ?? "");
+
+/** Reads UTF-8, or the UTF-16 that PowerShell writes. @param {string | URL} path @returns {Promise<string>} */
+async function readText(path) {
+  const bytes = await (await load("fs/promises")).readFile(path);
+  return new TextDecoder({ 255: "utf-16le", 254: "utf-16be" }[bytes[0]] ?? "utf-8").decode(bytes);
+}
+
+/** The token of a line, which may be a whole header or a line of the node's token file. */
+const TOKEN = /^(?:(?:authorization:\s*)?bearer\s+)?["']?([\w.~+/=-]+)["']?(?!\S)/i;
+
+/** Returns the first token in JOBNODE_TOKEN_FILE, or else JOBNODE_TOKEN. @returns {Promise<string | undefined>} */
+async function findToken() {
+  const file = variable("JOBNODE_TOKEN_FILE");
+  const text = file ? (await readText(file)).split(/[\r\n]/).map(unwrap).find(line => /^[^#*]/.test(line))
+    : variable("JOBNODE_TOKEN");
+  if (!file && !text) return undefined;
+  const [, token] = TOKEN.exec(text ?? "") ?? [];
+  if (!token) throw new TypeError(`${file || "JOBNODE_TOKEN"} holds no token: a token has only letters, digits and -._~+/=.`);
+  return token;
+}
+
+/**
+ * Returns a `fetch` that trusts only this CA. That of Node.js has no such option, and changing the default CAs would affect the
+ * whole program.
+ * @param {string} ca @returns {Promise<(url: string, options: RequestInit) => Promise<Response>>}
+ */
+async function fetchTrusting(ca) {
+  const [https, { pipeline }, { buffer }] = await Promise.all(["https", "stream/promises", "stream/consumers"].map(load));
+  const agent = new https.Agent({ ca, keepAlive: true });
+  return async (url, options) => {
+    if (!url.startsWith("https:")) return fetch(url, options);
+    const { method, headers, body } = new Request(url, options);
+    const response = await new Promise((resolve, reject) => {
+      const request = https.request(url, { agent, method, headers: Object.fromEntries(headers), signal: options.signal });
+      request.on("response", resolve).on("error", reject);
+      pipeline(body ?? [], request).catch(reject);
+    });
+    const content = await buffer(response);
+    return new Response(content.length > 0 ? content : null, { status: response.statusCode, headers: response.headers });
+  };
+}
+
 const newKey = async () => {
   // Node.js 18 has no global `crypto`.
   const random = globalThis.crypto ?? (await load("crypto")).webcrypto;
@@ -251,13 +306,15 @@ const retryDelayMs = retryAfter => {
 
 // A worker thread that renews a lease while the program blocks the event loop. Each message resets its timer.
 const RENEWER_SOURCE = `
+  const succeeds = (url, options) => new Promise(resolve => require("node:" + url.split(":")[0])
+    .request(url, options, response => resolve(response.resume().statusCode < 300)).on("error", () => resolve(false)).end());
   let timer;
-  require("node:worker_threads").parentPort.on("message", ({ method, urls, headers, everyMs }) => {
+  require("node:worker_threads").parentPort.on("message", ({ method, urls, headers, ca, everyMs }) => {
     clearInterval(timer);
     timer = setInterval(async () => {
       for (const url of urls) {
-        const call = fetch(url, { method, headers, signal: AbortSignal.timeout(everyMs) });
-        if (await call.then(answer => answer.ok, () => false)) break;
+        const signal = AbortSignal.timeout(everyMs);
+        if (await succeeds(url, { method, headers: Object.fromEntries(headers), ca, signal })) break;
       }
     }, everyMs);
   });`;
@@ -306,7 +363,7 @@ const requestSlots = new Semaphore(100);
 const longPollSlots = new Semaphore(300);
 
 /** Sends one request. Each chunk read from `blocks` resets the timeout, so that slow uploads do not fail. */
-async function send(url, timeoutMs, { blocks, isText, ...options }) {
+async function send(fetcher, url, timeoutMs, { blocks, isText, ...options }) {
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(new Error(`no response within ${timeoutMs / 1000} s`)), timeoutMs);
   async function* read() {
@@ -318,7 +375,7 @@ async function send(url, timeoutMs, { blocks, isText, ...options }) {
   // Without `redirect` and `window`, Node.js buffers the whole body in memory.
   const upload = blocks && { body: read(), duplex: "half", redirect: "error", window: null };
   try {
-    const response = await fetch(url, { ...options, ...upload, signal: stop.signal });
+    const response = await fetcher(url, { ...options, ...upload, signal: stop.signal });
     const content = !response.ok ? response.json().catch(() => {}) : isText ? response.text() : response.json();
     return { response, json: await content };
   } finally {
@@ -811,9 +868,9 @@ class SenderLease {
     this.#timer = setInterval(() => { this.#heartbeat = this.#trySend("PUT", { lease: "10s" }); }, 2500);
     this.#timer.unref?.();
     this.#renewer = mayBlock ? await startRenewer() : null;
-    const { nodes, headers } = this.#connection.getTarget();
+    const { nodes, headers, ca } = this.#connection.getTarget();
     const urls = nodes.map(node => `${node}/senders?${new URLSearchParams({ ...this.#query, lease: "10s" })}`);
-    this.#renewer?.postMessage({ method: "PUT", urls, headers, everyMs: 3000 });
+    this.#renewer?.postMessage({ method: "PUT", urls, headers, ca, everyMs: 3000 });
   }
 
   /** Says that every job has been sent. */
@@ -848,7 +905,15 @@ export class Cluster {
   #advertised = [];
   /** All known addresses. The next request goes to the first. */
   #nodes;
-  #headers;
+  /** The options that `#configure` needs. @type {{ token?: string, caFile?: string | URL }} */
+  #credentials;
+  /** @type {Promise<void> | undefined} */
+  #configured;
+  #headers = new Headers();
+  /** @type {string | undefined} */
+  #ca;
+  /** @type {(url: string, options: RequestInit) => Promise<Response>} */
+  #fetch = (url, options) => fetch(url, options);
   #retryTimeoutMs;
   #discoverAt = 0;
   #hasWarned = false;
@@ -860,7 +925,7 @@ export class Cluster {
   /** What the other classes of this module may use. */
   #connection = {
     call: (...request) => this.#call(...request),
-    getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers] }),
+    getTarget: () => ({ nodes: this.#nodes, headers: [...this.#headers], ca: this.#ca }),
     /** After an older node has rejected digests, data is uploaded until this time. */
     noDigestsUntil: 0,
     warnOfUploads: reason => {
@@ -871,17 +936,33 @@ export class Cluster {
 
   /**
    * `nodes`: one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
-   * `patience`: the retry timeout, in seconds.
+   * `token`: an API token. `caFile`, in Node.js: the certificate of a private CA, which also makes HTTPS the default.
+   * Where these are undefined, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, as in the CLI.
+   * `retryTimeout`: how many seconds to keep retrying a request before throwing; `patience` is its old name.
+   * @param {string | string[]} nodes @param {import("./jobnode.mjs").ClusterOptions} options
    */
-  constructor(nodes = "127.0.0.1:5000", options = {}) {
-    const { token, patience = 60 } = checked("Cluster", options, ["token", "patience"]);
+  constructor(nodes = variable("JOBNODE_NODE") || "127.0.0.1:5000", options = {}) {
+    const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
+      checked("Cluster", options, ["token", "caFile", "retryTimeout", "patience"]);
+    if (patience !== undefined) console.warn("jobnode: the option patience is now called retryTimeout.");
+    if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
     if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
-    const urls = names.map(node => urlOf(node, "http:"));
+    const urls = names.map(node => urlOf(node, caFile ? "https:" : "http:"));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
     this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
-    this.#headers = new Headers(token ? { Authorization: `Bearer ${token.trim()}` } : {});
-    this.#retryTimeoutMs = 1000 * patience;
+    this.#credentials = { token, caFile };
+    this.#retryTimeoutMs = 1000 * retryTimeout;
+  }
+
+  /** Reads the token and the CA before the first request, since a constructor cannot await files. */
+  async #configure() {
+    const { caFile } = this.#credentials, token = this.#credentials.token ?? await findToken();
+    if (token) this.#headers.set("Authorization", `Bearer ${token.trim()}`);
+    if (!caFile) return;
+    this.#ca = await readText(caFile);
+    if (!this.#ca.includes("CERTIFICATE-----")) throw new TypeError(`${caFile} is not a certificate in PEM format.`);
+    this.#fetch = await fetchTrusting(this.#ca);
   }
 
   /**
@@ -1341,6 +1422,7 @@ export class Cluster {
    */
   async #call(method, path, query, settings = {}) {
     const { key, type, size = 0, wait = 0, limit = Infinity, ownJobs, findRejection, onSuccess, ...body } = settings;
+    await (this.#configured ??= this.#configure());
     if (performance.now() >= this.#discoverAt) {
       // Rediscover periodically: membership changes, and a new cluster may not know all of its nodes yet.
       this.#discoverAt = performance.now() + (this.#nodes.length > 1 ? 60000 : 1000);
@@ -1359,7 +1441,7 @@ export class Cluster {
         [node] = this.#nodes;
         // Uploads get an extra second per 16 kB.
         const timeoutMs = Math.min(30000 + 1000 * wait + Math.ceil(size / 16), Math.ceil(Math.max(100, limit - now)));
-        return send(`${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
+        return send(this.#fetch, `${node}${path}?${new URLSearchParams(query)}`, timeoutMs, { method, headers, ...body });
       }).catch(error => ({ error }));
       const failure = error ?? (response.ok ? findRejection?.(json) : toRefused(response.status, json));
       if (!failure) {
@@ -1373,7 +1455,9 @@ export class Cluster {
       }
       if (error && this.#advertised.length === 0 && !this.#hasWarned) {
         this.#hasWarned = true;
-        console.warn(`jobnode: ${node} is unreachable (${error.cause?.message ?? error.message}). Retrying.`);
+        const { message, code = "" } = error.cause ?? error;
+        const hint = /UNABLE_TO_|SELF_SIGNED/.test(code) && !this.#ca ? CA_HINT : "";
+        console.warn(`jobnode: ${node} is unreachable (${message}).${hint} Retrying.`);
       }
       this.#failOver(node, Boolean(response));
       const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
@@ -1481,12 +1565,13 @@ class LeasedResults {
 
   #hold(key) {
     this.#key = key;
-    const { nodes, headers } = this.#connection.getTarget();
+    const { nodes, headers, ca } = this.#connection.getTarget();
     const query = new URLSearchParams({ top: this.#top, ...this.#source, lease: time(this.#lease) });
     this.#renewer?.postMessage({
       method: "POST",
       urls: key ? nodes.map(node => `${node}/pullCompleted?${query}`) : [],
       headers: [...headers, ["Idempotency-Key", key]],
+      ca,
       everyMs: 500 * this.#lease,
     });
   }

@@ -79,6 +79,14 @@ _log = logging.getLogger("jobnode")
 # The node is down, or the connection broke.
 _TRANSPORT_ERRORS = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 
+# A value that is quoted, followed by a comment, or both. Docker passes on the lines of an env file verbatim.
+_WRAPPED = re.compile(r"""(["'])(.*?)\1(?:\s+#(?:\s.*)?)?|(.+?)\s+#(?:\s.*)?""", re.DOTALL)
+
+# The token of a line, which may be a whole header or a line of the node's token file.
+_TOKEN = re.compile(r"""(?:(?:authorization:\s*)?bearer\s+)?["']?([\w.~+/=-]+)["']?(?!\S)""", re.IGNORECASE | re.ASCII)
+
+_CA_HINT = " If the cluster has a private CA, pass ca_file or set JOBNODE_CA."
+
 # host[:port][/path]
 _ADDRESS = re.compile(
     r"(\[.+]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(/.*)?", re.IGNORECASE)
@@ -235,14 +243,22 @@ class Cluster:
     """A client for one cluster.
 
     `node` is one or more nodes, as "host:port" or URL, from which the client discovers the others; or a load balancer.
-    `patience` is the retry timeout: how many seconds to keep retrying a request before raising an error.
+    `token` is an API token, and `ca_file` the certificate of a private CA, which also makes HTTPS the default.
+    Where these are None, they come from JOBNODE_NODE, JOBNODE_TOKEN_FILE or JOBNODE_TOKEN, and JOBNODE_CA, as in the CLI.
+    `retry_timeout` is how many seconds to keep retrying a request before raising an error; `patience` is its old name.
     The client is thread-safe, and can be pickled for use in other processes.
     """
 
     def __init__(
-        self, node: str | Iterable[str] = "127.0.0.1:5000", *, token: str | None = None,
-        ca_file: str | os.PathLike[str] | None = None, patience: float = 60,
+        self, node: str | Iterable[str] | None = None, *, token: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
     ) -> None:
+        if patience is not None:
+            _log.warning("jobnode: the argument patience is now called retry_timeout.")
+            retry_timeout = patience
+        node = _variable("JOBNODE_NODE") or "127.0.0.1:5000" if node is None else node
+        token = _find_token() if token is None else token
+        ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
         scheme = "https" if ca_file else "http"
         names = re.split(r"[\s,\ufeff]+", node if isinstance(node, str) else " ".join(node))
         # _seeds were passed in, _advertised come from the nodes, and _nodes is their union. Requests go to _nodes[0].
@@ -253,9 +269,9 @@ class Cluster:
         self._nodes = self._seeds
         self._token = token and token.strip("\ufeff \t\r\n")
         # Keep the content rather than the path: a pickled client may run on another machine.
-        self._ca = Path(ca_file).read_text("ascii", "ignore") if ca_file else None
+        self._ca = _read_text(ca_file).encode("ascii", "ignore").decode() if ca_file else None
         _opener(self._ca, True)
-        self._retry_timeout = patience
+        self._retry_timeout = retry_timeout
         self._ask_for_others_at = 0.0
         self._has_warned = False
         # Keys of failed pulls that may have removed results, by process ID, batch and client.
@@ -727,7 +743,9 @@ class Cluster:
                 error = problem
                 if not self._advertised and not self._has_warned:
                     self._has_warned = True
-                    _log.warning("jobnode: %s is unreachable (%s). Retrying.", node, getattr(error, "reason", error))
+                    reason = getattr(error, "reason", error)
+                    hint = _CA_HINT if isinstance(reason, ssl.SSLCertVerificationError) and not self._ca else ""
+                    _log.warning("jobnode: %s is unreachable (%s).%s Retrying.", node, reason, hint)
             if time.monotonic() > end:
                 raise TimeoutError(f"The cluster did not respond in time: {error}") if end == limit else error
             self._fail_over(node, responded)
@@ -1303,8 +1321,39 @@ def _new_pull_key() -> str:
     return f"once:{uuid.uuid4()}"
 
 
+def _variable(name: str) -> str:
+    return _unwrap(os.environ.get(name, ""))
+
+
+def _unwrap(text: str) -> str:
+    text = text.strip("\ufeff \t\r\n")
+    wrapped = _WRAPPED.fullmatch(text)
+    return wrapped[2] or wrapped[3] or "" if wrapped else text
+
+
+def _read_text(path: str | os.PathLike[str]) -> str:
+    """Reads UTF-8, or the UTF-16 that PowerShell writes."""
+    content = Path(path).read_bytes()
+    return content.decode("utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
+
+
+def _find_token() -> str | None:
+    """Returns the first token in JOBNODE_TOKEN_FILE, or else JOBNODE_TOKEN, or None if neither is set."""
+    file, text = _variable("JOBNODE_TOKEN_FILE"), _variable("JOBNODE_TOKEN")
+    if file:
+        text = next((line for line in map(_unwrap, _read_text(file).splitlines()) if line and line[0] not in "#*"), "")
+    elif not text:
+        return None
+    found = _TOKEN.match(text)
+    if not found:
+        raise ValueError(f"{file or 'JOBNODE_TOKEN'} holds no token: a token has only letters, digits and -._~+/=.")
+    return found[1]
+
+
 def _url(node: str, scheme: str) -> str:
     """Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional."""
+    if "@" in node.split("://")[-1].split("/")[0]:
+        raise ValueError("A node's address cannot have a user or password: remove them, and pass a token.")
     if "://" not in node:
         parts = _ADDRESS.fullmatch(node)
         if not parts:

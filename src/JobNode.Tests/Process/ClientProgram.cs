@@ -9,7 +9,7 @@ internal static class ClientProgram
     public const string Python = """
         PYTHONPATH=clients/python python3 -c '
         import copy, io, jobnode, multiprocessing, os, pathlib, pickle, subprocess, sys, tempfile, time
-        cluster = jobnode.Cluster("{0}", patience=240)
+        cluster = jobnode.Cluster("{0}", retry_timeout=240)
         {1}'
         """;
 
@@ -21,7 +21,7 @@ internal static class ClientProgram
         // Node.js 18 has no global crypto.
         delete globalThis.crypto;
         const { Cluster, sumLine } = await import("./clients/javascript/jobnode.mjs");
-        const cluster = new Cluster("{0}", { patience: 240 });
+        const cluster = new Cluster("{0}", { retryTimeout: 240 });
         {1}'
         """;
 

@@ -1,0 +1,106 @@
+using System.Text;
+using JobNode.Tests.Cluster;
+using JobNode.Tests.Deploy;
+using JobNode.Tests.Security;
+using JobNode.Tests.Support;
+
+namespace JobNode.Tests.Processes;
+
+/// <summary>How the client libraries find a secured node: by arguments, or by the CLI's variables.</summary>
+public sealed class ClientConnectionTests : IAsyncLifetime, IDisposable
+{
+    private const string Token = "0123456789abcdef0123";
+
+    private readonly CertificateFolder _files = new();
+    private readonly ClusterUnderTest _cluster;
+
+    public ClientConnectionTests()
+    {
+        File.WriteAllText(_files.PathOf("tokens"), $"* enqueue,pull\n{Token} enqueue,pull ana\n");
+        File.WriteAllText(_files.PathOf("my-token"), $"{Token}\n");
+        _cluster = new ClusterUnderTest(1, adapt: (options, _) =>
+            options with { ApiTls = _files.Make("a"), ApiTokenFile = _files.PathOf("tokens"), Threads = 1 });
+    }
+
+    private string Node => $"{_cluster.OptionsOf(0).Listen}";
+
+    public Task InitializeAsync() => _cluster.StartAsync();
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    public void Dispose() => _files.Dispose();
+
+    [Theory]
+    [InlineData("py")]
+    [InlineData("js")]
+    public async Task The_manuals_example_connects_with_a_token_and_a_private_CA(string language)
+    {
+        string manual = await File.ReadAllTextAsync(Repository.PathOf("clients/README.md"));
+        string example = manual.Split($"```{language}\n")[1].Split("```")[0].Replace("10.0.0.1:5000", Node);
+
+        Assert.Equal("ana\n", await RunAsync(language, example));
+    }
+
+    [Theory]
+    [InlineData("py", """
+        for token in None, "":
+            print(jobnode.Cluster(token=token).client_name())
+        """)]
+    [InlineData("js", """
+        for (const token of [undefined, ""]) console.log(await new Cluster(undefined, { token }).clientName());
+        """)]
+    public async Task The_variables_of_the_command_line_are_the_defaults(string language, string code)
+    {
+        await File.WriteAllTextAsync(_files.PathOf("saved"), $"# mine\r\n* pull\r\n{Token} pull ana\r\n", Encoding.Unicode);
+        string cluster = $"JOBNODE_NODE='\"{Node}\"' JOBNODE_CA=ca.pem";
+
+        Assert.Equal("ana\n127.0.0.1\n", await RunAsync(language, code, $"{cluster} JOBNODE_TOKEN='Bearer {Token}'"));
+        Assert.Equal("ana\n127.0.0.1\n", await RunAsync(language, code, $"{cluster} JOBNODE_TOKEN_FILE=saved JOBNODE_TOKEN=x"));
+        Assert.Contains("JOBNODE_TOKEN holds no token", await RunAsync(language, code, $"{cluster} JOBNODE_TOKEN='a,b'"));
+    }
+
+    [Theory]
+    [InlineData("py", """jobnode.Cluster("NODE", patience=0).status()""", "retry_timeout")]
+    [InlineData("js", """await new Cluster("NODE", { patience: 0 }).status()""", "retryTimeout")]
+    public async Task Mistakes_and_old_names_get_their_remedy(string language, string code, string successor)
+    {
+        string untrusted = await RunAsync(language, code.Replace("NODE", $"https://{Node}"));
+        Assert.Contains($"patience is now called {successor}", untrusted);
+        Assert.Contains("set JOBNODE_CA", untrusted);
+
+        // A stack trace quotes the source, so the password must come from elsewhere.
+        string fromVariable = code.Replace("\"NODE\"", language == "py" ? "None" : "undefined");
+        string refused = await RunAsync(language, fromVariable, $"JOBNODE_NODE=http://ana:secret@{Node}");
+        Assert.Contains("cannot have a user or password", refused);
+        Assert.DoesNotContain("secret", refused);
+    }
+
+    /// <summary>With a CA, JavaScript cannot use fetch, so its requests take another path.</summary>
+    [Fact]
+    public async Task With_a_private_CA_javascript_sends_every_kind_of_body()
+    {
+        const string Code = """
+            const cluster = new Cluster();
+            const form = new FormData();
+            form.set("data", new Blob(["x"]));
+            for (const data of ["x", form]) await cluster.wait(await cluster.enqueue(data, 1));
+            await cluster.enqueueMany(["x"], 1, { batch: "b" });
+            const seen = new Set();
+            for await (const { result } of cluster.results(3)) seen.add(result.slice(0, 8));
+            console.log(...seen, await cluster.enqueue("x", 0).catch(error => error.kind));
+            """;
+
+        Assert.Equal("a4abd444 iterations-invalid\n", await RunAsync("js", Code, $"JOBNODE_NODE={Node} JOBNODE_CA=ca.pem"));
+    }
+
+    private async Task<string> RunAsync(string language, string code, string variables = "")
+    {
+        string module = Repository.PathOf("clients/javascript/jobnode.mjs");
+        (string command, string imports) = language == "py"
+            ? ("python3 -c", "import jobnode, pathlib")
+            : ("node --input-type=module -e", $"import fs from 'fs'; import {{ Cluster }} from '{module}';");
+        return (await Shell.TryAsync(
+            $"cd {_files.PathOf("")}; PYTHONPATH={Repository.PathOf("clients/python")} {variables} {command} \"$CODE\"",
+            ("CODE", $"{imports}\n{code}"))).Output;
+    }
+}
