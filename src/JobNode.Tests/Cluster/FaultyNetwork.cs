@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using JobNode.Raft.DotNext;
 using JobNode.Transport;
 
 namespace JobNode.Tests.Cluster;
@@ -38,6 +39,9 @@ internal sealed class FaultyNetwork(int seed)
 
     /// <summary>Whether any node has started to send a snapshot.</summary>
     public bool HasSentSnapshot { get; private set; }
+
+    /// <summary>Sees every HTTP request between nodes.</summary>
+    public Action<HttpRequestMessage>? OnRequest { get; set; }
 
     /// <summary>Returns the hooks for the outgoing connections of the node with this cluster port.</summary>
     public NetworkHooks HooksFor(int from) => new(
@@ -116,22 +120,23 @@ internal sealed class FaultyNetwork(int seed)
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
+            network.OnRequest?.Invoke(request);
             CancellationToken link = network._links.GetOrAdd(
                 (from, request.RequestUri!.Port), _ => new CancellationTokenSource()).Token;
 
             // Not disposed, because a streaming response outlives this method.
             var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, link);
-            bool isRaft = request.RequestUri.AbsolutePath.StartsWith("/cluster-consensus", StringComparison.Ordinal);
+            bool isRaft = request.RequestUri.AbsolutePath.StartsWith(DotNextSetup.Path, StringComparison.Ordinal);
             double roll = isRaft ? network.Next() : 1;
             try
             {
-                string? type = isRaft ? request.Headers.GetValues("X-Raft-Message-Type").Single() : null;
-                if (type == "PreVote")
+                string? type = isRaft ? request.Headers.GetValues(RaftHeaders.Type).Single() : null;
+                if (type == RaftHeaders.PreVote)
                 {
                     network._preVotes.AddOrUpdate((from, request.RequestUri.Port), 1, (_, count) => count + 1);
                 }
 
-                bool isSnapshot = type == "InstallSnapshot";
+                bool isSnapshot = type == RaftHeaders.InstallSnapshot;
                 if (isSnapshot && network.VanishesWithSnapshot)
                 {
                     var truncated = new TruncatedContent(request.Content!);

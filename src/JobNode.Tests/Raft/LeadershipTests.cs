@@ -77,7 +77,7 @@ public sealed class LeadershipTests : IDisposable
         using var client = new HttpMessageInvoker(network.CreateHandler());
         using var request = new HttpRequestMessage { Method = HttpMethod.Post, Version = HttpVersion.Version20 };
         request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
-        request.Headers.Add(RaftHttpTransport.TypeHeader, RaftHttpTransport.Resign);
+        request.Headers.Add(RaftHeaders.Type, RaftHeaders.Resign);
         network.AddressToVoter(request, cluster.Get<VoterSet>(0).Self, DotNextSetup.Path);
 
         using HttpResponseMessage response = await client.SendAsync(request, default);

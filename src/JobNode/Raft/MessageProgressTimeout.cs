@@ -50,7 +50,7 @@ internal sealed class MessageProgressTimeout(ClusterNetwork network, AdaptiveEle
         {
             Version = HttpVersion.Version20,
             VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-            Headers = { { RaftHttpTransport.TypeHeader, "Progress" } },
+            Headers = { { RaftHeaders.Type, "Progress" } },
         };
         try
         {

@@ -60,7 +60,7 @@ internal static class DotNextSetup
 
                 // Nodes up to 0.13 forward a resignation that was meant for themselves, and stop if the reply is an error.
                 IHeaderDictionary headers = http.Request.Headers;
-                if (headers[RaftHttpTransport.TypeHeader] == RaftHttpTransport.Resign)
+                if (headers[RaftHeaders.Type] == RaftHeaders.Resign)
                 {
                     return http.Response.WriteAsync(bool.FalseString, http.RequestAborted);
                 }
@@ -88,12 +88,11 @@ internal static class DotNextSetup
     /// </summary>
     private static void RaisePreVoteTerm(IHeaderDictionary headers, long currentTerm)
     {
-        const string TermHeader = "X-Raft-Term";
-        if (headers[RaftHttpTransport.TypeHeader] == "PreVote"
-            && long.TryParse(headers[TermHeader], out long term)
+        if (headers[RaftHeaders.Type] == RaftHeaders.PreVote
+            && long.TryParse(headers[RaftHeaders.Term], out long term)
             && term < currentTerm)
         {
-            headers[TermHeader] = $"{currentTerm}";
+            headers[RaftHeaders.Term] = $"{currentTerm}";
         }
     }
 }

@@ -12,14 +12,12 @@ namespace JobNode.Raft.DotNext;
 /// leader. And a node that is told to resign just after it has lost leadership forwards that request to the next leader.
 /// </remarks>
 internal sealed class RaftHttpTransport(
-    ClusterNetwork network, VoterSet voters, MessageProgressTimeout watcher, AdaptiveElectionTimeout electionTimeout, TimeProvider time)
-    : IHttpMessageHandlerFactory
+    ClusterNetwork network,
+    VoterSet voters,
+    MessageProgressTimeout progressTimeout,
+    AdaptiveElectionTimeout electionTimeout,
+    TimeProvider time) : IHttpMessageHandlerFactory
 {
-    public const string TypeHeader = "X-Raft-Message-Type";
-
-    /// <summary>The type of message that asks the leader to resign.</summary>
-    public const string Resign = "Resign";
-
     /// <summary>A reply counts as recent for this many election timeouts. A heartbeat may take up to two.</summary>
     private const int QuorumTimeoutElections = 4;
 
@@ -44,12 +42,12 @@ internal sealed class RaftHttpTransport(
     }
 
     public HttpMessageHandler CreateHandler(string name) =>
-        new VoterHandler(network, watcher, electionTimeout, _repliedAt, time);
+        new VoterHandler(network, progressTimeout, electionTimeout, _repliedAt, time);
 
     /// <summary>DotNext creates one for each voter.</summary>
     private sealed class VoterHandler(
         ClusterNetwork network,
-        MessageProgressTimeout watcher,
+        MessageProgressTimeout progressTimeout,
         AdaptiveElectionTimeout electionTimeout,
         ConcurrentDictionary<string, long> repliedAt,
         TimeProvider time) : DelegatingHandler(network.CreateHandler())
@@ -67,8 +65,8 @@ internal sealed class RaftHttpTransport(
         protected override async Task<HttpResponseMessage> SendAsync(
             HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            string type = request.Headers.TryGetValues(TypeHeader, out IEnumerable<string>? types) ? types.First() : "";
-            if (type == Resign)
+            string type = request.Headers.TryGetValues(RaftHeaders.Type, out IEnumerable<string>? types) ? types.First() : "";
+            if (type == RaftHeaders.Resign)
             {
                 return new HttpResponseMessage { Content = new StringContent(bool.FalseString) };
             }
@@ -77,13 +75,14 @@ internal sealed class RaftHttpTransport(
             network.AddressToVoter(request, voter, request.RequestUri.PathAndQuery);
             long bytes = request.Content?.Headers.ContentLength ?? 0;
             HttpResponseMessage response;
-            if (type == "InstallSnapshot" || bytes > TransferProgress.SmallMessageBytes)
+            if (type == RaftHeaders.InstallSnapshot || bytes > TransferProgress.SmallMessageBytes)
             {
                 response = await SendLargeAsync(request, voter, bytes, cancellationToken);
             }
             else
             {
-                long timeoutMs = type is "RequestVote" or "PreVote" ? NextVoteTimeoutMs() : 2 * electionTimeout.MaxMs;
+                bool isVote = type is RaftHeaders.RequestVote or RaftHeaders.PreVote;
+                long timeoutMs = isVote ? NextVoteTimeoutMs() : 2 * electionTimeout.MaxMs;
                 using var timeout = new TimeoutTokenSource(TimeSpan.FromMilliseconds(timeoutMs), time, cancellationToken);
                 response = await base.SendAsync(request, timeout.Token);
             }
@@ -121,7 +120,7 @@ internal sealed class RaftHttpTransport(
             try
             {
                 Task<HttpResponseMessage> sending = SendAndBufferAsync(client, request, abort.Token);
-                if (!await watcher.WatchAsync(voter, sending, bytes, token))
+                if (!await progressTimeout.WatchAsync(voter, sending, bytes, token))
                 {
                     await abort.CancelAsync();
                 }

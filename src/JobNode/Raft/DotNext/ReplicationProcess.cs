@@ -9,7 +9,7 @@ namespace JobNode.Raft.DotNext;
 /// <summary>Wraps DotNext's internal replication process for one node in one term.</summary>
 /// <remarks>
 /// Works around: DotNext hands the log only an entry reader, which neither identifies the receiver nor lets the log choose where
-/// to start. This class accesses four of its private fields, so a rename in the library fails at run time, not at compile time.
+/// to start. This class accesses four of its private fields, which only <c>DotNextAssumptionTests</c> can check.
 /// </remarks>
 internal sealed class ReplicationProcess(ILogEntryConsumer<IRaftLogEntry, Result<ReplicationStatus>> reader)
 {
