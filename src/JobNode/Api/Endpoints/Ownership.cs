@@ -21,7 +21,7 @@ internal enum JobAction
 
 /// <summary>
 /// Whose jobs a request is about. It first gets the filter that it asks for (<see cref="OwnerFilter"/>), which
-/// <see cref="Authorize"/> then narrows or refuses. The table in docs/http.md is the specification, and a test runs it.
+/// <see cref="Authorize"/> then narrows or refuses. The table in docs/concepts.md is the specification, and a test runs it.
 /// </summary>
 internal static class Ownership
 {
