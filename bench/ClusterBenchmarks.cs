@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using JobNode.Hashing.Diagnostics;
+using JobNode.Tests.Processes;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Bench;
@@ -56,12 +57,12 @@ internal sealed class ClusterBenchmarks(BenchRun run)
 
     private async Task EnqueueAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 3);
         await Task.Delay(run.Profile.SettleTime);
         emit("resident memory of an idle node (MB)", cluster.ResidentMegabytes);
         foreach (bool isLeader in (bool[])[true, false])
         {
-            using var client = new JobClient(cluster.Nodes[isLeader ? cluster.Leader : cluster.Follower]);
+            using var client = new JobClient(cluster.Urls[isLeader ? cluster.Leader : cluster.Follower]);
             foreach (int clients in (int[])[1, 16, 256])
             {
                 double before = cluster.CpuMicroseconds;
@@ -84,8 +85,8 @@ internal sealed class ClusterBenchmarks(BenchRun run)
 
     private async Task RunEndToEndAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
-        using var client = new JobClient(cluster.Nodes[cluster.Leader]);
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 3);
+        using var client = new JobClient(cluster.Urls[cluster.Leader]);
         LoadReport idle = await LoadDriver.RunAsync(1, run.Profile.LoadTime, _ => client.RunOneJobAsync(Body, ShortJob));
         emit("median latency (ms), 1 client", idle.MedianMs);
         LoadReport busy = await client.RunEndToEndAsync(256, run.Profile.LoadTime, Body, ShortJob);
@@ -99,8 +100,8 @@ internal sealed class ClusterBenchmarks(BenchRun run)
         // Vary the lengths: equal jobs would finish in bursts and skew the rate.
         int jobs = Math.Max(200, (int)(kernelRate * run.Profile.LaneTime.TotalSeconds / LongJob));
         ulong[] lengths = [.. Enumerable.Range(0, jobs).Select(job => LongJob / 100 * (ulong)(50 + (job * 37 % 101)))];
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 1);
-        using var client = new JobClient(cluster.Nodes);
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 1);
+        using var client = new JobClient(cluster.Urls);
         await client.EnqueueAsync(lengths);
         var done = new List<(DateTimeOffset At, double Iterations)>();
         while (done.Count < jobs)
@@ -131,18 +132,18 @@ internal sealed class ClusterBenchmarks(BenchRun run)
 
     private async Task KillLeadersAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3);
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 3);
         for (int kill = 0; kill < run.Profile.Kills; kill++)
         {
             int leader = cluster.Leader;
-            using var client = new JobClient([.. cluster.Nodes.Where((_, node) => node != leader)]);
+            using var client = new JobClient([.. cluster.Urls.Where((_, node) => node != leader)]);
             await Task.WhenAll(client.EnqueueAsync(0, SmallBody, 1), client.EnqueueAsync(1, SmallBody, 1));
             cluster.Kill(leader);
             long killedAt = Stopwatch.GetTimestamp();
             await await Task.WhenAny(RetryEnqueueAsync(client, 0), RetryEnqueueAsync(client, 1))
                 .WaitAsync(TimeSpan.FromMinutes(1));
             emit("failover time (ms)", Stopwatch.GetElapsedTime(killedAt).TotalMilliseconds);
-            cluster.Start(leader);
+            cluster.Restart(leader);
             await cluster.WaitUntilReadyAsync();
         }
     }
@@ -151,14 +152,14 @@ internal sealed class ClusterBenchmarks(BenchRun run)
     {
         string controlPath = Path.Combine(directory, "settings");
         await File.WriteAllBytesAsync(controlPath, new byte[2 * sizeof(long)]);
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 3, new Dictionary<string, string>
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 3, new()
         {
             ["LD_PRELOAD"] = Path.GetFullPath("artifacts/shim.so"),
             ["CHAOS_CONTROL"] = controlPath,
         });
-        using var client = new JobClient(cluster.Nodes);
+        using var client = new JobClient(cluster.Urls);
         await client.EnqueueAsync([.. Enumerable.Repeat(EndlessJob, 500)]);
-        long before = await cluster.ReadTermAsync();
+        long before = await ReadTermAsync(cluster);
         using (SafeFileHandle file = File.OpenHandle(controlPath, access: FileAccess.Write))
         {
             // The control file holds the clock offset, then the sync delay (see shim.c).
@@ -166,7 +167,7 @@ internal sealed class ClusterBenchmarks(BenchRun run)
         }
 
         await LoadDriver.RunAsync(16, run.Profile.SlowDiskTime, index => client.EnqueueAsync(index, SmallBody, 1));
-        emit($"elections in {run.Profile.SlowDiskTime.TotalSeconds * 5 / 4:0} s", await cluster.ReadTermAsync() - before);
+        emit($"elections in {run.Profile.SlowDiskTime.TotalSeconds * 5 / 4:0} s", await ReadTermAsync(cluster) - before);
     }
 
     private static async Task RetryEnqueueAsync(JobClient client, int clientIndex)
@@ -184,4 +185,8 @@ internal sealed class ClusterBenchmarks(BenchRun run)
             }
         }
     }
+
+    /// <summary>Returns the highest term of any node. Every election increments it.</summary>
+    private static async Task<long> ReadTermAsync(PublishedCluster cluster) =>
+        (await Task.WhenAll(cluster.Urls.Select((_, node) => cluster.ReadStatusAsync(node)))).Max(status => status.Term);
 }

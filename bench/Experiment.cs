@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench;
 

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net.Http.Json;
 using JobNode.Api;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench;
 
@@ -40,12 +41,12 @@ internal static class ManyClients
         string tokens = Path.Combine(Directory.CreateDirectory(directory).FullName, "tokens");
         await File.WriteAllLinesAsync(
             tokens, ["* pull", .. Enumerable.Range(0, clients).Select(client => $"{TokenOf(client)} enqueue client{client}")]);
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 1, new Dictionary<string, string>
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 1, new()
         {
             ["JOBNODE_THREADS"] = "1",
             ["JOBNODE_API_TOKEN_FILE"] = tokens,
         });
-        using var http = new HttpClient { BaseAddress = cluster.Nodes[0] };
+        using var http = new HttpClient { BaseAddress = cluster.Urls[0] };
         string label = LoadDriver.Label(clients);
 
         double before = cluster.ResidentMegabytes;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench;
 
@@ -18,10 +19,10 @@ internal static class ResultOrder
             """;
         return await run.MeasureAsync(method, async (target, runDir, emit) =>
         {
-            Cluster cluster = await Cluster.StartAsync(
+            PublishedCluster cluster = await PublishedCluster.StartAsync(
                 run.Binaries[target], runDir, 1, new Dictionary<string, string> { ["JOBNODE_THREADS"] = "1" });
             (int lanes, double speed) = await ReadCapacityAsync(cluster);
-            using var client = new JobClient(cluster.Nodes);
+            using var client = new JobClient(cluster.Urls);
             foreach (string kind in (string[])["equal", "mixed"])
             {
                 var random = new Random(Seed);
@@ -43,11 +44,11 @@ internal static class ResultOrder
     }
 
     /// <summary>Waits until the node has reported its lane count and hash rate.</summary>
-    private static async Task<(int Lanes, double Speed)> ReadCapacityAsync(Cluster cluster)
+    private static async Task<(int Lanes, double Speed)> ReadCapacityAsync(PublishedCluster cluster)
     {
         for (int attempt = 0; attempt < 100; attempt++)
         {
-            if ((await cluster.ReadLeaderStatusAsync()).Nodes is [{ IterationsPerSecond: > 0 } node])
+            if ((await cluster.ReadStatusAsync(cluster.Leader)).Nodes is [{ IterationsPerSecond: > 0 } node])
             {
                 return ((int)node.Lanes, (double)node.IterationsPerSecond);
             }

@@ -1,6 +1,8 @@
 using System.Diagnostics;
+using System.Globalization;
 using JobNode.Api;
 using JobNode.Settings;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench;
 
@@ -27,38 +29,38 @@ internal sealed class ScalingBenchmarks(BenchRun run)
 
     private async Task AddNodesAsync(string target, string directory, Action<string, double> emit)
     {
-        Cluster cluster = await Cluster.StartAsync(run.Binaries[target], directory, 1, new Dictionary<string, string>
+        PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], directory, 1, new()
         {
             ["JOBNODE_THREADS"] = "1",
             ["JOBNODE_VERIFY"] = "0",
         });
         MemberStatus first;
-        while ((first = (await cluster.ReadLeaderStatusAsync()).Nodes[0]).Lanes == 0)
+        while ((first = (await cluster.ReadStatusAsync(cluster.Leader)).Nodes[0]).Lanes == 0)
         {
             await Task.Delay(50);
         }
 
         int jobs = 3 * first.Lanes;
         ulong length = (ulong)(run.Profile.SpreadTime.TotalSeconds * first.IterationsPerSecond / jobs);
-        using var client = new JobClient(cluster.Nodes);
+        using var client = new JobClient(cluster.Urls);
         await client.EnqueueAsync([.. Enumerable.Repeat(length, jobs)]);
         int moved = 0;
         for (int nodes = 1; nodes <= 8; nodes *= 2)
         {
             Dictionary<string, int> before =
-                (await cluster.ReadLeaderStatusAsync()).Nodes.ToDictionary(node => node.Id, node => node.JobsHeld);
+                (await cluster.ReadStatusAsync(cluster.Leader)).Nodes.ToDictionary(node => node.Id, node => node.JobsHeld);
             for (int missing = nodes - before.Count; missing > 0; missing--)
             {
                 cluster.AddWorker();
             }
 
-            while ((await cluster.ReadLeaderStatusAsync()).Nodes.Count < nodes)
+            while ((await cluster.ReadStatusAsync(cluster.Leader)).Nodes.Count < nodes)
             {
                 await Task.Delay(50);
             }
 
             await Task.Delay(TimeSpan.FromSeconds(5));
-            MemberStatus[] after = [.. (await cluster.ReadLeaderStatusAsync()).Nodes];
+            MemberStatus[] after = [.. (await cluster.ReadStatusAsync(cluster.Leader)).Nodes];
             moved += after.Sum(node => Math.Max(0, before.GetValueOrDefault(node.Id) - node.JobsHeld));
             emit(
                 $"utilization 5 s after the join, {HumanFormat.Count(nodes, "node")}",
@@ -72,7 +74,7 @@ internal sealed class ScalingBenchmarks(BenchRun run)
         }
 
         // The first iteration hashes the upload on the receiving node, and the metric excludes it.
-        double computed = await cluster.SumIterationsAsync();
+        double computed = await SumIterationsAsync(cluster);
         emit("iterations recomputed", computed - (jobs * (length - 1.0)));
     }
 
@@ -81,22 +83,22 @@ internal sealed class ScalingBenchmarks(BenchRun run)
         foreach (int count in run.Profile.WorkerCounts)
         {
             string label = $"{count:N0} workers";
-            Cluster cluster = await Cluster.StartAsync(
-                run.Binaries[target], Path.Combine(directory, $"{count}"), 3, new Dictionary<string, string>
+            PublishedCluster cluster = await PublishedCluster.StartAsync(
+                run.Binaries[target], Path.Combine(directory, $"{count}"), 3, new()
                 {
                     ["JOBNODE_THREADS"] = "0",
                     ["JOBNODE_VERIFY"] = "0",
                 });
             await Task.Delay(run.Profile.SettleTime);
             double idle = await MeasureCpuAsync(cluster);
-            await using var workers = new SimulatedWorkers(count, cluster.ClusterAddresses);
+            await using var workers = new SimulatedWorkers(count, [.. cluster.ClusterAddresses.Select(address => $"{address}")]);
             await workers.WaitUntilConnectedAsync();
             await Task.Delay(run.Profile.SettleTime);
             double busy = await MeasureCpuAsync(cluster);
             emit($"CPU time per idle worker (μs/s), {label}", (busy - idle) / count);
-            emit($"resident memory of the leader (MB), {label}", cluster.ResidentBytesOf(cluster.Leader) / 1e6);
+            emit($"resident memory of the leader (MB), {label}", cluster.Servers[cluster.Leader].ResidentBytes / 1e6);
 
-            using var client = new JobClient(cluster.Nodes[cluster.Leader]);
+            using var client = new JobClient(cluster.Urls[cluster.Leader]);
             long begin = Stopwatch.GetTimestamp();
             long sent = 0;
             for (; Stopwatch.GetElapsedTime(begin) < run.Profile.LaneTime; sent += JobsPerRequest)
@@ -114,18 +116,24 @@ internal sealed class ScalingBenchmarks(BenchRun run)
             await cluster.WaitUntilReadyAsync();
             cluster.Kill(cluster.Leader);
             begin = Stopwatch.GetTimestamp();
-            await workers.WaitUntilConnectedAsync(oldLeader: cluster.ClusterAddresses[cluster.Leader]);
+            await workers.WaitUntilConnectedAsync(oldLeader: $"{cluster.ClusterAddresses[cluster.Leader]}");
             emit($"reconnect time (ms), {label}", Stopwatch.GetElapsedTime(begin).TotalMilliseconds);
             ServerProcess.KillAll();
         }
     }
 
     /// <returns>CPU time of all voters, in microseconds per second.</returns>
-    private async Task<double> MeasureCpuAsync(Cluster cluster)
+    private async Task<double> MeasureCpuAsync(PublishedCluster cluster)
     {
         double before = cluster.CpuMicroseconds;
         long begin = Stopwatch.GetTimestamp();
         await Task.Delay(4 * run.Profile.LaneTime);
         return (cluster.CpuMicroseconds - before) / Stopwatch.GetElapsedTime(begin).TotalSeconds;
     }
+
+    private static async Task<double> SumIterationsAsync(PublishedCluster cluster) =>
+        (await Task.WhenAll(cluster.Urls.Select((_, node) => cluster.ReadAsync(node, "/metrics"))))
+            .SelectMany(metrics => metrics.Split('\n'))
+            .Where(line => line.StartsWith("jobnode_iterations_total", StringComparison.Ordinal))
+            .Sum(line => double.Parse(line.Split(' ')[1], CultureInfo.InvariantCulture));
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench.Growth;
 

@@ -1,11 +1,12 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench.Growth;
 
 /// <summary>A leader with a <see cref="GrowthState"/>, and a worker, so that the leader's CPU time includes no hashing.</summary>
-internal sealed partial class GrowthNode(Cluster cluster, GrowthState state, string worker) : IDisposable
+internal sealed partial class GrowthNode(PublishedCluster cluster, GrowthState state, string worker) : IDisposable
 {
     private const string Bystander = "bystander";
 
@@ -15,7 +16,7 @@ internal sealed partial class GrowthNode(Cluster cluster, GrowthState state, str
 
     private static readonly GrowthRequest Probe = new("PUT /enqueue", "", Bystander, "iterations=1e12") { Body = "x" };
 
-    private readonly HttpClient _http = new() { BaseAddress = cluster.Nodes[0] };
+    private readonly HttpClient _http = new() { BaseAddress = cluster.Urls[0] };
     private Dictionary<double, double> _holds = [];
 
     public double ResidentMegabytes => cluster.ResidentMegabytes;
@@ -34,7 +35,7 @@ internal sealed partial class GrowthNode(Cluster cluster, GrowthState state, str
             $"{TokenOf(GrowthRequest.Operator)} admin {GrowthRequest.Operator}",
             .. names.Select(name => $"{TokenOf(name)} enqueue,pull {name}"),
         ]);
-        Cluster cluster = await Cluster.StartAsync(binary, directory, 1, new Dictionary<string, string>
+        PublishedCluster cluster = await PublishedCluster.StartAsync(binary, directory, 1, new()
         {
             ["JOBNODE_THREADS"] = "0",
             ["JOBNODE_API_TOKEN_FILE"] = tokens,
@@ -43,7 +44,7 @@ internal sealed partial class GrowthNode(Cluster cluster, GrowthState state, str
         using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(1));
         while (true)
         {
-            if (await cluster.ReadLeaderStatusAsync() is { Queue.Running: > 0, Nodes: var nodes })
+            if (await cluster.ReadStatusAsync(cluster.Leader) is { Queue.Running: > 0, Nodes: var nodes })
             {
                 return new GrowthNode(cluster, state, nodes.Single(node => node.Role == "worker").Id);
             }

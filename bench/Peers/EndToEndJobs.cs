@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
+using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 
 namespace JobNode.Bench.Peers;
 
@@ -40,10 +42,11 @@ internal static class EndToEndJobs
                 return;
             }
 
-            await MeasureSizesAsync((await Cluster.StartAsync(run.Binaries[target], $"{runDir}/one", 1)).Nodes[0], "one node");
+            PublishedCluster single = await PublishedCluster.StartAsync(run.Binaries[target], $"{runDir}/one", 1);
+            await MeasureSizesAsync(single.Urls[0], "one node");
             ServerProcess.KillAll();
-            Cluster cluster = await Cluster.StartAsync(run.Binaries[target], $"{runDir}/three", 3);
-            await MeasureSizesAsync(cluster.Nodes[cluster.Leader], "three nodes");
+            PublishedCluster cluster = await PublishedCluster.StartAsync(run.Binaries[target], $"{runDir}/three", 3);
+            await MeasureSizesAsync(cluster.Urls[cluster.Leader], "three nodes");
 
             async Task MeasureSizesAsync(Uri server, params string[] rows)
             {
@@ -65,7 +68,7 @@ internal static class EndToEndJobs
 
     private static async Task<Uri> StartAsync(string command, string directory)
     {
-        int port = ServerProcess.FindFreePorts(1)[0];
+        int port = FreePorts.Take(1)[0];
         var address = new Uri($"http://127.0.0.1:{port}");
 
         // Run in the current directory, so that relative paths in the command resolve.

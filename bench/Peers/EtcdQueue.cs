@@ -1,4 +1,6 @@
 using dotnet_etcd;
+using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 
 namespace JobNode.Bench.Peers;
 
@@ -12,7 +14,7 @@ internal sealed class EtcdQueue(EtcdClient client) : IQueue
 
     public static async Task<IQueue> StartAsync(string directory)
     {
-        int[] ports = ServerProcess.FindFreePorts(6);
+        int[] ports = FreePorts.Take(6);
         string[] clients = [.. ports[..3].Select(port => $"http://127.0.0.1:{port}")];
         string[] peers = [.. ports[3..].Select(port => $"http://127.0.0.1:{port}")];
         ServerProcess[] servers =

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench.Peers;
 
@@ -30,7 +31,7 @@ internal static class FolderRace
             async (target, runDir, emit) =>
             {
                 Uri? node = run.Binaries.TryGetValue(target, out string? binary)
-                    ? (await Cluster.StartAsync(binary, runDir, nodes: 1)).Nodes[0]
+                    ? (await PublishedCluster.StartAsync(binary, runDir, voters: 1)).Urls[0]
                     : null;
                 if (node is not null)
                 {

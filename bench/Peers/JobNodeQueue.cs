@@ -1,12 +1,13 @@
 using System.Text;
+using JobNode.Tests.Processes;
 
 namespace JobNode.Bench.Peers;
 
-internal sealed class JobNodeQueue(Cluster cluster) : IQueue
+internal sealed class JobNodeQueue(PublishedCluster cluster) : IQueue
 {
     public const string Description = "three nodes with default settings; fsyncs before acknowledging";
 
-    private readonly JobClient _client = new(cluster.Nodes);
+    private readonly JobClient _client = new(cluster.Urls);
 
     public Task PushAsync(int clientIndex) => _client.EnqueueAsync(clientIndex, IQueue.Message, 1);
 

@@ -1,3 +1,5 @@
+using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 using NATS.Client.Core;
 using NATS.Client.JetStream;
 using NATS.Client.JetStream.Models;
@@ -26,7 +28,7 @@ internal sealed class NatsQueue(NatsConnection[] connections) : IQueue
     /// <param name="isSynced">Whether to fsync every write (see <see cref="CanSyncAsync"/>).</param>
     public static async Task<IQueue> StartAsync(string directory, bool isSynced)
     {
-        int[] ports = ServerProcess.FindFreePorts(6);
+        int[] ports = FreePorts.Take(6);
         string routes = string.Join(',', ports[3..].Select(port => $"nats://127.0.0.1:{port}"));
         string configuration = Path.Combine(directory, "nats.conf");
         await File.WriteAllTextAsync(

@@ -1,3 +1,5 @@
+using JobNode.Tests.Processes;
+
 namespace JobNode.Bench.Peers;
 
 /// <summary>Compares enqueue throughput and latency with other queues, each driven by its own .NET client.</summary>
@@ -16,7 +18,7 @@ internal static class PeerComparison
             (
                 "jobnode",
                 JobNodeQueue.Description,
-                async runDir => new JobNodeQueue(await Cluster.StartAsync(run.Binary, runDir, 3))),
+                async runDir => new JobNodeQueue(await PublishedCluster.StartAsync(run.Binary, runDir, 3))),
             canSync
                 ? (SyncedNats, NatsQueue.SyncedDescription, runDir => NatsQueue.StartAsync(runDir, isSynced: true))
                 : (SyncedNats, $"**not measured**, because it needs nats-server {NatsQueue.MinSyncVersion} or later", null),

@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 using RabbitMQ.Client;
 
 namespace JobNode.Bench.Peers;
@@ -12,7 +14,7 @@ internal sealed class RabbitQueue(IReadOnlyList<IConnection> connections) : IQue
 
     public static async Task<IQueue> StartAsync(string directory)
     {
-        int[] ports = ServerProcess.FindFreePorts(7);
+        int[] ports = FreePorts.Take(7);
 
         // Start the port mapper explicitly, or Erlang would spawn one that outlives the benchmark.
         _ = new ServerProcess(Path.Combine(directory, "epmd"), ["epmd", "-port", $"{ports[6]}", "-address", "127.0.0.1"]);

@@ -1,3 +1,5 @@
+using JobNode.Tests.Processes;
+using JobNode.Tests.Support;
 using StackExchange.Redis;
 
 namespace JobNode.Bench.Peers;
@@ -8,7 +10,7 @@ internal sealed class RedisQueue(ConnectionMultiplexer client) : IQueue
 
     public static async Task<IQueue> StartAsync(string directory)
     {
-        int port = ServerProcess.FindFreePorts(1)[0];
+        int port = FreePorts.Take(1)[0];
         var server = new ServerProcess(
             directory,
             [

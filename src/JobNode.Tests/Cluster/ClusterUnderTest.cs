@@ -30,8 +30,6 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
     private static readonly KernelCatalog Kernel = KernelCatalog.Create("scalar");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
-    private static int s_lastPort = Random.Shared.Next(22_000);
-
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode").FullName;
     private readonly NodeOptions[] _options;
     private readonly Node?[] _nodes;
@@ -41,7 +39,7 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
 
     public ClusterUnderTest(int nodes, int seed = 0, Func<NodeOptions, int, NodeOptions>? adapt = null)
     {
-        int[] ports = TakePorts(2 * nodes);
+        int[] ports = FreePorts.Take(2 * nodes);
         _seed = seed;
         Network = new FaultyNetwork(seed);
         Log = new ClusterLog(Clock);
@@ -332,28 +330,6 @@ internal sealed class ClusterUnderTest : IAsyncDisposable
             // HttpClient throws this unwrapped if the connection is closed right after it was established.
             throw new HttpRequestException(error.Message, error);
         }
-    }
-
-    /// <summary>Returns unique ports below the ephemeral range, so that a restarted node finds its port still free.</summary>
-    public static int[] TakePorts(int count)
-    {
-        var ports = new List<int>();
-        while (ports.Count < count)
-        {
-            int port = 10_000 + (int)((uint)Interlocked.Increment(ref s_lastPort) % 22_000);
-            try
-            {
-                using var listener = new TcpListener(IPAddress.Loopback, port);
-                listener.Start();
-                ports.Add(port);
-            }
-            catch (SocketException)
-            {
-                // In use, so try the next one.
-            }
-        }
-
-        return [.. ports.Order()];
     }
 
     /// <summary>

@@ -4,6 +4,7 @@ using JobNode.Runtime;
 using JobNode.Settings;
 using JobNode.Storage;
 using JobNode.Tests.Security;
+using JobNode.Tests.Support;
 using Xunit.Abstractions;
 
 namespace JobNode.Tests.Cluster;
@@ -339,7 +340,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
 
     private static void Move(ClusterUnderTest cluster, params int[] nodes)
     {
-        int[] ports = ClusterUnderTest.TakePorts(nodes.Length);
+        int[] ports = FreePorts.Take(nodes.Length);
         for (int i = 0; i < nodes.Length; i++)
         {
             HostPort old = cluster.OptionsOf(nodes[i]).ClusterListen;

@@ -17,7 +17,7 @@ public sealed class SleepTests
     private static readonly string[] Exempt =
     [
         "Cli/FakeResults.cs", "Cluster/Bandwidth.cs", "Cluster/ClusterUnderTest.cs", "Cluster/FaultyNetwork.cs",
-        "Cluster/Schedule.cs", "Process/PublishedCluster.cs", "Process/SiegeTests.cs",
+        "Cluster/Schedule.cs", "Process/ServerProcess.cs", "Process/SiegeTests.cs",
     ];
 
     [Fact]

@@ -16,8 +16,7 @@ public sealed class AllocationTests
     [InlineData("GET", "/jobs/ID", 3_680)]
     public async Task A_request_allocates_no_more_than_its_baseline(string method, string path, int bytes)
     {
-        await using var cluster = new PublishedCluster(1);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         using var http = new HttpClient { BaseAddress = new Uri($"http://{cluster.Api(0)}") };
         string job = await SendAsync(HttpMethod.Put, "/enqueue?iterations=1");
         path = path.Replace("ID", job.Split('"')[3], StringComparison.Ordinal);

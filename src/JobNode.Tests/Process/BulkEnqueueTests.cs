@@ -42,8 +42,7 @@ public sealed class BulkEnqueueTests
         """)]
     public async Task Jobs_keep_their_order_and_names_and_a_second_run_adds_only_the_missing_ones(string language, string code)
     {
-        await using var cluster = new PublishedCluster(1);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         Assert.Equal("1104\n", await RunAsync(language, $"{cluster.Api(0)}", code));
     }
 

@@ -50,8 +50,7 @@ public sealed class ClientTests
     [InlineData("node examples/many-jobs.mjs")]
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
     {
-        await using var cluster = new PublishedCluster(3);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var client = Process.Start(new ProcessStartInfo("bash", ["-c", $"{program} {cluster.Api(0)} 2>&1"])
         {
             WorkingDirectory = Repository.PathOf("."),
@@ -65,7 +64,7 @@ public sealed class ClientTests
                     .Queue.Completed >= 100,
             () => "100 jobs are completed");
 
-        await cluster.KillAsync(0);
+        cluster.Kill(0);
         string printed = await output.WaitAsync(TimeSpan.FromMinutes(4));
         Assert.True(printed == "1000 jobs, 1000 correct results\n", printed);
     }
@@ -103,8 +102,7 @@ public sealed class ClientTests
     [BinaryFact]
     public async Task The_javascript_client_hashes_the_content_of_a_form_a_stream_or_a_blob_and_rejects_an_object()
     {
-        await using var cluster = new PublishedCluster(1);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
             node --input-type=module -e '
                 import { Cluster } from "./clients/javascript/jobnode.mjs";
@@ -123,8 +121,7 @@ public sealed class ClientTests
     [BinaryFact]
     public async Task Every_documented_way_to_install_the_clients_works()
     {
-        await using var cluster = new PublishedCluster(1);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
             dir=$(mktemp -d)
             trap 'kill $(jobs -p); rm -rf "$dir"' EXIT
@@ -132,7 +129,7 @@ public sealed class ClientTests
             mkdir "$dir/release"
             bash scripts/clients.sh "$dir/release"
             test -z "$(find "$dir/release" -type f ! -perm -o=r)"
-            export REPOSITORY=file://$PWD RELEASE=http://127.0.0.1:{{ClusterUnderTest.TakePorts(1)[0]}}
+            export REPOSITORY=file://$PWD RELEASE=http://127.0.0.1:{{FreePorts.Take(1)[0]}}
             export VERSION=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')
             python3 -m http.server --bind 127.0.0.1 --directory "$dir/release" "${RELEASE##*:}" >"$dir/log" 2>&1 &
             code() { sed -n "/^\`\`\`$1/,/^\`\`\`$/{//!p}" <<<"$readme"; }
@@ -178,7 +175,7 @@ public sealed class ClientTests
 
         public Balancer()
         {
-            int[] ports = ClusterUnderTest.TakePorts(2);
+            int[] ports = FreePorts.Take(2);
             Port = ports[0];
             WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
             builder.Logging.ClearProviders();

@@ -132,8 +132,7 @@ public sealed class ConsumerTests
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()
     {
         const int Jobs = 10_000;
-        await using var cluster = new PublishedCluster(3);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var http = new HttpClient();
         using var jobs = new StringContent(string.Concat(
             Enumerable.Range(0, Jobs).Select(number => $"{{\"text\":\"{number}\",\"iterations\":1}}\n")));
@@ -161,7 +160,7 @@ public sealed class ConsumerTests
             return leader >= 0;
         });
         first.Kill();
-        await cluster.KillAsync(leader);
+        cluster.Kill(leader);
         await UntilAsync(async () => (status = await StatusAsync((leader + 1) % 3)).Queue is { Pulled: Jobs, Completed: 0 });
         foreach (Process other in others)
         {

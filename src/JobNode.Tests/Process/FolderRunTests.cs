@@ -23,8 +23,7 @@ public sealed class FolderRunTests : IDisposable
     [InlineData("sha256")]
     public async Task Every_list_of_sums_passes_the_check_for_any_name_and_locale(string hash)
     {
-        await using var cluster = new PublishedCluster(1, "--threads", "1");
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1, new() { ["JOBNODE_THREADS"] = "1" });
         Array.ForEach(Names, name => File.WriteAllText($"{_root}/{name}", name));
         await Shell.RunAsync($$"""
             cd {{_root}}; echo 1 >$'latin\xe9'; echo 2 >Icon; echo 3 >sums
@@ -48,8 +47,7 @@ public sealed class FolderRunTests : IDisposable
     {
         const int Rounds = 6;
         var random = new Random(seed);
-        await using var cluster = new PublishedCluster(3, "--threads", "1");
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(3, new() { ["JOBNODE_THREADS"] = "1" });
         int leaderDies = random.Next(Rounds);
         int node = random.Next(3);
         Change(random, changes: 2000);
@@ -64,7 +62,11 @@ public sealed class FolderRunTests : IDisposable
                 // Real time: the faults hit the command at random points.
                 await Task.Delay(random.Next(80));
                 File.Delete(random.GetItems([.. Directory.GetFiles($"{_root}/in").Order(StringComparer.Ordinal)], 1)[0]);
-                await (round == leaderDies ? cluster.KillAsync(leader) : Task.CompletedTask);
+                if (round == leaderDies)
+                {
+                    cluster.Kill(leader);
+                }
+
                 node = round == leaderDies ? (leader + 1) % 3 : node;
 
                 // Real time: so does the kill.

@@ -13,7 +13,7 @@ namespace JobNode.Tests.Processes;
 public sealed class ProcessEnvironmentTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
-    private readonly int[] _ports = ClusterUnderTest.TakePorts(2);
+    private readonly int[] _ports = FreePorts.Take(2);
 
     private string Log => $"{_directory}/log";
 

@@ -37,8 +37,7 @@ public sealed class PublishedBinaryTests
             await File.WriteAllTextAsync($"{folder}/libssl.so.{version}", "");
         }
 
-        await using var node = new PublishedCluster(1, [$"LD_LIBRARY_PATH={folder}"], []);
-        await node.WaitUntilReadyAsync();
+        using PublishedCluster node = await PublishedCluster.StartAsync(1, new() { ["LD_LIBRARY_PATH"] = folder });
         using var http = new HttpClient();
         Assert.Contains("<script", await http.GetStringAsync($"http://{node.Api(0)}/"), StringComparison.Ordinal);
         Directory.Delete(folder, recursive: true);
@@ -48,11 +47,10 @@ public sealed class PublishedBinaryTests
     [BinaryFact]
     public async Task Only_kernels_run_on_idle_threads_and_no_signal_waits_for_them()
     {
-        await using var node = new PublishedCluster(1, "--threads 2");
-        await node.WaitUntilReadyAsync();
+        using PublishedCluster node = await PublishedCluster.StartAsync(1, new() { ["JOBNODE_THREADS"] = "2" });
         await ClusterUnderTest.UntilAsync(
-            () => node.FindIdleThreads(0).Count >= 2, "two threads use SCHED_IDLE");
-        Assert.Equal([("kernel", false), ("kernel", false)], node.FindIdleThreads(0));
+            () => FindIdleThreads(node.Servers[0].Id).Count >= 2, "two threads use SCHED_IDLE");
+        Assert.Equal([("kernel", false), ("kernel", false)], FindIdleThreads(node.Servers[0].Id));
     }
 
     [RootBinaryFact]
@@ -74,7 +72,7 @@ public sealed class PublishedBinaryTests
     public async Task It_stops_gracefully_on_a_signal_and_leaves_files_that_only_their_owner_can_read()
     {
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        int[] ports = ClusterUnderTest.TakePorts(2);
+        int[] ports = FreePorts.Take(2);
         string command = $"exec timeout --foreground --preserve-status 240 {s_path} serve --data-dir {folder} "
             + $"--listen 127.0.0.1:{ports[0]} --cluster-listen 127.0.0.1:{ports[1]} 2>&1";
         using var node = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
@@ -101,5 +99,30 @@ public sealed class PublishedBinaryTests
         Assert.Contains("Stopping: it got a signal", output, StringComparison.Ordinal);
         Assert.DoesNotContain(" warn: ", output, StringComparison.Ordinal);
         Assert.DoesNotContain(" fail: ", output, StringComparison.Ordinal);
+    }
+
+    /// <summary>Returns a process's SCHED_IDLE threads, and whether each has no signals blocked.</summary>
+    private static List<(string Name, bool TakesSignals)> FindIdleThreads(int process)
+    {
+        const int BlockedSignals = 30, Policy = 39;
+        const string SchedIdle = "5";
+        var threads = new List<(string, bool)>();
+        foreach (string thread in Directory.GetDirectories($"/proc/{process}/task"))
+        {
+            try
+            {
+                if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
+                    && rest.Split(' ') is var fields && fields[Policy] == SchedIdle)
+                {
+                    threads.Add((name, fields[BlockedSignals] == "0"));
+                }
+            }
+            catch (IOException)
+            {
+                // The thread has exited.
+            }
+        }
+
+        return threads;
     }
 }

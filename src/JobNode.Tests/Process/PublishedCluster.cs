@@ -1,129 +1,142 @@
-using System.Diagnostics;
 using System.Net;
-using System.Net.Http.Json;
-using System.Text.RegularExpressions;
+using System.Text.Json;
 using JobNode.Api;
-using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Runs nodes of the native binary on loopback, with their data and logs in a temporary directory.</summary>
-internal sealed class PublishedCluster : IAsyncDisposable
+/// <summary>
+/// Nodes of a native binary on loopback, for the tests and the benchmarks. Their settings are the defaults, except for the given
+/// environment variables.
+/// </summary>
+internal sealed class PublishedCluster : IDisposable
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
-    private readonly int[] _ports;
-    private readonly Process[] _nodes;
+    private static readonly HttpClient Http = new() { Timeout = TimeSpan.FromSeconds(5) };
 
-    public PublishedCluster(int nodes, params string[] flags)
-        : this(nodes, [], flags)
+    private readonly string _binary;
+    private readonly string _directory;
+    private readonly Dictionary<string, string>? _variables;
+    private readonly int _voters;
+    private readonly List<Node> _nodes = [];
+
+    private PublishedCluster(string binary, string directory, int voters, Dictionary<string, string>? variables)
     {
+        (_binary, _directory, _voters, _variables) = (binary, directory, voters, variables);
+        int[] ports = FreePorts.Take(2 * voters);
+        ClusterAddresses = [.. ports[voters..].Select(port => new IPEndPoint(IPAddress.Loopback, port))];
+        for (int node = 0; node < voters; node++)
+        {
+            Add(ports[node], ports[voters + node], []);
+        }
     }
 
-    /// <param name="nodes">The number of nodes.</param>
-    /// <param name="variables">Environment variables, as NAME=VALUE.</param>
-    /// <param name="flags">Flags of <c>jobnode serve</c>.</param>
-    public PublishedCluster(int nodes, IEnumerable<string> variables, IEnumerable<string> flags)
+    /// <summary>The API URLs of the voters, followed by those of the workers.</summary>
+    public IReadOnlyList<Uri> Urls => [.. _nodes.Select(node => new Uri($"http://{node.Api}"))];
+
+    /// <summary>The processes, in the order of <see cref="Urls"/>.</summary>
+    public IReadOnlyList<ServerProcess> Servers => [.. _nodes.Select(node => node.Server)];
+
+    /// <summary>Where the voters listen for other nodes.</summary>
+    public IReadOnlyList<IPEndPoint> ClusterAddresses { get; }
+
+    /// <summary>Index of the leader, as of the last <see cref="WaitUntilReadyAsync"/>.</summary>
+    public int Leader { get; private set; }
+
+    public int Follower => (Leader + 1) % _voters;
+
+    /// <summary>The mean of the voters.</summary>
+    public double ResidentMegabytes => Servers.Take(_voters).Average(server => server.ResidentBytes) / 1e6;
+
+    /// <summary>The total of the voters.</summary>
+    public double CpuMicroseconds => Servers.Take(_voters).Sum(server => server.CpuTime.TotalMicroseconds);
+
+    /// <summary>Starts artifacts/jobnode in a temporary directory, and waits until the cluster is ready.</summary>
+    public static Task<PublishedCluster> StartAsync(int voters, Dictionary<string, string>? variables = null) => StartAsync(
+        Repository.PathOf("artifacts/jobnode"), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
+
+    /// <summary>Starts a cluster and waits until it is ready. Disposing of it deletes the directory.</summary>
+    public static async Task<PublishedCluster> StartAsync(
+        string binary, string directory, int voters, Dictionary<string, string>? variables = null)
     {
-        _ports = ClusterUnderTest.TakePorts(2 * nodes);
-        string peers = string.Join(',', Enumerable.Range(0, nodes).Select(ClusterPort));
-        _nodes =
-        [
-            .. Enumerable.Range(0, nodes).Select(node => Start(
-                $"exec env {string.Join(' ', variables)} {Repository.PathOf("artifacts/jobnode")} serve "
-                + $"--data-dir {_directory}/{node} --listen {Api(node)} "
-                + $"--cluster-listen {ClusterPort(node)} --peers {peers} {string.Join(' ', flags)} "
-                + $">{_directory}/{node}.log 2>&1")),
-        ];
+        var cluster = new PublishedCluster(binary, directory, voters, variables);
+        await cluster.WaitUntilReadyAsync();
+        return cluster;
     }
 
-    public IPEndPoint Api(int node) => new(IPAddress.Loopback, _ports[2 * node]);
+    public IPEndPoint Api(int node) => _nodes[node].Api;
 
-    public IPEndPoint ClusterPort(int node) => new(IPAddress.Loopback, _ports[(2 * node) + 1]);
+    public void Kill(int node) => _nodes[node].Server.Kill();
 
+    /// <summary>Starts a killed node on its data directory.</summary>
+    public void Restart(int node) => _nodes[node] = _nodes[node] with { Server = Launch(node, _nodes[node].Flags) };
+
+    /// <summary>Starts a compute-only node.</summary>
+    public void AddWorker(params string[] flags)
+    {
+        int[] ports = FreePorts.Take(2);
+        Add(ports[0], ports[1], ["--compute-only", .. flags]);
+    }
+
+    /// <summary>Waits until all voters are ready, and know the leader and each other's addresses.</summary>
     public async Task WaitUntilReadyAsync()
     {
-        using var http = new HttpClient();
-        for (int node = 0; node < _nodes.Length; node++)
+        for (int node = 0; node < _voters; node++)
         {
-            for (int left = 2400; !await IsReadyAsync(node); left--)
-            {
-                Assert.True(left > 0, $"a node is not ready within four minutes: {string.Join('\n', ReadLog())}");
-                await Task.Delay(100);
-            }
+            await ReadAsync(node, "/readyz");
         }
 
-        async Task<bool> IsReadyAsync(int node)
+        await _nodes[0].Server.RetryAsync(async () =>
         {
-            try
+            ClusterStatus[] views = await Task.WhenAll(Enumerable.Range(0, _voters).Select(ReadStatusAsync));
+            string[] roles = [.. views.Select(status => status.Node.Role)];
+            Leader = Array.IndexOf(roles, "leader");
+
+            // A client that knows one node discovers the others through it.
+            if (Leader < 0 || roles.Count(role => role == "voter") != _voters - 1
+                || views.Any(status => status.Nodes.Count(known => known.ApiAddress is not null) < _voters))
             {
-                // A client that knows one node discovers the others through it.
-                using HttpResponseMessage response = await http.GetAsync($"http://{Api(node)}/readyz");
-                return response.IsSuccessStatusCode
-                    && (await http.GetFromJsonAsync($"http://{Api(node)}/status", ApiJson.Default.ClusterStatus))!
-                        .Nodes.Count(known => known.ApiAddress is not null) == _nodes.Length;
+                throw new InvalidOperationException($"The cluster has not formed. Node roles: {string.Join(", ", roles)}.");
             }
-            catch (HttpRequestException)
-            {
-                return false;
-            }
-        }
+        });
     }
 
-    public async Task KillAsync(int node)
+    /// <summary>Gets a path from a node, and retries until that succeeds.</summary>
+    public async Task<string> ReadAsync(int node, string path)
     {
-        _nodes[node].Kill();
-        await _nodes[node].WaitForExitAsync();
+        string body = "";
+        await _nodes[node].Server.RetryAsync(async () => body = await Http.GetStringAsync(new Uri(Urls[node], path)));
+        return body;
     }
 
-    /// <summary>Resident memory of each node.</summary>
-    public long[] MemoryMb() =>
-        [.. _nodes.Select(node => Process.GetProcessById(node.Id)).Select(node => node.WorkingSet64 >> 20)];
+    public async Task<ClusterStatus> ReadStatusAsync(int node) =>
+        JsonSerializer.Deserialize(await ReadAsync(node, "/status"), ApiJson.Default.ClusterStatus)!;
 
-    /// <summary>Returns a node's SCHED_IDLE threads, and whether each has no signals blocked.</summary>
-    public List<(string Name, bool TakesSignals)> FindIdleThreads(int node)
-    {
-        const int BlockedSignals = 30, Policy = 39;
-        const string SchedIdle = "5";
-        var threads = new List<(string, bool)>();
-        foreach (string thread in Directory.GetDirectories($"/proc/{_nodes[node].Id}/task"))
-        {
-            try
-            {
-                if (File.ReadAllText($"{thread}/stat").Split('(', ')') is [_, var name, var rest]
-                    && rest.Split(' ') is var fields && fields[Policy] == SchedIdle)
-                {
-                    threads.Add((name, fields[BlockedSignals] == "0"));
-                }
-            }
-            catch (IOException)
-            {
-                // The thread has exited.
-            }
-        }
-
-        return threads;
-    }
-
-    /// <summary>The logs of the nodes, without their banners.</summary>
+    /// <summary>The log lines of all nodes, without their banners. Only log lines begin with a date.</summary>
     public string[] ReadLog() =>
-    [
-        .. Directory.GetFiles(_directory, "*.log").SelectMany(File.ReadAllLines).Where(
-            line => Regex.IsMatch(line, @"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\S* ", RegexOptions.None, TimeSpan.FromMinutes(4))),
-    ];
+        [.. Servers.SelectMany(server => File.ReadAllLines(server.LogPath)).Where(line => line is ['2', _, _, _, '-', ..])];
 
-    public async ValueTask DisposeAsync()
+    public void Dispose()
     {
-        foreach (Process node in _nodes)
-        {
-            node.Kill();
-            await node.WaitForExitAsync();
-            node.Dispose();
-        }
-
+        _nodes.ForEach(node => node.Server.Kill());
         Directory.Delete(_directory, recursive: true);
     }
 
-    private static Process Start(string command) =>
-        Process.Start(new ProcessStartInfo("bash", ["-c", command]) { UseShellExecute = false })!;
+    private void Add(int apiPort, int clusterPort, string[] more)
+    {
+        var api = new IPEndPoint(IPAddress.Loopback, apiPort);
+        string[] flags =
+        [
+            "--listen", $"{api}", "--cluster-listen", $"127.0.0.1:{clusterPort}", "--peers", string.Join(',', ClusterAddresses),
+            .. more,
+        ];
+        _nodes.Add(new Node(api, flags, Launch(_nodes.Count, flags)));
+    }
+
+    private ServerProcess Launch(int node, string[] flags)
+    {
+        string directory = Path.Combine(_directory, $"node{node}");
+        return new ServerProcess(directory, [_binary, "serve", "--data-dir", $"{directory}/data", .. flags], _variables);
+    }
+
+    private sealed record Node(IPEndPoint Api, string[] Flags, ServerProcess Server);
 }

@@ -32,9 +32,8 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     [BinaryFact]
     public async Task Hostile_clients_neither_disturb_ordinary_ones_nor_fill_memory_and_logs()
     {
-        await using var cluster = new PublishedCluster(
-            3, "--max-memory", $"{MaxMemoryMb}MiB", "--max-jobs-per-client", "50000");
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(
+            3, new() { ["JOBNODE_MAX_MEMORY"] = $"{MaxMemoryMb}MiB", ["JOBNODE_MAX_JOBS_PER_CLIENT"] = "50000" });
 
         // Keep all lanes busy from the start, as in any cluster in use.
         const string Long = "{\"text\":\"a\",\"iterations\":5000000000,\"priority\":9}\n";
@@ -56,12 +55,12 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
             .. Enumerable.Range(0, 24).Select(_ => RepeatAsync(address => StallAsync(address, cluster.Api(0)))),
             .. Enumerable.Range(0, 4).Select(_ => RepeatAsync(address => HoldAsync(address, cluster.Api(1)))),
             SendGarbageAsync(cluster.Api(2)),
-            SendGarbageAsync(cluster.ClusterPort(0)),
+            SendGarbageAsync(cluster.ClusterAddresses[0]),
         ];
         List<double> first = await WorkAsync(cluster, Length / 2);
-        long[] memory = cluster.MemoryMb();
+        long[] memory = [.. cluster.Servers.Select(server => server.ResidentBytes >> 20)];
         List<double> second = await WorkAsync(cluster, Length / 2);
-        long[] memoryAtEnd = cluster.MemoryMb();
+        long[] memoryAtEnd = [.. cluster.Servers.Select(server => server.ResidentBytes >> 20)];
         await _stop.CancelAsync();
         await Task.WhenAll(siege);
         AssertNoResultLost(cluster);

@@ -14,8 +14,6 @@ public sealed class TelemetryTests : IAsyncLifetime
     private readonly ConcurrentQueue<string> _metrics = new();
     private WebApplication _collector = null!;
 
-    private string Address => $"OTEL_EXPORTER_OTLP_ENDPOINT={_collector.Urls.Single()}";
-
     public async Task InitializeAsync()
     {
         _collector = await LocalServer.StartAsync(collector => collector.MapPost("/v1/{signal}", ReceiveAsync));
@@ -34,12 +32,7 @@ public sealed class TelemetryTests : IAsyncLifetime
     [BinaryFact]
     public async Task A_collector_learns_which_node_served_which_request_and_nothing_about_raft()
     {
-        await using var cluster = new PublishedCluster(
-            3,
-            [Address, "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf", "OTEL_METRIC_EXPORT_INTERVAL=500",
-                "OTEL_BSP_SCHEDULE_DELAY=500"],
-            ["--threads", "1"]);
-        await cluster.WaitUntilReadyAsync();
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(3, ExportWith("http/protobuf"));
         using var http = new HttpClient();
         await http.GetAsync($"http://{cluster.Api(0)}/jobs/none");
         await ClusterUnderTest.UntilAsync(
@@ -55,9 +48,17 @@ public sealed class TelemetryTests : IAsyncLifetime
     [BinaryFact]
     public async Task The_log_says_when_a_collector_accepts_nothing()
     {
-        await using var cluster = new PublishedCluster(
-            1, [Address, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "OTEL_METRIC_EXPORT_INTERVAL=500"], []);
+        using PublishedCluster cluster = await PublishedCluster.StartAsync(1, ExportWith("grpc"));
         await ClusterUnderTest.UntilAsync(
             () => cluster.ReadLog().Any(line => line.Contains("OTEL_EXPORTER_OTLP_PROTOCOL")), "the log names the setting");
     }
+
+    private Dictionary<string, string> ExportWith(string protocol) => new()
+    {
+        ["OTEL_EXPORTER_OTLP_ENDPOINT"] = _collector.Urls.Single(),
+        ["OTEL_EXPORTER_OTLP_PROTOCOL"] = protocol,
+        ["OTEL_METRIC_EXPORT_INTERVAL"] = "500",
+        ["OTEL_BSP_SCHEDULE_DELAY"] = "500",
+        ["JOBNODE_THREADS"] = "1",
+    };
 }

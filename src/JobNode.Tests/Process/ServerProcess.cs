@@ -1,18 +1,15 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using System.Runtime.InteropServices;
 
-namespace JobNode.Bench;
+namespace JobNode.Tests.Processes;
 
 /// <summary>A child process that runs a server in its own directory.</summary>
 internal sealed partial class ServerProcess
 {
-    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(4);
     private static readonly List<ServerProcess> Running = [];
 
     private readonly Process _process;
-    private readonly string _logPath;
 
     static ServerProcess() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
     {
@@ -27,8 +24,8 @@ internal sealed partial class ServerProcess
     public ServerProcess(string directory, IEnumerable<string> command, IReadOnlyDictionary<string, string>? variables = null)
     {
         Directory.CreateDirectory(directory);
-        _logPath = Path.Combine(directory, "output.log");
-        var startInfo = new ProcessStartInfo("sh", ["-c", "exec \"$@\" >>\"$0\" 2>&1 </dev/null", _logPath, .. command])
+        LogPath = Path.Combine(directory, "output.log");
+        var startInfo = new ProcessStartInfo("sh", ["-c", "exec \"$@\" >>\"$0\" 2>&1 </dev/null", LogPath, .. command])
         {
             WorkingDirectory = directory,
         };
@@ -44,10 +41,14 @@ internal sealed partial class ServerProcess
         }
     }
 
+    public int Id => _process.Id;
+
+    public string LogPath { get; }
+
     /// <summary>Reads the CPU clock, because <see cref="Process.TotalProcessorTime"/> counts in steps of 10 ms.</summary>
     public TimeSpan CpuTime => GetCpuClock(_process.Id, out int clock) == 0 && GetTime(clock, out Timespec time) == 0
         ? TimeSpan.FromSeconds(time.Seconds + (time.Nanoseconds / 1e9))
-        : throw new InvalidOperationException($"The server has exited. See {_logPath}.");
+        : throw new InvalidOperationException($"The server has exited. See {LogPath}.");
 
     public long ResidentBytes
     {
@@ -56,16 +57,6 @@ internal sealed partial class ServerProcess
             _process.Refresh();
             return _process.WorkingSet64;
         }
-    }
-
-    /// <summary>Finds free ports on the loopback interface.</summary>
-    public static int[] FindFreePorts(int count)
-    {
-        TcpListener[] listeners = [.. Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0))];
-        Array.ForEach(listeners, listener => listener.Start());
-        int[] ports = [.. listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port)];
-        Array.ForEach(listeners, listener => listener.Dispose());
-        return ports;
     }
 
     public static void KillAll()
@@ -101,8 +92,8 @@ internal sealed partial class ServerProcess
             }
             catch (Exception error)
             {
-                string tail = string.Join('\n', File.ReadLines(_logPath).TakeLast(10));
-                throw new InvalidOperationException($"{error.Message} {_logPath} ends with:\n{tail}", error);
+                string tail = string.Join('\n', File.ReadLines(LogPath).TakeLast(10));
+                throw new InvalidOperationException($"{error.Message} {LogPath} ends with:\n{tail}", error);
             }
         }
     }

@@ -1,0 +1,35 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace JobNode.Tests.Support;
+
+/// <summary>
+/// Hands out loopback ports below the ephemeral range. Until a server binds its port, an outgoing connection could otherwise
+/// take it.
+/// </summary>
+internal static class FreePorts
+{
+    private static int s_last = Random.Shared.Next(22_000);
+
+    /// <summary>Returns unused ports in ascending order.</summary>
+    public static int[] Take(int count)
+    {
+        var ports = new List<int>();
+        while (ports.Count < count)
+        {
+            int port = 10_000 + (int)((uint)Interlocked.Increment(ref s_last) % 22_000);
+            try
+            {
+                using var listener = new TcpListener(IPAddress.Loopback, port);
+                listener.Start();
+                ports.Add(port);
+            }
+            catch (SocketException)
+            {
+                // In use, so try the next one.
+            }
+        }
+
+        return [.. ports.Order()];
+    }
+}
