@@ -63,7 +63,7 @@ internal sealed class ClusterHasher
 
     private async Task<Digest512[]> RunAsync(IReadOnlyList<Digest512> expected, ProgressTask bar, CancellationToken cancellation)
     {
-        _parsed.Remark($"checking {HumanFormat.Count(_parts.Length, "piece")} on the cluster, as the batch {_batch}.");
+        _parsed.WriteNotice($"checking {HumanFormat.Count(_parts.Length, "piece")} on the cluster, as the batch {_batch}.");
         using var stopPulling = new CancellationTokenSource();
         Task pulling = PullContinuouslyAsync(stopPulling.Token);
         List<Digest512> ends = [];
@@ -78,7 +78,7 @@ internal sealed class ClusterHasher
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            _parsed.Remark("stopped waiting, but the cluster continues. Repeat the command to resume. To give up, run: "
+            _parsed.WriteNotice("stopped waiting, but the cluster continues. Repeat the command to resume. To give up, run: "
                 + $"jobnode cancel --batch {_batch}");
             throw;
         }
@@ -212,7 +212,7 @@ internal sealed class ClusterHasher
         }
         catch (Exception error) when (error is CliException or OperationCanceledException)
         {
-            _parsed.Remark($"{(error as CliException)?.Message} Pieces may be left in the queue. To remove them, run: {remedy}"
+            _parsed.WriteNotice($"{(error as CliException)?.Message} Pieces may be left in the queue. To remove them, run: {remedy}"
                 .TrimStart());
         }
     }

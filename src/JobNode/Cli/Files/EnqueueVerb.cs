@@ -18,8 +18,8 @@ namespace JobNode.Cli.Files;
 /// <remarks>Results are read by job ID, so other jobs in the batch never show up.</remarks>
 internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
 {
-    /// <summary>The jobs are already durable, so a remark about them is not worth a long wait.</summary>
-    private static readonly TimeSpan RemarkTimeout = TimeSpan.FromSeconds(2);
+    /// <summary>The jobs are already durable, so a notice about them is not worth a long wait.</summary>
+    private static readonly TimeSpan NoticeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly JobOptions _options = JobOptions.Of(parsed);
     private readonly InputFiles _inputs = new(parsed.GetRequiredValue<string[]>("FILE"));
@@ -82,10 +82,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         int total = _inputs.Files.Count + _inputs.Errors.Count + _inputs.Special.Count;
         (InputFile File, EnqueuedJob Job)[] sent = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(_inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
-        Remark(sent, total);
+        WriteFileNotices(sent, total);
         if (!_waits && _fatal is null && sent.Length > 0)
         {
-            await RemarkIfPausedAsync(sent[^1].Job.Id, sent.Length, cancellation);
+            await WarnIfPausedAsync(sent[^1].Job.Id, sent.Length, cancellation);
         }
 
         if (pulls && _fatal is null)
@@ -199,34 +199,34 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     }
 
     /// <summary>Says what was not sent, or not as it was given.</summary>
-    private void Remark((InputFile File, EnqueuedJob Job)[] sent, int total)
+    private void WriteFileNotices((InputFile File, EnqueuedJob Job)[] sent, int total)
     {
-        parsed.RemarkEach(_inputs.Skipped);
-        parsed.RemarkEach([.. _inputs.Special, .. _inputs.Errors]);
+        parsed.WriteNotices(_inputs.Skipped);
+        parsed.WriteNotices([.. _inputs.Special, .. _inputs.Errors]);
         if ((!_waits || _options.Batch is not null)
             && sent.Where(file => StoredName.Shorten(file.File.Name) != file.File.Name).ToArray() is [var first, ..] shortened)
         {
-            parsed.Remark($"{HumanFormat.Count(shortened.Length, "path is", "paths are")} too long to be stored whole, such as "
+            parsed.WriteNotice($"{HumanFormat.Count(shortened.Length, "path is", "paths are")} too long to be stored whole, such as "
                 + $"{first.File.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
 
         if (sent.Count(file => file.Job.Replayed) is > 0 and int duplicates)
         {
-            parsed.Remark(
+            parsed.WriteNotice(
                 $"the cluster already had {duplicates} of {HumanFormat.Count(total, "file")} with these iterations and this "
                 + "priority. Use --again to create new jobs.");
         }
     }
 
     /// <summary>A paused batch or client holds new jobs too. One job stands for all.</summary>
-    private async Task RemarkIfPausedAsync(string id, int count, CancellationToken cancellation)
+    private async Task WarnIfPausedAsync(string id, int count, CancellationToken cancellation)
     {
-        using var timeout = new TimeoutTokenSource(RemarkTimeout, client.Time, cancellation);
+        using var timeout = new TimeoutTokenSource(NoticeTimeout, client.Time, cancellation);
         try
         {
             if (await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, timeout.Token) is { Paused: true } job)
             {
-                parsed.Remark(count == 1 ? PausedJobs.Describe(job)
+                parsed.WriteNotice(count == 1 ? PausedJobs.Describe(job)
                     : $"the jobs are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = job.Batch })}");
             }
         }

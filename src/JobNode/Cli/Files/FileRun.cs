@@ -99,7 +99,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
         catch (CliException failure) when (failure.NeedsUpgrade)
         {
-            parsed.Remark("a node of the cluster is older than 0.14, so the files are uploaded instead of their digests"
+            parsed.WriteNotice("a node of the cluster is older than 0.14, so the files are uploaded instead of their digests"
                 + (options.Batch is null ? "." : ", and the batch may look done before all of them have arrived."));
             _uploader = new FileUploader(parsed, client, options, inputs, _legacy);
         }

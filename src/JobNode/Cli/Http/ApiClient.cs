@@ -31,18 +31,18 @@ internal sealed class ApiClient : IDisposable
 
     private readonly Uri _seedNode;
     private readonly HttpClient _http;
-    private readonly Action<string> _remark;
+    private readonly Action<string> _writeNotice;
     private int _hasWarned;
 
     /// <summary>The first entry receives the next request. Copy-on-write, because uploads run concurrently.</summary>
     private IReadOnlyList<Uri> _nodes;
 
     private ApiClient(
-        Uri node, string? token, X509Certificate2Collection? caCertificates, Action<string> remark, TimeProvider time)
+        Uri node, string? token, X509Certificate2Collection? caCertificates, Action<string> writeNotice, TimeProvider time)
     {
         Time = time;
         _seedNode = node;
-        _remark = remark;
+        _writeNotice = writeNotice;
         _nodes = [node];
         var handler = new SocketsHttpHandler { ConnectTimeout = TimeSpan.FromSeconds(5), UseProxy = false };
         if (caCertificates is not null)
@@ -103,7 +103,7 @@ internal sealed class ApiClient : IDisposable
                 $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
                 + "--token-file.")
             : null;
-        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.Remark, parsed.Time);
+        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.WriteNotice, parsed.Time);
     }
 
     /// <summary>Fetches the status and refreshes the list of failover nodes.</summary>
@@ -421,7 +421,7 @@ internal sealed class ApiClient : IDisposable
             string json = await _http.GetStringAsync(new Uri(target, StatusPath[1..]), timeout.Token);
             if (Deserialize(json, ApiJson.Default.ClusterStatus) is { Leader: null } status && !sending.IsCompleted)
             {
-                _remark($"waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
+                _writeNotice($"waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
             }
         }
         catch (Exception error) when (error is HttpRequestException or CliException

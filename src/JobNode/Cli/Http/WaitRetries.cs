@@ -28,7 +28,7 @@ internal sealed class WaitRetries(ParseResult parsed, TimeProvider time, TimeSpa
             {
                 if (!hasWarned)
                 {
-                    parsed.Remark($"{failure.Message} Still waiting: no job is lost.");
+                    parsed.WriteNotice($"{failure.Message} Still waiting: no job is lost.");
                 }
             }
 

@@ -34,7 +34,7 @@ internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles
             return;
         }
 
-        parsed.Remark("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
+        parsed.WriteNotice("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
         foreach (HashedFile file in await HashAsync([.. Enumerable.Range(0, inputs.Files.Count)], cancellation))
         {
             _keys[file.Index] = $"{file.Digest}{Number(file)}";

@@ -42,21 +42,21 @@ internal static class Terminal
         public bool IsFromVariable(string flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
-        public void Remark(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
+        public void WriteNotice(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
 
         /// <summary>Prints a message for each of many things. A terminal gets only the first few, and a count.</summary>
-        public void RemarkEach(IReadOnlyList<string> messages)
+        public void WriteNotices(IReadOnlyList<string> messages)
         {
             const int MaxOnTerminal = 20;
             int shown = messages.Count > MaxOnTerminal + 1 && IsTerminal(parsed.Error) ? MaxOnTerminal : messages.Count;
             for (int i = 0; i < shown; i++)
             {
-                parsed.Remark(messages[i]);
+                parsed.WriteNotice(messages[i]);
             }
 
             if (shown < messages.Count)
             {
-                parsed.Remark($"and {messages.Count - shown} more. To list them all, add 2>FILE.");
+                parsed.WriteNotice($"and {messages.Count - shown} more. To list them all, add 2>FILE.");
             }
         }
 

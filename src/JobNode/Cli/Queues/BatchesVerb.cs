@@ -65,12 +65,12 @@ internal static class BatchesVerb
 
         List<BatchView> batches = ApiClient.Deserialize(json, ApiJson.Default.ListBatchView);
         Terminal.Open(parsed.Out).Write(BuildTable(batches));
-        parsed.RemarkEach([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
+        parsed.WriteNotices([.. batches.Where(batch => batch.State == "incomplete").Select(batch =>
             $"{batch.Name} is incomplete: {string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name))}")]);
         if (selection.PrefersOwnJobs
             && HasMore(await client.GetAsync("/batches", ApiJson.Default.ListBatchView, cancellation), batches))
         {
-            parsed.Remark("other clients have jobs in batches too; --all-clients counts everybody's.");
+            parsed.WriteNotice("other clients have jobs in batches too; --all-clients counts everybody's.");
         }
     }
 

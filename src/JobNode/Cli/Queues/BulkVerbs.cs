@@ -147,7 +147,7 @@ internal static class BulkVerbs
                 string? answer = await Task.Run(answers.ReadLine, cancellation).WaitAsync(cancellation);
                 if (answer?.Trim() is not ['y' or 'Y', ..])
                 {
-                    parsed.Remark("nothing was changed.");
+                    parsed.WriteNotice("nothing was changed.");
                     return;
                 }
             }
@@ -160,7 +160,7 @@ internal static class BulkVerbs
             }
             catch (CliException failure) when (failure.Problem?.Type == "/problems/dry-run-expired" && dryRun.Jobs > 0)
             {
-                parsed.Remark("that count has expired, so the jobs are counted again.");
+                parsed.WriteNotice("that count has expired, so the jobs are counted again.");
             }
         }
     }

@@ -183,7 +183,7 @@ internal sealed class JobPoller(
         if (isPaused && !_hasReportedPause)
         {
             string? batch = Array.TrueForAll(paused, view => view.Batch == paused[0].Batch) ? paused[0].Batch : null;
-            parsed.Remark(paused is [var only] ? PausedJobs.Describe(only)
+            parsed.WriteNotice(paused is [var only] ? PausedJobs.Describe(only)
                 : $"waiting for jobs that are paused. To resume them, run: {PausedJobs.ResumeCommand(new() { Batch = batch })}");
         }
 

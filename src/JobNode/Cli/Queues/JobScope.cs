@@ -13,7 +13,7 @@ namespace JobNode.Cli.Queues;
 internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelection selection)
 {
     private bool _isFixed = !selection.PrefersOwnJobs;
-    private bool _hasRemarked;
+    private bool _hasWarned;
 
     public JobSelection Selection { get; private set; } = selection;
 
@@ -58,17 +58,17 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
         }
 
         Selection = Selection with { Client = null, IsDefaultScope = false };
-        parsed.Remark("this command covers the jobs of all clients as long as a node is too old to tell them apart.");
+        parsed.WriteNotice("this command covers the jobs of all clients as long as a node is too old to tell them apart.");
         return true;
     }
 
     /// <summary>Call once the command has found jobs. Says, once, if they may be other clients' although no flag asks.</summary>
-    public void RemarkOnOthers()
+    public void WarnOfOtherClients()
     {
-        if (!_hasRemarked && Selection is { IsDefaultScope: true, IsAllClients: true })
+        if (!_hasWarned && Selection is { IsDefaultScope: true, IsAllClients: true })
         {
-            _hasRemarked = true;
-            parsed.Remark("this command covers the jobs of all clients, as it does if you have none"
+            _hasWarned = true;
+            parsed.WriteNotice("this command covers the jobs of all clients, as it does if you have none"
                 + $"{(Selection.Batch is null ? "" : " in the batch")} when it starts. --client NAME would restrict it.");
         }
     }

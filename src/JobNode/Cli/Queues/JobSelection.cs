@@ -158,7 +158,7 @@ internal sealed record JobSelection
             }
             catch (CliException failure) when (failure.Code == ExitCode.Failed && Ids.Count > 1)
             {
-                parsed.Remark($"{(failure.Message.Contains(id, StringComparison.Ordinal) ? "" : $"{id}: ")}{failure.Message}");
+                parsed.WriteNotice($"{(failure.Message.Contains(id, StringComparison.Ordinal) ? "" : $"{id}: ")}{failure.Message}");
                 code = ExitCode.Failed;
             }
         }

@@ -128,7 +128,7 @@ internal static class JobsVerb
             + string.Concat(lines.Where(line => line.Value is not null).Select(line => $"{line.Label,-10}{line.Value}\n")));
         if (job.Paused)
         {
-            parsed.Remark(PausedJobs.Describe(job));
+            parsed.WriteNotice(PausedJobs.Describe(job));
         }
     }
 
@@ -173,17 +173,17 @@ internal static class JobsVerb
         while (cursor is not null && (isAll || found == 0)); // a search can return empty pages
         if (cursor is not null && !parsed.AsJson)
         {
-            parsed.Remark("there are more jobs; use --all or --limit to see them.");
+            parsed.WriteNotice("there are more jobs; use --all or --limit to see them.");
         }
 
         if (found > 0)
         {
-            scope.RemarkOnOthers();
+            scope.WarnOfOtherClients();
         }
 
         if (selection.MayHideOthers && await HidesJobsAsync(client, selection, cancellation))
         {
-            parsed.Remark("these are only your jobs; use --all-clients to see the others.");
+            parsed.WriteNotice("these are only your jobs; use --all-clients to see the others.");
         }
     }
 

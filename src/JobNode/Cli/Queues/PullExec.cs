@@ -14,7 +14,7 @@ namespace JobNode.Cli.Queues;
 /// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
 /// result is redelivered.
 /// </remarks>
-internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, ParseResult parsed, ApiClient client)
+internal sealed partial class PullExec(PullVerb pull, PullNotices notices, ParseResult parsed, ApiClient client)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
@@ -50,7 +50,7 @@ internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, Parse
                 if (code == 0)
                 {
                     await RetryAsync(() => AcknowledgeAsync(job.Id, key), CancellationToken.None);
-                    remarks.Pulled++;
+                    notices.Pulled++;
                     remaining--;
                 }
                 else
@@ -148,7 +148,7 @@ internal sealed partial class PullExec(PullVerb pull, PullRemarks remarks, Parse
         List<PulledJob> jobs = ApiClient.Deserialize(json, ApiJson.Default.ListPulledJob);
         if (jobs.Count == 0)
         {
-            await remarks.WhileIdleAsync(status, cancellation);
+            await notices.WhileIdleAsync(status, cancellation);
         }
 
         return jobs;

@@ -93,11 +93,11 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
         // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
-        var remarks = new PullRemarks(parsed, client, _scope);
+        var notices = new PullNotices(parsed, client, _scope);
         if (isFollowing)
         {
-            await (command is null ? FollowAsync(remarks, cancellation)
-                : new PullExec(this, remarks, parsed, client).RunAsync(cancellation));
+            await (command is null ? FollowAsync(notices, cancellation)
+                : new PullExec(this, notices, parsed, client).RunAsync(cancellation));
             return;
         }
 
@@ -114,14 +114,14 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             string pullKey = key ?? NewKey();
             string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
             count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
-            remarks.Pulled += count;
+            notices.Pulled += count;
             if (!HasReader(count, pullKey, ReaderExitTimeout))
             {
                 return;
             }
         }
         while (isAll && count == top);
-        await remarks.AfterPullAsync(isAll, cancellation);
+        await notices.AfterPullAsync(isAll, cancellation);
     }
 
     /// <summary>Pulls with retries. A failure says how to get the results that the pull may have taken.</summary>
@@ -148,7 +148,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    private async Task FollowAsync(PullRemarks remarks, CancellationToken cancellation)
+    private async Task FollowAsync(PullNotices notices, CancellationToken cancellation)
     {
         string? key = null;
         string lastKey = "";
@@ -186,7 +186,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                     {
                         (lastCount, lastKey) = (count, key);
                         remaining -= count;
-                        remarks.Pulled += count;
+                        notices.Pulled += count;
                     }
 
                     key = null;
@@ -194,7 +194,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
                 if (count == 0 && status.Leader is not null)
                 {
-                    await remarks.WhileIdleAsync(status, cancellation);
+                    await notices.WhileIdleAsync(status, cancellation);
                 }
 
                 hasWarned = false;
@@ -245,7 +245,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
 
         if (json != "[]")
         {
-            _scope.RemarkOnOthers();
+            _scope.WarnOfOtherClients();
         }
 
         return json;
@@ -272,7 +272,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             jobs.ForEach(job => output.Add(job.Result, job.Name ?? job.Id));
         }
 
-        parsed.RemarkEach([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);
+        parsed.WriteNotices([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);
         try
         {
             output.Flush();

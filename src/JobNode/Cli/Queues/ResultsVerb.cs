@@ -81,7 +81,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
         {
             string cursor = page is null ? "" : $"&cursor={page.NextCursor}";
             page = await parsed.RetryAsync(() => ReadPageAsync(cursor, cancellation), cancellation);
-            scope.RemarkOnOthers();
+            scope.WarnOfOtherClients();
             foreach (ListedResult job in page.Jobs)
             {
                 Add(job);
@@ -90,8 +90,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
             _output.Flush();
         }
         while (page.NextCursor is not null);
-        parsed.RemarkEach(_warnings);
-        parsed.RemarkEach(_missing);
+        parsed.WriteNotices(_warnings);
+        parsed.WriteNotices(_missing);
         if (parsed.GetValue<bool>("--pull"))
         {
             await PullAsync(parsed, client, _unpulled, cancellation);
@@ -103,7 +103,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
             cancellation);
         if (_selection.MayHideOthers && whole.Owners?.Count > 1 && whole.Total > _listed + page.Expired)
         {
-            parsed.Remark("other clients have jobs in this batch too; --all-clients would include them.");
+            parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
         // A node before 0.14 does not say with the list how many jobs have expired.

@@ -50,7 +50,7 @@ internal static class WaitVerb
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            parsed.Remark(selection.Ids is [string id]
+            parsed.WriteNotice(selection.Ids is [string id]
                 ? $"stopped waiting, but the job continues. To get its result, run: jobnode wait {id}"
                 : "stopped waiting, but the jobs continue. Repeat the command to wait again.");
             throw;
@@ -74,7 +74,7 @@ internal static class WaitVerb
             var sums = new Sums(parsed);
             sums.Add(job.Result!, job.Name ?? job.Id);
             sums.Flush();
-            parsed.RemarkEach(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
+            parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
         });
     }
 
@@ -87,7 +87,7 @@ internal static class WaitVerb
             async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);
 
         BatchView batch = await ReadAsync();
-        scope.RemarkOnOthers();
+        scope.WarnOfOtherClients();
         long cancelledBefore = batch.Cancelled;
         bool isPaused = false;
         for (int delayMs = FirstPollMs; IsInProgress(batch); delayMs = Math.Min(2 * delayMs, MaxPollMs))
@@ -97,7 +97,7 @@ internal static class WaitVerb
             bar.Show(done, batch.Progress, batch.EtaSeconds);
             if (batch.Paused > 0 && !isPaused)
             {
-                parsed.Remark(PausedJobs.Describe(batch.Paused, selection));
+                parsed.WriteNotice(PausedJobs.Describe(batch.Paused, selection));
             }
 
             isPaused = batch.Paused > 0;
@@ -126,7 +126,7 @@ internal static class WaitVerb
             throw new CliException($"jobs of the batch were cancelled. {Batches.Describe(batch)}.");
         }
 
-        parsed.Remark($"{Batches.Describe(batch)}."
+        parsed.WriteNotice($"{Batches.Describe(batch)}."
             + (batch.Completed == 0 ? "" : $" To get the results, run: jobnode results{selection.AsFlags}"));
         return 0;
 

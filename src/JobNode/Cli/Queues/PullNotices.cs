@@ -7,7 +7,7 @@ using JobNode.Settings;
 namespace JobNode.Cli.Queues;
 
 /// <summary>Explains on standard error what a pull did not return. A failure to find out never fails the pull.</summary>
-internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope scope)
+internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope scope)
 {
     /// <summary>The cluster's number of paused jobs at the last check; null before the first.</summary>
     private long? _pausedInCluster;
@@ -33,10 +33,10 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
             return;
         }
 
-        RemarkOnBatch(left.Batch);
+        WriteBatchNotices(left.Batch);
         if (left.Completed > 0)
         {
-            parsed.Remark($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left"
+            parsed.WriteNotice($"{HumanFormat.Count(left.Completed, "more result is", "more results are")} left"
                 + (isEmpty || isAll ? ": leased by a consumer, or completed just now."
                     : $". To get the rest, run: jobnode pull{Selection.AsFlags} --all"));
         }
@@ -44,18 +44,18 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
         // Whoever takes a few results off the whole queue expects other jobs to be running.
         if (left.Pending > 0 && (Selection.Batch is not null || isAll))
         {
-            parsed.Remark($"{HumanFormat.Count(left.Pending, "more job is", "more jobs are")} not finished yet."
+            parsed.WriteNotice($"{HumanFormat.Count(left.Pending, "more job is", "more jobs are")} not finished yet."
                 + (Selection.Batch is null ? "" : $" To wait for the batch, run: jobnode wait{Selection.AsFlags}"));
         }
 
         if (left.Paused > 0 && (Selection.Batch is not null || isAll || isEmpty))
         {
-            parsed.Remark(PausedJobs.Describe(left.Paused, Selection));
+            parsed.WriteNotice(PausedJobs.Describe(left.Paused, Selection));
         }
 
         if (left.Completed == 0 && (isEmpty || (isAll && Selection.Batch is not null)))
         {
-            await RemarkOnOthersAsync(cancellation);
+            await WarnOfOtherClientsAsync(cancellation);
         }
     }
 
@@ -65,7 +65,7 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
         if (status.Queue.Completed > 0 && status.Queue.Completed != _completedInCluster && !_hasReportedOthers)
         {
             _completedInCluster = status.Queue.Completed;
-            await RemarkOnOthersAsync(cancellation);
+            await WarnOfOtherClientsAsync(cancellation);
         }
 
         bool isFirst = _pausedInCluster is null;
@@ -77,17 +77,17 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
         _pausedInCluster = status.Queue.Paused;
         JobCounts? left = status.Queue.Paused == 0 && Selection.Batch is null ? null
             : await CountAsync(Selection, reportsUnknownBatch: isFirst, cancellation);
-        RemarkOnBatch(isFirst ? left?.Batch : null);
+        WriteBatchNotices(isFirst ? left?.Batch : null);
         long paused = left?.Paused ?? 0;
         if (paused > 0 && !_hasReportedPause)
         {
-            parsed.Remark(PausedJobs.Describe(paused, Selection));
+            parsed.WriteNotice(PausedJobs.Describe(paused, Selection));
         }
 
         _hasReportedPause = paused > 0;
     }
 
-    private async Task RemarkOnOthersAsync(CancellationToken cancellation)
+    private async Task WarnOfOtherClientsAsync(CancellationToken cancellation)
     {
         if (Selection.MayHideOthers
             && await CountAsync(Selection.OfAllClients, reportsUnknownBatch: false, cancellation)
@@ -97,14 +97,14 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
             && await CountAsync(Selection, reportsUnknownBatch: false, cancellation) is { Completed: 0 })
         {
             _hasReportedOthers = true;
-            parsed.Remark(
+            parsed.WriteNotice(
                 $"{HumanFormat.Count(others, "result")} of other clients {(others == 1 ? "is" : "are")} left; "
                 + "--all-clients would include them.");
         }
     }
 
     /// <summary>Names the results of a batch that no pull can return.</summary>
-    private void RemarkOnBatch(BatchView? batch)
+    private void WriteBatchNotices(BatchView? batch)
     {
         if (batch is null)
         {
@@ -113,19 +113,19 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
 
         if (batch.Cancelled + batch.Expired > 0)
         {
-            parsed.Remark($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result to "
+            parsed.WriteNotice($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result to "
                 + $"pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
         }
 
         if (batch.Pulled - Pulled is > 0 and long earlier)
         {
-            parsed.Remark($"{HumanFormat.Count(earlier, "result of this batch was", "results of this batch were")} pulled "
+            parsed.WriteNotice($"{HumanFormat.Count(earlier, "result of this batch was", "results of this batch were")} pulled "
                 + $"earlier. To list all of them, run: jobnode results{Selection.AsFlags}");
         }
 
         if (batch.Senders?.Count > 0)
         {
-            parsed.Remark(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name)));
+            parsed.WriteNotice(string.Join(' ', Batches.DescribeSenders(batch.Senders, batch.Name)));
         }
     }
 
@@ -139,7 +139,7 @@ internal sealed class PullRemarks(ParseResult parsed, ApiClient client, JobScope
         {
             if (reportsUnknownBatch && Batches.IsUnknown(failure))
             {
-                parsed.Remark(failure.Problem!.Detail);
+                parsed.WriteNotice(failure.Problem!.Detail);
             }
 
             return null;
