@@ -83,6 +83,14 @@ public sealed class CommandLineTests
     }
 
     [Fact]
+    public async Task A_connection_flag_may_precede_the_subcommand()
+    {
+        await using FakeNode node = await FakeNode.StartAsync(_ => null);
+        CliRun run = await CliRun.OfAsync($"members --node {node.Address} remove nobody");
+        Assert.Contains("no node has the ID or address 'nobody'", run.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_wrong_variable_is_named_and_the_token_is_not_shown()
     {
         CliRun run = await CliRun.OfAsync("pull", ("JOBNODE_TOP", "many"), ("JOBNODE_TOKEN", "a-secret-token"));

@@ -40,8 +40,8 @@ internal static partial class ReferenceCommands
     public static void Write(ReferencePage page)
     {
         Command[] commands = [.. Descendants(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
-        var client = new Command("client");
-        ApiClient.AddFlags(client);
+        var client = new Verb("client", "");
+        _ = new ConnectionFlags(client);
 
         page.Add("## Commands");
         page.Add("""

@@ -54,13 +54,35 @@ internal sealed class Verb(string name, string description, params string[] exam
 {
     public IReadOnlyList<string> Examples { get; } = examples;
 
+    /// <summary>Null unless the command has <c>--json</c>.</summary>
+    public Option<bool>? Json { get; private set; }
+
+    /// <summary>Null unless the command connects to a node.</summary>
+    public ConnectionFlags? Connection { get; private set; }
+
+    /// <summary>Adds a flag, and returns it for the action to read. The help lists flags in this order.</summary>
+    public Option<T> Define<T>(Option<T> flag)
+    {
+        Add(flag);
+        return flag;
+    }
+
+    public Argument<T> Define<T>(Argument<T> argument)
+    {
+        Add(argument);
+        return argument;
+    }
+
+    public void DefineJson(string description = "Print a line of JSON: {\"detail\"}.") =>
+        Json = Define(Flags.Switch("--json", description));
+
     /// <summary>Adds the connection flags and passes a client to the action.</summary>
     public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
     {
-        ApiClient.AddFlags(this);
+        Connection = new ConnectionFlags(this);
         return WithAction(async (parsed, cancellation) =>
         {
-            using ApiClient client = ApiClient.Create(parsed);
+            using ApiClient client = ConnectionFlags.Connect(parsed);
             return await action(parsed, client, cancellation);
         });
     }

@@ -14,10 +14,25 @@ internal static class Flags
 {
     public static Option<bool> Switch(string name, string description) => new(name) { Description = description };
 
-    public static Option<bool> JsonDetail() => Switch("--json", "Print a line of JSON: {\"detail\"}.");
-
     public static Option<string?> Text(string name, string valueName, string description) =>
         new(name) { HelpName = valueName, Description = description };
+
+    /// <summary>Rejects an empty value, which usually comes from an unset shell variable and would match every job.</summary>
+    public static Option<string?> Filter(string name, string valueName, string description)
+    {
+        Option<string?> flag = Text(name, valueName, description);
+        flag.Validators.Add(result =>
+        {
+            // Without quotes, the variable vanishes and the next flag becomes the value.
+            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
+            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
+                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
+            {
+                result.AddError($"{name} is empty. Specify a value, or omit the flag.");
+            }
+        });
+        return flag;
+    }
 
     public static Option<string?> IdempotencyKey(string description)
     {

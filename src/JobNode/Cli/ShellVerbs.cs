@@ -52,18 +52,16 @@ internal static class ShellVerbs
 
     public static Verb CreateCompletion()
     {
-        var shell = new Argument<string>("SHELL") { HelpName = "SHELL", Description = "bash, zsh or fish." };
-        shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
-        return new Verb(
+        var verb = new Verb(
             "completion",
             "Print a shell completion script.",
             "source <(jobnode completion bash)",
             "jobnode completion zsh >~/.zfunc/_jobnode",
-            "jobnode completion fish >~/.config/fish/completions/jobnode.fish")
-        {
-            shell,
-        }
-        .WithAction((parsed, _) => parsed.Out.WriteLineAsync(parsed.GetValue(shell) switch
+            "jobnode completion fish >~/.config/fish/completions/jobnode.fish");
+        Argument<string> shell = verb.Define(
+            new Argument<string>("SHELL") { HelpName = "SHELL", Description = "bash, zsh or fish." });
+        shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
+        return verb.WithAction((parsed, _) => parsed.Out.WriteLineAsync(parsed.GetValue(shell) switch
         {
             "bash" => Bash,
             "zsh" => Zsh,
@@ -74,16 +72,17 @@ internal static class ShellVerbs
     public static Verb CreateMan() => new Verb("man", "Print the man page.", "jobnode man | man -l -")
         .WithAction((parsed, _) => parsed.Out.WriteAsync(ManPage(parsed.RootCommandResult.Command)));
 
-    public static Verb CreateVersion() => new Verb("version", "Print the version.", "jobnode version")
+    public static Verb CreateVersion()
     {
-        Flags.Switch("--json", "Print a line of JSON: {\"version\"}."),
+        var verb = new Verb("version", "Print the version.", "jobnode version");
+        verb.DefineJson("Print a line of JSON: {\"version\"}.");
+        return verb.WithAction((parsed, _) =>
+        {
+            string version = typeof(ShellVerbs).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
+                .InformationalVersion;
+            return parsed.WriteAsync($"jobnode {version}", new ProgramVersion(version), CliJson.Default.ProgramVersion);
+        });
     }
-    .WithAction((parsed, _) =>
-    {
-        string version = typeof(ShellVerbs).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
-            .InformationalVersion;
-        return parsed.WriteAsync($"jobnode {version}", new ProgramVersion(version), CliJson.Default.ProgramVersion);
-    });
 
     /// <summary>Renders the help of every command as roff with man macros.</summary>
     private static string ManPage(Command root)

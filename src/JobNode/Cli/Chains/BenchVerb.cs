@@ -12,25 +12,24 @@ namespace JobNode.Cli.Chains;
 /// <summary><c>jobnode bench</c>.</summary>
 internal static class BenchVerb
 {
-    public static Verb Create() => new("bench", "Benchmark this machine.", "jobnode bench hash")
+    public static Verb Create() => new("bench", "Benchmark this machine.", "jobnode bench hash") { CreateHash() };
+
+    private static Verb CreateHash()
     {
-        new Verb(
+        var verb = new Verb(
             "hash",
             "Measure this machine's hash rate.",
             "jobnode bench hash --seconds 2",
-            "jobnode bench hash --json --threads 4")
-        {
-            Flags.Seconds("--seconds", "Seconds per kernel (default 1).", 3600),
-            Flags.Number("--threads", "Number of threads (default 1).", 1, 4096),
-            Flags.Switch("--json", "Print a line of JSON."),
-        }
-        .WithAction(RunAsync),
-    };
+            "jobnode bench hash --json --threads 4");
+        Option<int?> seconds = verb.Define(Flags.Seconds("--seconds", "Seconds per kernel (default 1).", 3600));
+        Option<int?> threads = verb.Define(Flags.Number("--threads", "Number of threads (default 1).", 1, 4096));
+        verb.DefineJson("Print a line of JSON.");
+        return verb.WithAction((parsed, cancellation) =>
+            RunAsync(parsed, TimeSpan.FromSeconds(parsed.GetValue(seconds) ?? 1), parsed.GetValue(threads) ?? 1, cancellation));
+    }
 
-    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task RunAsync(ParseResult parsed, TimeSpan duration, int threads, CancellationToken cancellation)
     {
-        var duration = TimeSpan.FromSeconds(parsed.GetValue<int?>("--seconds") ?? 1);
-        int threads = parsed.GetValue<int?>("--threads") ?? 1;
         HashBenchmarkReport report = await Task
             .Run(() => HashBenchmark.Run(duration, threads, parsed.Error.WriteLine), cancellation)
             .WaitAsync(cancellation);

@@ -11,19 +11,21 @@ internal static class BurnInVerb
 {
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromMilliseconds(100);
 
-    public static Verb Create() => new Verb(
-        "burnin",
-        "Test this machine for cores that miscalculate.",
-        "jobnode burnin --for 1h")
+    public static Verb Create()
     {
-        Flags.Duration("--for", "How long to run (default 10m). Stops at the first wrong result.", needsUnit: true),
-        Flags.Switch("--json", "Print a line of JSON: {\"seconds\", \"cores\": [{\"core\", \"chains\", \"wrong\"}]}."),
+        var verb = new Verb(
+            "burnin",
+            "Test this machine for cores that miscalculate.",
+            "jobnode burnin --for 1h");
+        Option<TimeSpan?> duration = verb.Define(
+            Flags.Duration("--for", "How long to run (default 10m). Stops at the first wrong result.", needsUnit: true));
+        verb.DefineJson("Print a line of JSON: {\"seconds\", \"cores\": [{\"core\", \"chains\", \"wrong\"}]}.");
+        return verb.WithAction((parsed, cancellation) =>
+            RunAsync(parsed, parsed.GetValue(duration) ?? TimeSpan.FromMinutes(10), cancellation));
     }
-    .WithAction(RunAsync);
 
-    private static async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task<int> RunAsync(ParseResult parsed, TimeSpan duration, CancellationToken cancellation)
     {
-        TimeSpan duration = parsed.GetValue<TimeSpan?>("--for") ?? TimeSpan.FromMinutes(10);
         KernelCatalog kernel = LocalHasher.CreateKernel();
         long startedAt = parsed.Time.GetTimestamp();
         Task<TestedCore[]> test = BurnIn.RunAsync(kernel, duration, cancellation);

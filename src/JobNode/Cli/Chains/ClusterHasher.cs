@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Api;
+using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
@@ -130,7 +131,7 @@ internal sealed class ClusterHasher
         var jobs = new EnqueuedJob?[pieces.Length];
         try
         {
-            string path = $"/jobs?batch={_batch}{ApiClient.HashParameter(_function)}";
+            string path = $"/jobs?{new JobOptions { Function = _function, Batch = _batch }.Query}";
             await _client.EnqueueManyAsync(path, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
             return Array.ConvertAll(jobs, job => job!.Id);
         }
@@ -212,8 +213,8 @@ internal sealed class ClusterHasher
         }
         catch (Exception error) when (error is CliException or OperationCanceledException)
         {
-            _parsed.WriteNotice($"{(error as CliException)?.Message} Pieces may be left in the queue. To remove them, run: {remedy}"
-                .TrimStart());
+            _parsed.WriteNotice(
+                $"{(error as CliException)?.Message} Pieces may be left in the queue. To remove them, run: {remedy}".TrimStart());
         }
     }
 }

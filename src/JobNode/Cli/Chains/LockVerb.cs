@@ -20,41 +20,49 @@ internal static class LockVerb
     /// <summary>Suggest --checkpoint for work that takes longer than this.</summary>
     private const double CheckpointHintSeconds = 600;
 
-    public static Verb Create() => new Verb(
-        "lock",
-        "Time-lock a secret: opening it takes a given time.",
-        "jobnode lock --for 30d <key.txt >lock.json",
-        "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt")
+    public static Verb Create()
     {
-        new Argument<string>("FILE")
+        var verb = new Verb(
+            "lock",
+            "Time-lock a secret: opening it takes a given time.",
+            "jobnode lock --for 30d <key.txt >lock.json",
+            "age -e -i key.txt -o big.age big.zip   # a whole file; then lock key.txt");
+        Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
             Description = "The secret (at most 4 KiB), such as a password or an 'age' key; - is standard input.",
             DefaultValueFactory = _ => "-",
-        },
-        Flags.Duration("--for", "Minimum time to open the lock, at 20 million iterations per second.", needsUnit: true)
-            .Required(),
-        Flags.Path(
-            "--checkpoint", "FILE", "Save progress here, and resume from it. Anyone who can read this file can open the lock."),
-        Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."),
+        });
+        Option<TimeSpan?> duration = verb.Define(
+            Flags.Duration("--for", "Minimum time to open the lock, at 20 million iterations per second.", needsUnit: true)
+            .Required());
+        Option<string?> checkpoint = verb.Define(Flags.Path(
+            "--checkpoint", "FILE", "Save progress here, and resume from it. Anyone who can read this file can open the lock."));
+        Option<bool> twice = verb.Define(
+            Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."));
+        return verb.WithAction((parsed, cancellation) => RunAsync(
+            parsed,
+            parsed.GetRequiredValue(file),
+            parsed.GetRequiredValue(duration)!.Value,
+            parsed.GetValue(checkpoint),
+            copies: parsed.GetValue(twice) ? 2 : 1,
+            cancellation));
     }
-    .WithAction(RunAsync);
 
-    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task RunAsync(
+        ParseResult parsed, string file, TimeSpan duration, string? checkpointPath, int copies, CancellationToken cancellation)
     {
-        var duration = (TimeSpan)parsed.GetRequiredValue<TimeSpan?>("--for")!;
         if (duration < TimeSpan.FromSeconds(1))
         {
             throw new CliException(ExitCode.Usage, "--for must be at least 1s.");
         }
 
-        byte[] secret = await ReadSecretAsync(parsed.GetRequiredValue<string>("FILE"), cancellation);
+        byte[] secret = await ReadSecretAsync(file, cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
-        string? path = parsed.GetValue<string>("--checkpoint");
-        CheckpointFile? checkpoint = path is null ? null : new CheckpointFile(path, parsed);
-        int copies = parsed.GetValue<bool>("--twice") ? 2 : 1;
+        CheckpointFile? checkpoint = checkpointPath is null ? null : new CheckpointFile(checkpointPath, parsed);
         LockBuilder state = checkpoint?.Read() is { } saved
             ? TryResume(saved, duration, copies) ?? throw new CliException(
-                $"{path} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start over.")
+                $"{checkpointPath} is corrupt, or belongs to a lock with a different --for or --twice. Move it away to start "
+                + "over.")
             : CreateState(duration, copies, hasher.TotalLanes);
         checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
         double totalIterations = (double)state.Iterations * state.Parts.Length;

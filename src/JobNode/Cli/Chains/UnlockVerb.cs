@@ -13,18 +13,19 @@ internal static class UnlockVerb
     /// <summary>About 3,000 years, which keeps the ETA below <see cref="DateTime.MaxValue"/>.</summary>
     private const double MaxEtaSeconds = 1e11;
 
-    public static Verb Create() => new Verb(
-        "unlock",
-        "Open a time lock, resuming if it was interrupted.",
-        "jobnode unlock lock.json >key.txt")
+    public static Verb Create()
     {
-        new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." },
+        var verb = new Verb(
+            "unlock",
+            "Open a time lock, resuming if it was interrupted.",
+            "jobnode unlock lock.json >key.txt");
+        Argument<string> file = verb.Define(
+            new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." });
+        return verb.WithAction((parsed, cancellation) => RunAsync(parsed, parsed.GetRequiredValue(file), cancellation));
     }
-    .WithAction(RunAsync);
 
-    private static async Task RunAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task RunAsync(ParseResult parsed, string path, CancellationToken cancellation)
     {
-        string path = parsed.GetRequiredValue<string>("FILE");
         var checkpoint = new CheckpointFile($"{path}.place", parsed);
         var timeLock = TimeLock.Parse(
             await Task.Run(() => TextFile.Read(path, FileLimit.Lock), cancellation).WaitAsync(cancellation));

@@ -13,54 +13,84 @@ using JobNode.Settings;
 
 namespace JobNode.Cli.Chains;
 
+/// <summary>The arguments and flags of <c>jobnode verify</c>.</summary>
+internal sealed record VerifyOptions(
+    string File,
+    string? Id,
+    string? ProofFile,
+    ulong? Step,
+    ulong? Iterations,
+    string? Result,
+    HashFunction? Function,
+    bool UsesCluster,
+    string? Isa);
+
 /// <summary>
 /// <c>jobnode verify</c>: checks a result. With a proof or a list of checkpoints, the pieces are checked in parallel, on all
 /// local lanes or on the cluster; otherwise the whole chain is recomputed on a single lane.
 /// </summary>
-internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
+internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOptions options)
 {
-    private readonly string _file = parsed.GetRequiredValue<string>("FILE");
-    private readonly string? _id = parsed.GetValue<string?>("ID");
-    private readonly string? _proofFile = parsed.GetValue<string>("--proof-file");
-    private readonly ulong? _step = parsed.GetValue<ulong?>("--step");
-    private readonly bool _usesCluster = parsed.GetValue<bool>("--cluster");
-
-    public static Verb Create() => new Verb(
-        "verify",
-        "Verify a result or a chain, here or on the cluster.",
-        "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
-        "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
-        "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline",
-        "jobnode verify beacon.txt --step 2^32 --cluster     # a list of checkpoints")
+    public static Verb Create()
     {
-        new Argument<string>("FILE") { Description = "The file that was sent, or with --step the list; - is standard input." },
-        new Argument<string?>("ID") { Description = "The job ID, as printed by enqueue.", Arity = ArgumentArity.ZeroOrOne },
-        Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."),
-        Flags.Iterations("--step", "Read FILE as a list of hex checkpoints, one per line, this many iterations apart, such as "
-            + "2^32. The first is the input of the chain."),
-        Flags.Iterations("--iterations", "Without an ID: how many iterations to check."),
-        Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."),
-        Flags.Hash("Without an ID: the expected function (default: that of the digests)."),
-        Flags.Switch("--cluster", "Send the pieces to the cluster as one batch, and trust its results. If you interrupt it, "
-            + "repeat the command to continue."),
-        Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names),
-        Flags.Switch("--json", "Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
-            + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong, and the number of its first wrong \"piece\"."),
+        var verb = new Verb(
+            "verify",
+            "Verify a result or a chain, here or on the cluster.",
+            "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000",
+            "jobnode verify file.bin 0198c0de-0000-7000-8000-000000000000 --json",
+            "jobnode verify file.bin --iterations 1e9 --proof-file proof.txt   # offline",
+            "jobnode verify beacon.txt --step 2^32 --cluster     # a list of checkpoints");
+        Argument<string> file = verb.Define(new Argument<string>("FILE")
+        {
+            Description = "The file that was sent, or with --step the list; - is standard input.",
+        });
+        Argument<string?> id = verb.Define(
+            new Argument<string?>("ID") { Description = "The job ID, as printed by enqueue.", Arity = ArgumentArity.ZeroOrOne });
+        Option<string?> proofFile = verb.Define(
+            Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."));
+        Option<ulong?> step = verb.Define(
+            Flags.Iterations("--step", "Read FILE as a list of hex checkpoints, one per line, this many iterations apart, "
+            + "such as 2^32. The first is the input of the chain."));
+        Option<ulong?> iterations = verb.Define(Flags.Iterations("--iterations", "Without an ID: how many iterations to check."));
+        Option<string?> result = verb.Define(
+            Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."));
+        Option<HashFunction?> hash = verb.Define(
+            Flags.Hash("Without an ID: the expected function (default: that of the digests)."));
+        Option<bool> cluster = verb.Define(
+            Flags.Switch("--cluster", "Send the pieces to the cluster as one batch, and trust its results. If you interrupt it, "
+            + "repeat the command to continue."));
+        Option<string?> isa = verb.Define(
+            Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names));
+        verb.DefineJson("Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
+            + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong, and the number of its first wrong \"piece\".");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+        {
+            var options = new VerifyOptions(
+                File: parsed.GetRequiredValue(file),
+                Id: parsed.GetValue(id),
+                ProofFile: parsed.GetValue(proofFile),
+                Step: parsed.GetValue(step),
+                Iterations: parsed.GetValue(iterations),
+                Result: parsed.GetValue(result)?.ToLowerInvariant(),
+                Function: parsed.GetValue(hash),
+                UsesCluster: parsed.GetValue(cluster),
+                Isa: parsed.GetValue(isa));
+            return new VerifyVerb(parsed, client, options).RunAsync(cancellation);
+        });
     }
-    .WithApiAction((parsed, client, cancellation) => new VerifyVerb(parsed, client).RunAsync(cancellation));
 
     private async Task<int> RunAsync(CancellationToken cancellation)
     {
-        if (_step is not null && (_id ?? _proofFile) is not null)
+        if (options.Step is not null && (options.Id ?? options.ProofFile) is not null)
         {
             throw new CliException(ExitCode.Usage, "with --step, FILE is the list of checkpoints: omit the ID and --proof-file.");
         }
 
-        FileLimit limit = _step is null ? FileLimit.Proof : FileLimit.Checkpoints;
-        string? text = (_step is null ? _proofFile : _file) is { } path
+        FileLimit limit = options.Step is null ? FileLimit.Proof : FileLimit.Checkpoints;
+        string? text = (options.Step is null ? options.ProofFile : options.File) is { } path
             ? await Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation)
             : null;
-        VerifiedFile claim = _id is null ? ReadClaim(hasProof: text is not null) : await ReadJobAsync(_id, cancellation);
+        VerifiedFile claim = options.Id is { } id ? await ReadJobAsync(id, cancellation) : ReadClaim(hasProof: text is not null);
         HashFunction? function = claim.Hash is null ? null : HashFunction.Find(claim.Hash)
             ?? throw new CliException($"job {claim.Id} uses {claim.Hash}, which this version of jobnode lacks: upgrade it.");
         text ??= claim.Id is null ? null : await ReadProofAsync(claim.Id, function!, cancellation);
@@ -75,23 +105,23 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
     {
         JobView job = await client.GetAsync($"/jobs/{Uri.EscapeDataString(id)}", ApiJson.Default.JobView, cancellation);
         return job.Result is not null
-            ? new VerifiedFile(_file, job.Id, job.Iterations, job.Result, null, false, job.Hash)
+            ? new VerifiedFile(options.File, job.Id, job.Iterations, job.Result, null, false, job.Hash)
             : throw new CliException($"job {id} is {job.State} and has no result yet. To wait for it, run 'jobnode wait {id}'.");
     }
 
     /// <returns>A claim of 0 iterations if a list is to tell their number.</returns>
     private VerifiedFile ReadClaim(bool hasProof)
     {
-        string? result = parsed.GetValue<string>("--result")?.ToLowerInvariant();
-        ulong? iterations = parsed.GetValue<ulong?>("--iterations");
-        if ((iterations ?? _step) is null || (!hasProof && result is null))
+        string? result = options.Result;
+        ulong? iterations = options.Iterations;
+        if ((iterations ?? options.Step) is null || (!hasProof && result is null))
         {
             throw new CliException(
                 ExitCode.Usage,
                 "specify a job ID, or --iterations with --proof-file, --result or both, or --step for a list of checkpoints.");
         }
 
-        HashFunction? named = parsed.GetValue<HashFunction>("--hash");
+        HashFunction? named = options.Function;
         HashFunction? function = result is null ? named : HashFunction.OfDigest(result);
         if (result is not null && (function is null || function != (named ?? function)))
         {
@@ -101,7 +131,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
                 ExitCode.Usage, $"--result must have {string.Join(" or ", lengths)}, as 'jobnode wait' prints it.");
         }
 
-        return new VerifiedFile(_file, null, iterations ?? 0, result, null, false, function?.Name);
+        return new VerifiedFile(options.File, null, iterations ?? 0, result, null, false, function?.Name);
     }
 
     /// <returns>Null if the job has no proof, or the node predates proofs.</returns>
@@ -131,7 +161,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
         }
 
         VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
-        return (verified, VerifyReport.OfResult(verified, function, _file));
+        return (verified, VerifyReport.OfResult(verified, function, options.File));
     }
 
     private async Task<(VerifiedFile, string Report)> CheckProofAsync(
@@ -141,7 +171,9 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
         Digest512[] ends = [];
         try
         {
-            proof = _step is { } step ? CheckpointList.Parse(text, step, function) : ChainProof.Parse(Tidy(text), function);
+            proof = options.Step is { } step
+                ? CheckpointList.Parse(text, step, function)
+                : ChainProof.Parse(Tidy(text), function);
             function = proof.Function;
             claim = claim with
             {
@@ -149,21 +181,21 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
                 Iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position,
             };
             ChainPart[] parts = proof.GetParts(
-                _step is null ? await HashFileAsync(function, cancellation) : null,
+                options.Step is null ? await HashFileAsync(function, cancellation) : null,
                 claim.Iterations,
                 function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
             ends = await ComputeAsync(parts, [.. proof.Points.Skip(1).Select(point => point.Digest)], cancellation);
             proof.Verify(ends);
             string result = function.Format(proof.Result);
             claim = claim with { Result = result, Computed = result, Equal = true };
-            string input = _step is null ? _file : function.Format(proof.Points[0].Digest);
+            string input = options.Step is null ? options.File : function.Format(proof.Points[0].Digest);
             return (claim, VerifyReport.OfResult(claim, function, input));
         }
         catch (ProofException invalid)
         {
             claim = claim with { Error = invalid.Message, Piece = invalid.Part + 1 };
-            string piece = invalid.Part is { } part ? VerifyReport.OfPiece(proof!, part, ends[part], _usesCluster) : "";
-            return (claim, $"WRONG: {invalid.Message}.{piece}{(_step is null ? VerifyReport.AdviceFor(claim) : "")}");
+            string piece = invalid.Part is { } part ? VerifyReport.OfPiece(proof!, part, ends[part], options.UsesCluster) : "";
+            return (claim, $"WRONG: {invalid.Message}.{piece}{(options.Step is null ? VerifyReport.AdviceFor(claim) : "")}");
         }
     }
 
@@ -173,7 +205,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
 
     private async Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation)
     {
-        await using Stream content = _file == "-" ? Console.OpenStandardInput() : File.OpenRead(_file);
+        await using Stream content = options.File == "-" ? Console.OpenStandardInput() : File.OpenRead(options.File);
 
         // Pipe reads ignore cancellation.
         return await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation, function).AsTask().WaitAsync(cancellation);
@@ -182,18 +214,19 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client)
     /// <summary>Returns the final digest of each part, at least up to the first that is not as expected.</summary>
     private async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Digest512[] expected, CancellationToken cancellation) =>
         parts.Length == 0 ? [] : await parsed.WithProgressAsync(
-            _file,
+            options.File,
             parts[^1].Iterations - parts[0].Done,
             bar =>
             {
-                if (_usesCluster)
+                if (options.UsesCluster)
                 {
                     return ClusterHasher.ComputeAsync(parsed, client, parts, expected, bar, cancellation);
                 }
 
-                KernelCatalog kernel = LocalHasher.CreateKernel(parsed.GetValue<string>("--isa"));
+                KernelCatalog kernel = LocalHasher.CreateKernel(options.Isa);
                 var hasher = new LocalHasher(kernel, parsed.Time, HashFunction.Of(parts[0].Hash));
-                return hasher.ComputeAsync(parts, () => hasher.UpdateProgress(bar, _file, hasher.Iterations), cancellation);
+                return hasher.ComputeAsync(
+                    parts, () => hasher.UpdateProgress(bar, options.File, hasher.Iterations), cancellation);
             },
             showEta: false);
 }

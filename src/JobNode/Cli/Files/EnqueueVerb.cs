@@ -16,14 +16,10 @@ namespace JobNode.Cli.Files;
 
 /// <summary><c>jobnode enqueue</c>: submits files as jobs, recursing into directories, and prints their IDs or results.</summary>
 /// <remarks>Results are read by job ID, so other jobs in the batch never show up.</remarks>
-internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
+internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, bool waits)
 {
     /// <summary>The jobs are already durable, so a notice about them is not worth a long wait.</summary>
     private static readonly TimeSpan NoticeTimeout = TimeSpan.FromSeconds(2);
-
-    private readonly JobOptions _options = JobOptions.Of(parsed);
-    private readonly InputFiles _inputs = new(parsed.GetRequiredValue<string[]>("FILE"));
-    private readonly bool _waits = parsed.GetValue<bool>("--wait");
 
     /// <summary>The jobs whose results have been written.</summary>
     private readonly List<string> _printed = [];
@@ -32,58 +28,54 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     private Exception? _fatal;
 
     /// <summary>Whether repeating the command finds the same jobs.</summary>
-    private bool IsRepeatable => _options is { Key: null, IsAgain: false } && !_inputs.Files.Exists(file => file.IsStream);
+    private bool IsRepeatable => options is { Key: null, IsAgain: false } && !inputs.Files.Exists(file => file.IsStream);
 
-    public static Verb Create() => new Verb(
-        "enqueue",
-        "Submit files as jobs and print their IDs.",
-        "jobnode enqueue file.bin --iterations 1000000 --wait",
-        "jobnode enqueue photos/ --iterations 1000 --wait >sums      # every file in it",
-        "jobnode enqueue photos/ --iterations 1e9 --batch photos     # results later",
-        "jobnode enqueue seed.bin --iterations 2^20 --hash sha256 --wait",
-        "jobnode enqueue file.bin --iterations 3 --again  # a second job",
-        "tar c folder | jobnode enqueue - --iterations 3 --priority 5")
+    public static Verb Create()
     {
-        new Argument<string[]>("FILE")
+        var verb = new Verb(
+            "enqueue",
+            "Submit files as jobs and print their IDs.",
+            "jobnode enqueue file.bin --iterations 1000000 --wait",
+            "jobnode enqueue photos/ --iterations 1000 --wait >sums      # every file in it",
+            "jobnode enqueue photos/ --iterations 1e9 --batch photos     # results later",
+            "jobnode enqueue seed.bin --iterations 2^20 --hash sha256 --wait",
+            "jobnode enqueue file.bin --iterations 3 --again  # a second job",
+            "tar c folder | jobnode enqueue - --iterations 3 --priority 5");
+        Argument<string[]> files = verb.Define(new Argument<string[]>("FILE")
         {
             Description = "Each file becomes a job. It is hashed here, and only its name and digest are sent. Directories are "
                 + "read recursively, skipping symlinks; - is standard input.",
             Arity = ArgumentArity.OneOrMore,
-        },
-        Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M or 1e9.").Alias("-i").Required(),
-        Flags.Hash("The hash function (default sha512)."),
-        Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority),
-        Flags.Text("--batch", "NAME", "Batch name for these jobs; other commands can select by it.").Alias("-b"),
-        Flags.Switch("--proof", "Record checkpoints so that 'jobnode verify' can check the result in parallel."),
-        Flags.IdempotencyKey("Idempotency key, for a single file."),
-        Flags.Switch("--again", "Create new jobs even if the cluster already has them. Without this flag, a file that you "
-            + "sent with the same path, bytes, batch, function, iterations, priority and --proof maps to the same job until that "
-            + "job expires (--retention)."),
-        Flags.Switch("--wait", "Wait for the results and print them in sha512sum or sha256sum format. If you interrupt it, "
-            + "repeat the command to continue.").Alias("-w"),
-        ResultsVerb.PullFlag(),
-        Flags.Switch("--json", "Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
-            + "\"sent\" is false if the cluster already had the job."),
-    }
-    .WithApiAction((parsed, client, cancellation) => new EnqueueVerb(parsed, client).RunAsync(cancellation));
-
-    private async Task<int> RunAsync(CancellationToken cancellation)
-    {
-        bool pulls = parsed.GetValue<bool>("--pull");
-        string? usageError = _options.Key is not null && _inputs.Files.Count > 1
-                ? "--idempotency-key identifies one job: send one file at a time with it."
-            : pulls && !_waits && !parsed.IsFromVariable("--pull") ? "--pull needs --wait. Later, use: jobnode results --pull"
-            : null;
-        if (usageError is not null)
+        });
+        Func<ParseResult, JobOptions> readOptions = JobOptions.DefineFlags(verb);
+        Option<bool> wait = verb.Define(
+            Flags.Switch("--wait", "Wait for the results and print them in sha512sum or sha256sum format. If you interrupt it, "
+            + "repeat the command to continue.").Alias("-w"));
+        Option<bool> pull = verb.Define(ResultsVerb.PullFlag());
+        verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
+            + "\"sent\" is false if the cluster already had the job.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
         {
-            throw new CliException(ExitCode.Usage, usageError);
+            (bool waits, bool pulls) = (parsed.GetValue(wait), parsed.GetValue(pull));
+            return pulls && !waits && !parsed.IsFromVariable(pull)
+                ? throw new CliException(ExitCode.Usage, "--pull needs --wait. Later, use: jobnode results --pull")
+                : new EnqueueVerb(parsed, client, readOptions(parsed), new InputFiles(parsed.GetRequiredValue(files)), waits)
+                    .RunAsync(pulls, cancellation);
+        });
+    }
+
+    private async Task<int> RunAsync(bool pulls, CancellationToken cancellation)
+    {
+        if (options.Key is not null && inputs.Files.Count > 1)
+        {
+            throw new CliException(ExitCode.Usage, "--idempotency-key identifies one job: send one file at a time with it.");
         }
 
-        int total = _inputs.Files.Count + _inputs.Errors.Count + _inputs.Special.Count;
+        int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
         (InputFile File, EnqueuedJob Job)[] sent = await parsed.WithProgressAsync(
-            $"Sending {HumanFormat.Count(_inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
+            $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));
         WriteFileNotices(sent, total);
-        if (!_waits && _fatal is null && sent.Length > 0)
+        if (!waits && _fatal is null && sent.Length > 0)
         {
             await WarnIfPausedAsync(sent[^1].Job.Id, sent.Length, cancellation);
         }
@@ -96,12 +88,12 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         string ids = sent is [var only] ? only.Job.Id : "ID...";
         string retryHint = sent.Length == 0 ? ""
             : sent.Length < total ? $"{sent.Length} of {total} files are in the cluster; repeat the command to send the rest."
-            : !_waits || _fatal is null ? ""
+            : !waits || _fatal is null ? ""
             : IsRepeatable ? "The work continues in the cluster; repeat the command to get the results."
             : $"The work continues in the cluster. To get the results, run: jobnode wait {ids}";
         return _fatal switch
         {
-            null when _inputs.Errors.Count + _inputs.Special.Count == 0 => 0,
+            null when inputs.Errors.Count + inputs.Special.Count == 0 => 0,
             null when retryHint.Length == 0 => ExitCode.Failed,
             null => throw new CliException(ExitCode.Failed, retryHint),
             CliException failure => throw new CliException(failure.Code, $"{failure.Message} {retryHint}".TrimEnd()),
@@ -112,11 +104,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <returns>The files that are in the cluster.</returns>
     private async Task<(InputFile, EnqueuedJob)[]> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        using var run = new FileRun(parsed, client, _options, _inputs);
+        using var run = new FileRun(parsed, client, options, inputs);
         try
         {
             await run.SendAsync(bar, cancellation);
-            if (_options.Key is not null && run.Jobs is [{ Replayed: true, Id: var id }]
+            if (options.Key is not null && run.Jobs is [{ Replayed: true, Id: var id }]
                 && await client.GetAsync($"/jobs/{id}", ApiJson.Default.JobView, cancellation) is { State: "cancelled" })
             {
                 run.Jobs[0] = null;
@@ -128,7 +120,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
             _fatal = error;
         }
 
-        (InputFile, EnqueuedJob)[] sent = [.. _inputs.Files.Zip(run.Jobs).Where(file => file.Second is not null)!];
+        (InputFile, EnqueuedJob)[] sent = [.. inputs.Files.Zip(run.Jobs).Where(file => file.Second is not null)!];
         try
         {
             await PrintAsync(sent, bar, cancellation);
@@ -156,10 +148,10 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
         bool isTerminal = Terminal.IsTerminal(parsed.Out);
 
         // After an interruption, IDs stand in for the missing results, unless they would only spoil a list of checksums.
-        bool printsIds = !_waits || !IsRepeatable || _inputs.Files.Count == 1 || asJson;
+        bool printsIds = !waits || !IsRepeatable || inputs.Files.Count == 1 || asJson;
         foreach ((int index, (InputFile file, EnqueuedJob job)) in files.Index())
         {
-            bool mustWait = _waits && _fatal is null && waiter.ResultOf(index) is null;
+            bool mustWait = waits && _fatal is null && waiter.ResultOf(index) is null;
             if (mustWait || output.IsFull)
             {
                 output.Flush();
@@ -171,7 +163,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
             }
             catch (CliException failure)
             {
-                _inputs.Errors.Add($"{file.Name}: {failure.Message}");
+                inputs.Errors.Add($"{file.Name}: {failure.Message}");
                 continue;
             }
             catch (OperationCanceledException interrupted)
@@ -201,13 +193,13 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client)
     /// <summary>Says what was not sent, or not as it was given.</summary>
     private void WriteFileNotices((InputFile File, EnqueuedJob Job)[] sent, int total)
     {
-        parsed.WriteNotices(_inputs.Skipped);
-        parsed.WriteNotices([.. _inputs.Special, .. _inputs.Errors]);
-        if ((!_waits || _options.Batch is not null)
+        parsed.WriteNotices(inputs.Skipped);
+        parsed.WriteNotices([.. inputs.Special, .. inputs.Errors]);
+        if ((!waits || options.Batch is not null)
             && sent.Where(file => StoredName.Shorten(file.File.Name) != file.File.Name).ToArray() is [var first, ..] shortened)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(shortened.Length, "path is", "paths are")} too long to be stored whole, such as "
-                + $"{first.File.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
+            parsed.WriteNotice($"{HumanFormat.Count(shortened.Length, "path is", "paths are")} too long to be stored whole, "
+                + $"such as {first.File.Name}. Only 'enqueue --wait' prints more than the last {Limits.MaxNameBytes} bytes.");
         }
 
         if (sent.Count(file => file.Job.Replayed) is > 0 and int duplicates)

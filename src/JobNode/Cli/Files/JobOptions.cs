@@ -1,29 +1,73 @@
 using System.CommandLine;
 using JobNode.Cli.Http;
-using JobNode.Cli.Output;
 using JobNode.Hashing;
+using JobNode.Jobs.Sharing;
 
 namespace JobNode.Cli.Files;
 
-/// <summary>The flags of <c>jobnode enqueue</c> that describe its jobs.</summary>
-internal sealed record JobOptions(
-    ulong Iterations, HashFunction Function, int Priority, string? Batch, bool HasProof, string? Key, bool IsAgain)
+/// <summary>
+/// What the jobs of one command have in common. Every sender of jobs uses <see cref="Query"/>, so a new field of a job needs no
+/// change to the CLI outside this file.
+/// </summary>
+internal sealed record JobOptions
 {
     /// <summary>Distinguishes this run's jobs from all others, if they are not identified by their paths.</summary>
     private readonly string _runKey = ApiClient.NewKey();
 
-    /// <summary>The settings as query parameters. Defaults are left out, because older nodes may not know them.</summary>
-    public string Query => $"iterations={Iterations}&priority={Priority}&batch={Uri.EscapeDataString(Batch ?? "")}"
-        + $"{(HasProof ? "&proof=true" : "")}{ApiClient.HashParameter(Function)}";
+    /// <summary>0 if each job states its own.</summary>
+    public ulong Iterations { get; init; }
 
-    public static JobOptions Of(ParseResult parsed) => new(
-        parsed.GetValue<ulong?>("--iterations")!.Value,
-        parsed.Function,
-        parsed.GetValue<int?>("--priority") ?? 0,
-        parsed.GetValue<string>("--batch") is { Length: > 0 } batch ? batch : null,
-        parsed.GetValue<bool>("--proof"),
-        parsed.GetValue<string>("--idempotency-key"),
-        parsed.GetValue<bool>("--again"));
+    public required HashFunction Function { get; init; }
+
+    public int Priority { get; init; }
+
+    public string? Batch { get; init; }
+
+    public bool HasProof { get; init; }
+
+    public string? Key { get; init; }
+
+    public bool IsAgain { get; init; }
+
+    /// <summary>The fields as query parameters. Defaults are left out, so that a node needs to know only those in use.</summary>
+    public string Query => string.Join('&', new[]
+    {
+        Iterations == 0 ? null : $"iterations={Iterations}",
+        Function == HashFunction.Sha512 ? null : $"hash={Function.Name}",
+        Priority == 0 ? null : $"priority={Priority}",
+        Batch is null ? null : $"batch={Uri.EscapeDataString(Batch)}",
+        HasProof ? "proof=true" : null,
+    }.OfType<string>());
+
+    /// <summary>Adds the flags to a command, and returns the function that reads them.</summary>
+    public static Func<ParseResult, JobOptions> DefineFlags(Verb verb)
+    {
+        Option<ulong?> iterations = verb.Define(
+            Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M or 1e9.").Alias("-i").Required());
+        Option<HashFunction?> hash = verb.Define(Flags.Hash("The hash function (default sha512)."));
+        Option<int?> priority = verb.Define(
+            Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority));
+        Option<string?> batch = verb.Define(
+            Flags.Text("--batch", "NAME", "Batch name for these jobs; other commands can select by it.").Alias("-b"));
+        Option<bool> proof = verb.Define(
+            Flags.Switch("--proof", "Record checkpoints so that 'jobnode verify' can check the result in parallel."));
+        Option<string?> key = verb.Define(Flags.IdempotencyKey("Idempotency key, for a single file."));
+        Option<bool> again = verb.Define(Flags.Switch(
+            "--again",
+            "Create new jobs even if the cluster already has them. Without this flag, a file that you sent with the same path, "
+            + "bytes, batch, function, iterations, priority and --proof maps to the same job until that job expires "
+            + "(--retention)."));
+        return parsed => new JobOptions
+        {
+            Iterations = parsed.GetRequiredValue(iterations)!.Value,
+            Function = parsed.GetValue(hash) ?? HashFunction.Sha512,
+            Priority = parsed.GetValue(priority) ?? 0,
+            Batch = parsed.GetValue(batch) is { Length: > 0 } name ? name : null,
+            HasProof = parsed.GetValue(proof),
+            Key = parsed.GetValue(key),
+            IsAgain = parsed.GetValue(again),
+        };
+    }
 
     /// <summary>Returns the idempotency key of a file's job, or null if its path and content identify it.</summary>
     public string? KeyOf(InputFile file, int index) => Key ?? (IsAgain || file.IsStream ? $"{_runKey}-{index}" : null);

@@ -21,7 +21,6 @@ namespace JobNode.Cli.Http;
 internal sealed class ApiClient : IDisposable
 {
     private const string StatusPath = "/status";
-    private const string TokenVariable = "JOBNODE_TOKEN";
 
     /// <summary>Applies to everything but uploads and downloads. Longer than any long poll that a command makes.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
@@ -37,7 +36,7 @@ internal sealed class ApiClient : IDisposable
     /// <summary>The first entry receives the next request. Copy-on-write, because uploads run concurrently.</summary>
     private IReadOnlyList<Uri> _nodes;
 
-    private ApiClient(
+    public ApiClient(
         Uri node, string? token, X509Certificate2Collection? caCertificates, Action<string> writeNotice, TimeProvider time)
     {
         Time = time;
@@ -64,47 +63,7 @@ internal sealed class ApiClient : IDisposable
     public TimeProvider Time { get; }
 
     /// <summary>The target of the next request, in <c>--node</c> syntax.</summary>
-    public string Node => NameOf(_nodes[0]);
-
-    public static void AddFlags(Command verb)
-    {
-        verb.Add(Flags.Value(
-            "--node",
-            "HOST:PORT",
-            "API address of any node (default 127.0.0.1:5000).",
-            (string text, out string? hint) =>
-            {
-                hint = null;
-                return ParseNode(text, "http") is null ? null : text;
-            },
-            "HOST:PORT or https://HOST:PORT").Alias("-n"));
-        verb.Add(Flags.Path("--ca", "FILE", "CA certificate for verifying an HTTPS node."));
-        verb.Add(Flags.Path("--token-file", "FILE", $"File with the API token; or set {TokenVariable} to the token."));
-
-        // Exists only for JOBNODE_TOKEN. Hidden because command lines are visible to all local users.
-        verb.Add(new Option<string?>("--token") { Hidden = true });
-    }
-
-    public static ApiClient Create(ParseResult parsed)
-    {
-        string? ca = parsed.GetValue<string>("--ca");
-        string node = parsed.GetValue<string>("--node") ?? "127.0.0.1:5000";
-        Uri address = ParseNode(node, ca is null ? "http" : "https")!;
-        if (address.Scheme == Uri.UriSchemeHttps)
-        {
-            CertificateFile.RequireOpenSsl();
-        }
-
-        string? token = parsed.GetValue<string>("--token-file") is { } file
-            ? new TokenFile(file, hasScopes: false).First
-            : parsed.GetValue<string>("--token") is { Length: > 0 } text
-            ? TokenFile.ParseToken(text) ?? throw new CliException(
-                ExitCode.Usage,
-                $"{TokenVariable} is not a token: it may contain only letters, digits and -._~+/=. Copy it again, or use "
-                + "--token-file.")
-            : null;
-        return new ApiClient(address, token, ca is null ? null : CertificateFile.Read(ca), parsed.WriteNotice, parsed.Time);
-    }
+    public string Node => NodeAddress.NameOf(_nodes[0]);
 
     /// <summary>Fetches the status and refreshes the list of failover nodes.</summary>
     public async Task<(ClusterStatus Status, string Json)> GetStatusAsync(CancellationToken cancellation)
@@ -117,7 +76,7 @@ internal sealed class ApiClient : IDisposable
         bool isComplete = status.Nodes.All(node => node.ApiAddress is not null);
         _nodes =
         [
-            .. status.Nodes.Select(node => node.ApiAddress is { } address ? ParseNode(address, target.Scheme) : null)
+            .. status.Nodes.Select(node => node.ApiAddress is { } address ? NodeAddress.Parse(address, target.Scheme) : null)
                 .OfType<Uri>()
                 .Concat(isComplete ? [] : _nodes)
                 .Prepend(_seedNode)
@@ -154,7 +113,7 @@ internal sealed class ApiClient : IDisposable
         {
             FailOver(target);
             throw new CliException(
-                ExitCode.Unreachable, $"no answer from {NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
+                ExitCode.Unreachable, $"no answer from {NodeAddress.NameOf(target)} within {RequestTimeout.TotalSeconds} s.");
         }
 
         Task<string> ReadResponseAsync(HttpResponseMessage response)
@@ -273,9 +232,6 @@ internal sealed class ApiClient : IDisposable
         }
     }
 
-    /// <summary>The query parameter for a function. The default needs none, and nodes before 0.13 would reject it.</summary>
-    public static string HashParameter(HashFunction function) => function == HashFunction.Sha512 ? "" : $"&hash={function.Name}";
-
     public static string NewKey() => $"cli-{Guid.NewGuid():N}";
 
     public void Dispose() => _http.Dispose();
@@ -284,7 +240,7 @@ internal sealed class ApiClient : IDisposable
         response.Content.Headers.ContentType?.MediaType != LegacyEndpoints.EventStream
             ? response.Content.ReadAsStringAsync(cancellation)
             : throw new CliException(
-                $"{NameOf(node)} runs an earlier version of jobnode, which has no event history. Try another node.");
+                $"{NodeAddress.NameOf(node)} runs an earlier version of jobnode, which has no event history. Try another node.");
 
     /// <summary>Reports a dropped connection as a network failure, distinct from the destination's I/O errors.</summary>
     private static async Task<int> ReadAsync(Stream source, byte[] buffer, CancellationToken cancellation)
@@ -298,28 +254,6 @@ internal sealed class ApiClient : IDisposable
             throw new HttpRequestException(error.Message, error);
         }
     }
-
-    /// <summary>Parses HOST[:5000] or a URL; null if invalid. A proxy may serve the API under a path prefix.</summary>
-    private static Uri? ParseNode(string text, string scheme)
-    {
-        string url = text.Contains("://", StringComparison.Ordinal) ? text.Trim()
-            : HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? $"{scheme}://{endpoint}"
-            : "";
-        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node) || node.Scheme is not ("http" or "https"))
-        {
-            return null;
-        }
-
-        // Request paths are relative, so the base needs a trailing slash. Only IdnHost preserves the zone of an address such as
-        // fe80::1%eth0, which URLs encode as %25eth0.
-        string root = node.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped);
-        string host = node.HostNameType == UriHostNameType.IPv6 ? $"[{node.IdnHost.Replace("%25", "%")}]" : node.Host;
-        return new Uri($"{root.Replace(node.Host, host).TrimEnd('/')}/");
-    }
-
-    private static string NameOf(Uri node) =>
-        (node.Scheme == Uri.UriSchemeHttp && node.AbsolutePath == "/" ? node.OriginalString["http://".Length..]
-            : node.OriginalString).TrimEnd('/');
 
     private async Task<T> SendCoreAsync<T>(
         HttpMethod method,
@@ -385,7 +319,7 @@ internal sealed class ApiClient : IDisposable
                 : target.Scheme == Uri.UriSchemeHttps
                     ? "Choose another node with --node."
                     : "Start a node with 'jobnode serve', or choose another with --node (https://HOST:PORT for HTTPS).";
-            throw new CliException(ExitCode.Unreachable, $"no answer from {NameOf(target)}: {reason}. {advice}");
+            throw new CliException(ExitCode.Unreachable, $"no answer from {NodeAddress.NameOf(target)}: {reason}. {advice}");
         }
     }
 
@@ -400,7 +334,7 @@ internal sealed class ApiClient : IDisposable
         catch (TimeoutException)
         {
             FailOver(target);
-            throw new CliException(ExitCode.Unreachable, $"{NameOf(target)} stopped responding.");
+            throw new CliException(ExitCode.Unreachable, $"{NodeAddress.NameOf(target)} stopped responding.");
         }
     }
 
@@ -421,7 +355,7 @@ internal sealed class ApiClient : IDisposable
             string json = await _http.GetStringAsync(new Uri(target, StatusPath[1..]), timeout.Token);
             if (Deserialize(json, ApiJson.Default.ClusterStatus) is { Leader: null } status && !sending.IsCompleted)
             {
-                _writeNotice($"waiting for {NameOf(target)}, which has no leader. {status.Verdict}");
+                _writeNotice($"waiting for {NodeAddress.NameOf(target)}, which has no leader. {status.Verdict}");
             }
         }
         catch (Exception error) when (error is HttpRequestException or CliException
@@ -456,13 +390,13 @@ internal sealed class ApiClient : IDisposable
         return new CliException(
             status == HttpStatusCode.ServiceUnavailable ? ExitCode.NoLeader : ExitCode.Failed,
             json.Contains("HTTP/2 only endpoint", StringComparison.Ordinal)
-                ? $"{NameOf(node)} is the port for the other nodes of the cluster. --node needs the API port "
+                ? $"{NodeAddress.NameOf(node)} is the port for the other nodes of the cluster. --node needs the API port "
                     + $"({HostPort.DefaultApiPort} by default)."
                 : problem?.Type == "/problems/parameter-invalid"
-                ? $"{NameOf(node)} runs an earlier version of jobnode, which does not support this: upgrade it. "
+                ? $"{NodeAddress.NameOf(node)} runs an earlier version of jobnode, which does not support this: upgrade it. "
                     + $"({problem.Detail})"
                 : problem?.Detail is null
-                ? $"{NameOf(node)} returned {(int)status} without details. Is it running jobnode?"
+                ? $"{NodeAddress.NameOf(node)} returned {(int)status} without details. Is it running jobnode?"
                 : $"{problem.Title}: {problem.Detail}")
         {
             Problem = problem,

@@ -16,6 +16,8 @@ internal static class CertsVerb
     private const int DefaultNodeDays = 825;
 
     private const int MaxNameLength = 63;
+    private const string DefaultDirectory = "jobnode-certs";
+    private const string JsonDescription = "Print a line of JSON: {\"certificate\", \"key\"}.";
 
     /// <summary>Certificates are backdated by this much so that hosts with slow clocks accept them immediately.</summary>
     private static readonly TimeSpan ClockSkew = TimeSpan.FromMinutes(5);
@@ -26,50 +28,57 @@ internal static class CertsVerb
         "jobnode certs init",
         "jobnode certs node a --address 10.0.0.1")
     {
-        new Verb(
+        CreateInit(),
+        CreateNode(),
+    };
+
+    private static Verb CreateInit()
+    {
+        var verb = new Verb(
             "init",
             "Create the cluster's CA: ca.pem and ca-key.pem.",
             "jobnode certs init",
-            "jobnode certs init --dir /etc/jobnode --days 365")
-        {
-            DirFlag(),
-            DaysFlag(DefaultCaDays),
-            JsonFlag(),
-        }
-        .WithAction(InitAsync),
-        new Verb(
+            "jobnode certs init --dir /etc/jobnode --days 365");
+        Option<string?> dir = verb.Define(DirFlag());
+        Option<int?> days = verb.Define(DaysFlag(DefaultCaDays));
+        verb.DefineJson(JsonDescription);
+        return verb.WithAction((parsed, _) =>
+            InitAsync(parsed, parsed.GetValue(dir) ?? DefaultDirectory, parsed.GetValue(days) ?? DefaultCaDays));
+    }
+
+    private static Verb CreateNode()
+    {
+        var verb = new Verb(
             "node",
             "Create a node's certificate: NAME.pem, NAME-key.pem.",
-            "jobnode certs node a --address 10.0.0.1 --address a.example.org")
-        {
-            new Argument<string>("NAME") { Description = "The node's host name, also used to name the files." },
-            DirFlag(),
-            Flags.Addresses(
-                "--address",
-                "HOST",
-                HostPort.DefaultApiPort,
-                "Another host name or IP address of the node; may be repeated."),
-            DaysFlag(DefaultNodeDays),
-            Flags.Switch("--replace", "Replace existing files. A running node picks up the new ones."),
-            JsonFlag(),
-        }
-        .WithAction(IssueNodeAsync),
-    };
+            "jobnode certs node a --address 10.0.0.1 --address a.example.org");
+        Argument<string> name = verb.Define(
+            new Argument<string>("NAME") { Description = "The node's host name, also used to name the files." });
+        Option<string?> dir = verb.Define(DirFlag());
+        Option<HostPort[]> addresses = verb.Define(Flags.Addresses(
+            "--address", "HOST", HostPort.DefaultApiPort, "Another host name or IP address of the node; may be repeated."));
+        Option<int?> days = verb.Define(DaysFlag(DefaultNodeDays));
+        Option<bool> replace = verb.Define(
+            Flags.Switch("--replace", "Replace existing files. A running node picks up the new ones."));
+        verb.DefineJson(JsonDescription);
+        return verb.WithAction((parsed, _) => IssueNodeAsync(
+            parsed,
+            parsed.GetValue(dir) ?? DefaultDirectory,
+            parsed.GetRequiredValue(name),
+            parsed.GetValue(addresses) ?? [],
+            parsed.GetValue(days) ?? DefaultNodeDays,
+            parsed.GetValue(replace)));
+    }
 
     private static Option<string?> DirFlag() =>
-        Flags.Path("--dir", "DIR", "Directory for the files (default ./jobnode-certs).");
+        Flags.Path("--dir", "DIR", $"Directory for the files (default ./{DefaultDirectory}).");
 
     private static Option<int?> DaysFlag(int defaultDays) =>
         Flags.Number("--days", $"Days until the certificate expires (default {defaultDays}).", 1, 36_500);
 
-    private static Option<bool> JsonFlag() => Flags.Switch("--json", "Print a line of JSON: {\"certificate\", \"key\"}.");
-
-    private static string GetDirectory(ParseResult parsed) => parsed.GetValue<string>("--dir") ?? "jobnode-certs";
-
-    private static async Task InitAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task InitAsync(ParseResult parsed, string dir, int days)
     {
         CertificateFile.RequireOpenSsl();
-        string dir = GetDirectory(parsed);
         System.IO.Directory.CreateDirectory(dir);
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
@@ -83,8 +92,7 @@ internal static class CertsVerb
             X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign, critical: true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
         DateTimeOffset now = DateTimeOffset.UtcNow;
-        using X509Certificate2 ca = request.CreateSelfSigned(
-            now - ClockSkew, now.AddDays(parsed.GetValue<int?>("--days") ?? DefaultCaDays));
+        using X509Certificate2 ca = request.CreateSelfSigned(now - ClockSkew, now.AddDays(days));
         Write(dir, "ca", ca, key, overwrite: false);
         await parsed.WriteAsync(
             $"""
@@ -96,11 +104,10 @@ internal static class CertsVerb
             CliJson.Default.CreatedCertificate);
     }
 
-    private static async Task IssueNodeAsync(ParseResult parsed, CancellationToken cancellation)
+    private static async Task IssueNodeAsync(
+        ParseResult parsed, string dir, string name, HostPort[] addresses, int days, bool replaces)
     {
-        string dir = GetDirectory(parsed);
-        string name = parsed.GetRequiredValue<string>("NAME");
-        string[] names = [name, .. (parsed.GetValue<HostPort[]>("--address") ?? []).Select(endpoint => endpoint.Host)];
+        string[] names = [name, .. addresses.Select(endpoint => endpoint.Host)];
         ValidateNames(names);
         using X509Certificate2 ca = LoadCa(dir);
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -117,15 +124,14 @@ internal static class CertsVerb
 
         // The validity period must lie within the CA's. It includes the backdating, and its last second (RFC 5280, 4.1.2.5).
         DateTimeOffset start = DateTimeOffset.UtcNow - ClockSkew;
-        int days = parsed.GetValue<int?>("--days") ?? DefaultNodeDays;
         DateTimeOffset[] notBefore = [start, new(ca.NotBefore)];
         DateTimeOffset[] notAfter = [start.AddDays(days).AddSeconds(-1), new(ca.NotAfter)];
         using X509Certificate2 certificate = request.Create(
             ca, notBefore.Max(), notAfter.Min(), RandomNumberGenerator.GetBytes(16));
-        Write(dir, name, certificate, key, parsed.GetValue<bool>("--replace"));
+        Write(dir, name, certificate, key, replaces);
         if (notAfter.Min() >= notBefore.Max().AddDays(DefaultNodeDays))
         {
-            parsed.Remark($"Apple's systems reject this certificate for HTTPS: it is valid for over {DefaultNodeDays} days.");
+            parsed.WriteNotice($"Apple's systems reject this certificate for HTTPS: it lasts over {DefaultNodeDays} days.");
         }
 
         await parsed.WriteAsync(

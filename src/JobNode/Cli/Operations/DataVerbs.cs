@@ -10,24 +10,73 @@ namespace JobNode.Cli.Operations;
 /// <summary><c>jobnode backup</c> and the offline commands that operate on a stopped node's data.</summary>
 internal static class DataVerbs
 {
-    public static Verb CreateBackup() => new Verb(
-        "backup",
-        "Save the state of the running cluster to a file.",
-        "jobnode backup jobs.backup",
-        "jobnode backup /mnt/backups --keep 7 --node 10.0.0.2:5000")
+    public static Verb CreateBackup()
     {
-        new Argument<string>("FILE")
+        var verb = new Verb(
+            "backup",
+            "Save the state of the running cluster to a file.",
+            "jobnode backup jobs.backup",
+            "jobnode backup /mnt/backups --keep 7 --node 10.0.0.2:5000");
+        Argument<string> file = verb.Define(new Argument<string>("FILE")
         {
             Description = "An existing file is replaced once the new backup is complete; - writes to standard output.",
-        },
-        Flags.Number(
-            "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000),
-        Flags.Switch("--json", "Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}."),
+        });
+        Option<int?> keep = verb.Define(Flags.Number(
+            "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000));
+        verb.DefineJson("Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+            BackUpAsync(parsed, client, parsed.GetRequiredValue(file), parsed.GetValue(keep), cancellation));
     }
-    .WithApiAction(async (parsed, client, cancellation) =>
+
+    public static Verb CreateRestore()
     {
-        string file = parsed.GetRequiredValue<string>("FILE");
-        int? keep = parsed.GetValue<int?>("--keep");
+        var verb = new Verb(
+            "restore",
+            "Create a single-node cluster from a backup.",
+            "jobnode restore jobs.backup --data-dir /var/lib/jobnode",
+            "jobnode serve --data-dir /var/lib/jobnode");
+        Argument<string> file = verb.Define(new Argument<string>("FILE")
+        {
+            Description = "A backup from any version of jobnode, or a directory to use its newest; - is standard input.",
+        });
+        Option<string?> dataDir = verb.Define(Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required());
+        verb.DefineJson();
+        return verb.WithAction((parsed, _) => RunOfflineAsync(
+            parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RestoreAsync(parsed.GetRequiredValue(file), dir)));
+    }
+
+    public static Verb CreateRecover()
+    {
+        var verb = new Verb(
+            "recover",
+            "Rebuild a cluster from the last surviving voter.",
+            "jobnode recover --data-dir /var/lib/jobnode");
+        Option<string?> dataDir = verb.Define(
+            Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required());
+        Option<bool> yes = verb.Define(
+            Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen."));
+        verb.DefineJson();
+        return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
+            parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RecoverAsync(dir, parsed.GetValue(yes), cancellation)));
+    }
+
+    public static Verb CreateCheck()
+    {
+        var verb = new Verb(
+            "check",
+            "Check a stopped node's data for corruption.",
+            "jobnode check /var/lib/jobnode");
+        Argument<string> dataDir = verb.Define(new Argument<string>("DIR") { Description = "The node's data directory." });
+        Option<bool> yes = verb.Define(
+            Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."));
+        verb.DefineJson();
+        return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
+            parsed, parsed.GetRequiredValue(dataDir), dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes))));
+    }
+
+    private static async Task BackUpAsync(
+        ParseResult parsed, ApiClient client, string file, int? keep, CancellationToken cancellation)
+    {
         if (keep is not null)
         {
             file = Directory.Exists(file)
@@ -68,53 +117,7 @@ internal static class DataVerbs
         {
             BackupDirectory.Prune(Path.GetDirectoryName(path)!, Path.GetFileName(path), keep.Value);
         }
-    });
-
-    public static Verb CreateRestore() => new Verb(
-        "restore",
-        "Create a single-node cluster from a backup.",
-        "jobnode restore jobs.backup --data-dir /var/lib/jobnode",
-        "jobnode serve --data-dir /var/lib/jobnode")
-    {
-        new Argument<string>("FILE")
-        {
-            Description = "A backup from any version of jobnode, or a directory to use its newest; - is standard input.",
-        },
-        Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required(),
-        Flags.JsonDetail(),
     }
-    .WithAction((parsed, _) => RunOfflineAsync(
-        parsed,
-        parsed.GetRequiredValue<string>("--data-dir"),
-        dir => OfflineData.RestoreAsync(parsed.GetRequiredValue<string>("FILE"), dir)));
-
-    public static Verb CreateRecover() => new Verb(
-        "recover",
-        "Rebuild a cluster from the last surviving voter.",
-        "jobnode recover --data-dir /var/lib/jobnode")
-    {
-        Flags.Path("--data-dir", "DIR", "Data directory of the surviving node, which must be stopped.").Required(),
-        Flags.Switch("--yes", "Perform the recovery. Without this flag, only explain what would happen."),
-        Flags.JsonDetail(),
-    }
-    .WithAction((parsed, cancellation) => RunOfflineAsync(
-        parsed,
-        parsed.GetRequiredValue<string>("--data-dir"),
-        dir => OfflineData.RecoverAsync(dir, parsed.GetValue<bool>("--yes"), cancellation)));
-
-    public static Verb CreateCheck() => new Verb(
-        "check",
-        "Check a stopped node's data for corruption.",
-        "jobnode check /var/lib/jobnode")
-    {
-        new Argument<string>("DIR") { Description = "The node's data directory." },
-        Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."),
-        Flags.JsonDetail(),
-    }
-    .WithAction((parsed, cancellation) => RunOfflineAsync(
-        parsed,
-        parsed.GetRequiredValue<string>("DIR"),
-        dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue<bool>("--yes"))));
 
     /// <summary>Streams the backup to a pipe. Prints nothing, because standard output may be that pipe.</summary>
     private static async Task StreamAsync(Stream pipe, ApiClient client, CancellationToken cancellation)

@@ -1,3 +1,4 @@
+using System.CommandLine;
 using System.Globalization;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
@@ -10,38 +11,40 @@ namespace JobNode.Cli.Operations;
 /// <summary><c>jobnode events</c>: prints the cluster's event history.</summary>
 internal static class EventsVerb
 {
-    public static Verb Create() => new Verb(
-        "events",
-        "Show the cluster's event history, oldest first.",
-        "jobnode events",
-        "jobnode events --last 12h",
-        "jobnode events --json                    # includes the load per minute")
+    public static Verb Create()
     {
-        Flags.Duration("--last", "How far back to look, such as 12h (default: the last 500 events).", needsUnit: true),
-        Flags.Switch("--json", "Print the response of GET /events, a line of JSON."),
+        var verb = new Verb(
+            "events",
+            "Show the cluster's event history, oldest first.",
+            "jobnode events",
+            "jobnode events --last 12h",
+            "jobnode events --json                    # includes the load per minute");
+        Option<TimeSpan?> last = verb.Define(
+            Flags.Duration("--last", "How far back to look, such as 12h (default: the last 500 events).", needsUnit: true));
+        verb.DefineJson("Print the response of GET /events, a line of JSON.");
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        {
+            string query = parsed.GetValue(last) is { } span
+                ? string.Create(CultureInfo.InvariantCulture, $"?last={span.TotalSeconds}s")
+                : "";
+            string json = await client.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
+            if (parsed.AsJson)
+            {
+                await parsed.Out.WriteLineAsync(json);
+                return;
+            }
+
+            var table = new ResponsiveTable("TIME", "?SEEN BY", "~EVENT");
+            foreach (EventView entry in ApiClient.Deserialize(json, ApiJson.Default.EventHistoryView).Events)
+            {
+                table.AddRow(
+                    entry.Kind is "lost" or "refusing" ? new Style(Color.Yellow) : Style.Plain,
+                    Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
+                    entry.SeenBy,
+                    entry.Text);
+            }
+
+            Terminal.Open(parsed.Out).Write(table);
+        });
     }
-    .WithApiAction(async (parsed, client, cancellation) =>
-    {
-        string query = parsed.GetValue<TimeSpan?>("--last") is { } last
-            ? string.Create(CultureInfo.InvariantCulture, $"?last={last.TotalSeconds}s")
-            : "";
-        string json = await client.SendAsync(HttpMethod.Get, $"/events{query}", cancellation);
-        if (parsed.AsJson)
-        {
-            await parsed.Out.WriteLineAsync(json);
-            return;
-        }
-
-        var table = new ResponsiveTable("TIME", "?SEEN BY", "~EVENT");
-        foreach (EventView entry in ApiClient.Deserialize(json, ApiJson.Default.EventHistoryView).Events)
-        {
-            table.AddRow(
-                entry.Kind is "lost" or "refusing" ? new Style(Color.Yellow) : Style.Plain,
-                Terminal.ToLocalTime(entry.Time, "yyyy-MM-dd HH:mm:ss"),
-                entry.SeenBy,
-                entry.Text);
-        }
-
-        Terminal.Open(parsed.Out).Write(table);
-    });
 }

@@ -1,3 +1,4 @@
+using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Settings;
 
@@ -6,34 +7,36 @@ namespace JobNode.Cli.Operations;
 /// <summary><c>jobnode healthcheck</c>: the probe for the container image, which ships no other executable.</summary>
 internal static class HealthVerb
 {
-    public static Verb Create() => new Verb(
-        "healthcheck",
-        "Check that the local node is alive (for containers).",
-        "jobnode healthcheck",
-        "jobnode healthcheck --listen 0.0.0.0:5000 --api-cert a.pem")
+    public static Verb Create()
     {
-        Flags.Address("--listen", null, "The node's own --listen (default 127.0.0.1:5000)."),
-        Flags.Path("--api-cert", "FILE", "The node's own --api-cert, if it has one."),
-        Flags.JsonDetail(),
-    }
-    .WithAction(async (parsed, cancellation) =>
-    {
-        HostPort listen = parsed.GetValue<HostPort?>("--listen") ?? new("127.0.0.1", HostPort.DefaultApiPort);
-        HostPort node = listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen;
-        string scheme = parsed.GetValue<string>("--api-cert") is null ? "http" : "https";
-        using var handler = new SocketsHttpHandler { UseProxy = false };
+        var verb = new Verb(
+            "healthcheck",
+            "Check that the local node is alive (for containers).",
+            "jobnode healthcheck",
+            "jobnode healthcheck --listen 0.0.0.0:5000 --api-cert a.pem");
+        Option<HostPort?> address = verb.Define(
+            Flags.Address("--listen", null, "The node's own --listen (default 127.0.0.1:5000)."));
+        Option<string?> certificate = verb.Define(Flags.Path("--api-cert", "FILE", "The node's own --api-cert, if it has one."));
+        verb.DefineJson();
+        return verb.WithAction(async (parsed, cancellation) =>
+        {
+            HostPort listen = parsed.GetValue(address) ?? new("127.0.0.1", HostPort.DefaultApiPort);
+            HostPort node = listen.IsWildcard ? listen with { Host = "127.0.0.1" } : listen;
+            string scheme = parsed.GetValue(certificate) is null ? "http" : "https";
+            using var handler = new SocketsHttpHandler { UseProxy = false };
 
-        // The certificate is issued for the node's name, not this address. Skipping validation is safe: no secret is sent.
-        handler.SslOptions.RemoteCertificateValidationCallback = (_, certificate, _, _) => certificate is not null;
-        using var client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(10) };
-        try
-        {
-            string response = await client.GetStringAsync(new Uri($"{scheme}://{node}/livez"), cancellation);
-            await parsed.WriteDetailAsync(response.TrimEnd());
-        }
-        catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
-        {
-            throw new CliException(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
-        }
-    });
+            // The certificate is issued for the node's name, not this address. Skipping validation is safe: no secret is sent.
+            handler.SslOptions.RemoteCertificateValidationCallback = (_, presented, _, _) => presented is not null;
+            using var client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(10) };
+            try
+            {
+                string response = await client.GetStringAsync(new Uri($"{scheme}://{node}/livez"), cancellation);
+                await parsed.WriteDetailAsync(response.TrimEnd());
+            }
+            catch (Exception error) when (error is HttpRequestException or TaskCanceledException)
+            {
+                throw new CliException(ExitCode.Unreachable, $"no answer from {node}: {error.Message}");
+            }
+        });
+    }
 }

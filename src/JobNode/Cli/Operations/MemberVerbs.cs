@@ -15,61 +15,65 @@ internal static class MemberVerbs
     /// <summary>A drain takes at most 10 seconds, so reaching this timeout means that the node is stuck.</summary>
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromMinutes(1);
 
-    public static Verb CreateMembers() => new Verb(
-        "members",
-        "List or manage the cluster's nodes.",
-        "jobnode members",
-        "jobnode members remove 10.0.0.4:5000")
+    public static Verb CreateMembers()
     {
-        Flags.Switch("--json", "Print the nodes of GET /status, a line of JSON."),
-        CreateChange("remove", "Remove a node that is permanently gone.", HttpMethod.Delete, "/members/{0}"),
-        CreateChange(
-            "release", "Release a node from quarantine so it gets work again.", HttpMethod.Post, "/members/{0}/release"),
+        var verb = new Verb(
+            "members",
+            "List or manage the cluster's nodes.",
+            "jobnode members",
+            "jobnode members remove 10.0.0.4:5000");
+        verb.DefineJson("Print the nodes of GET /status, a line of JSON.");
+        verb.Add(CreateChange("remove", "Remove a node that is permanently gone.", HttpMethod.Delete, "/members/{0}"));
+        verb.Add(CreateChange(
+            "release", "Release a node from quarantine so it gets work again.", HttpMethod.Post, "/members/{0}/release"));
+        return verb.WithApiAction(ListAsync);
     }
-    .WithApiAction(ListAsync);
 
-    public static Verb CreateTransfer() => new Verb(
-        "transfer",
-        "Transfer leadership to another voter.",
-        "jobnode transfer",
-        "jobnode transfer --to 10.0.0.2:5000")
+    public static Verb CreateTransfer()
     {
-        Flags.Text("--to", "ID", "ID, ID prefix or address of the next leader (default: any voter)."),
-        Flags.JsonDetail(),
-    }
-    .WithApiAction(async (parsed, client, cancellation) =>
-    {
-        string path = parsed.GetValue<string>("--to") is { } to
-            ? $"/transfer?to={FindMember((await client.GetStatusAsync(cancellation)).Status.Nodes, to).Id}"
-            : "/transfer";
-        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
-    });
-
-    public static Verb CreateDrain() => new Verb(
-        "drain",
-        "Stop a node gracefully, handing over its work first.",
-        "jobnode drain --node 10.0.0.3:5000              # for maintenance",
-        "jobnode drain --leave --node 10.0.0.3:5000      # permanently")
-    {
-        Flags.Switch("--leave", "Also remove the node from the cluster."),
-        Flags.JsonDetail(),
-    }
-    .WithApiAction(async (parsed, client, cancellation) =>
-    {
-        bool isLeaving = parsed.GetValue<bool>("--leave");
-        NodeStatus node = (await client.GetStatusAsync(cancellation)).Status.Node;
-        await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
-        await WaitUntilStoppedAsync(client, cancellation);
-        if (isLeaving && (await client.GetStatusAsync(cancellation)).Status.Nodes.Any(
-            other => other.Id == node.Id && other.Role != "worker"))
+        var verb = new Verb(
+            "transfer",
+            "Transfer leadership to another voter.",
+            "jobnode transfer",
+            "jobnode transfer --to 10.0.0.2:5000");
+        Option<string?> to = verb.Define(
+            Flags.Text("--to", "ID", "ID, ID prefix or address of the next leader (default: any voter)."));
+        verb.DefineJson();
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
-            throw new CliException(
-                $"{node.ApiAddress} has stopped but is still a voter: run 'jobnode members remove {node.Id} --node "
-                + $"{client.Node}'.");
-        }
+            string path = parsed.GetValue(to) is { } name
+                ? $"/transfer?to={FindMember((await client.GetStatusAsync(cancellation)).Status.Nodes, name).Id}"
+                : "/transfer";
+            await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation);
+        });
+    }
 
-        await parsed.Error.WriteLineAsync($"{node.ApiAddress} has stopped.");
-    });
+    public static Verb CreateDrain()
+    {
+        var verb = new Verb(
+            "drain",
+            "Stop a node gracefully, handing over its work first.",
+            "jobnode drain --node 10.0.0.3:5000              # for maintenance",
+            "jobnode drain --leave --node 10.0.0.3:5000      # permanently");
+        Option<bool> leave = verb.Define(Flags.Switch("--leave", "Also remove the node from the cluster."));
+        verb.DefineJson();
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        {
+            bool isLeaving = parsed.GetValue(leave);
+            NodeStatus node = (await client.GetStatusAsync(cancellation)).Status.Node;
+            await client.ChangeAsync(parsed, HttpMethod.Post, isLeaving ? "/drain?leave=true" : "/drain", cancellation);
+            await WaitUntilStoppedAsync(client, cancellation);
+            if (isLeaving && (await client.GetStatusAsync(cancellation)).Status.Nodes.Any(
+                other => other.Id == node.Id && other.Role != "worker"))
+            {
+                throw new CliException(
+                    $"{node.ApiAddress} has stopped but is still a voter: run 'jobnode members remove {node.Id} --node "
+                    + $"{client.Node}'.");
+            }
+
+            await parsed.Error.WriteLineAsync($"{node.ApiAddress} has stopped.");
+        });
+    }
 
     /// <summary>Finds the one node that matches an ID, ID prefix or address.</summary>
     public static MemberStatus FindMember(IReadOnlyList<MemberStatus> nodes, string text)
@@ -87,22 +91,23 @@ internal static class MemberVerbs
             + $": choose one of {string.Join(", ", nodes.Select(node => $"{node.Id} ({Verdict.NameOf(node)})"))}.");
     }
 
-    private static Verb CreateChange(string name, string description, HttpMethod method, string path) => new Verb(
-        name,
-        description,
-        $"jobnode members {name} 10.0.0.4:5000",
-        $"jobnode members {name} 1f2e                     # an ID prefix")
+    private static Verb CreateChange(string name, string description, HttpMethod method, string path)
     {
-        new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." },
-        Flags.JsonDetail(),
+        var verb = new Verb(
+            name,
+            description,
+            $"jobnode members {name} 10.0.0.4:5000",
+            $"jobnode members {name} 1f2e                     # an ID prefix");
+        Argument<string> id = verb.Define(new Argument<string>("ID") { Description = "The node's ID, ID prefix or address." });
+        verb.DefineJson();
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
+        {
+            ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
+            MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue(id));
+            string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
+            await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
+        });
     }
-    .WithApiAction(async (parsed, client, cancellation) =>
-    {
-        ClusterStatus status = (await client.GetStatusAsync(cancellation)).Status;
-        MemberStatus node = FindMember(status.Nodes, parsed.GetRequiredValue<string>("ID"));
-        string? key = method == HttpMethod.Post ? ApiClient.NewKey() : null;
-        await client.ChangeAsync(parsed, method, string.Format(path, node.Id), cancellation, key);
-    });
 
     private static async Task WaitUntilStoppedAsync(ApiClient client, CancellationToken cancellation)
     {

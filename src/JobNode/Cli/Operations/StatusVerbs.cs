@@ -22,50 +22,54 @@ internal static class StatusVerbs
     {
         public IReadOnlyList<ClientView> Clients { get; init; } = [];
 
-        public IRenderable Render(ParseResult parsed) =>
-            new AnsiConsoleOutput(parsed.Out).IsTerminal && !parsed.GetValue<bool>("--verbose")
-                ? StatusText.RenderSummary(Status, Jobs, Clients)
-                : StatusText.Render(Status, Jobs, Clients);
+        public IRenderable Render(ParseResult parsed, bool isVerbose) => Terminal.IsTerminal(parsed.Out) && !isVerbose
+            ? StatusText.RenderSummary(Status, Jobs, Clients)
+            : StatusText.Render(Status, Jobs, Clients);
     }
 
-    public static Verb CreateStatus() => new Verb(
-        "status",
-        "Show the cluster's health and the time left.",
-        "jobnode status",
-        "jobnode status --watch                   # every 2 seconds, until Ctrl-C",
-        "jobnode status --json --node 10.0.0.2:5000")
+    public static Verb CreateStatus()
     {
-        Flags.Seconds(
+        var verb = new Verb(
+            "status",
+            "Show the cluster's health and the time left.",
+            "jobnode status",
+            "jobnode status --watch                   # every 2 seconds, until Ctrl-C",
+            "jobnode status --json --node 10.0.0.2:5000");
+        Option<int?> watch = verb.Define(Flags.Seconds(
             "--watch",
             $"Keep refreshing; without a value, every {DefaultRefreshSeconds} seconds.",
             MaxRefreshSeconds,
-            implicitValue: DefaultRefreshSeconds),
-        VerboseFlag(),
-        Flags.Switch("--json", "Print the response of GET /status, a line of JSON; with --watch, a line each time."),
+            implicitValue: DefaultRefreshSeconds));
+        Option<bool> verbose = verb.Define(VerboseFlag());
+        verb.DefineJson("Print the response of GET /status, a line of JSON; with --watch, a line each time.");
+        return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(watch) is { } seconds
+            ? WatchAsync(
+                parsed, client, seconds, parsed.GetValue(verbose), () => FetchAsync(client, null, cancellation), cancellation)
+            : ShowAsync(parsed, parsed.GetValue(verbose), FetchAsync(client, null, cancellation)));
     }
-    .WithApiAction((parsed, client, cancellation) => parsed.GetValue<int?>("--watch") is { } seconds
-        ? WatchAsync(parsed, client, seconds, () => FetchAsync(client, null, cancellation), cancellation)
-        : ShowAsync(parsed, FetchAsync(client, null, cancellation)));
 
-    public static Verb CreateTop() => new Verb(
-        "top",
-        "Show the status and the running jobs, live.",
-        "jobnode top",
-        "jobnode top --every 5 --node 10.0.0.2:5000")
+    public static Verb CreateTop()
     {
-        Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds),
-        VerboseFlag(),
-        Flags.Switch("--json", "Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}."),
+        var verb = new Verb(
+            "top",
+            "Show the status and the running jobs, live.",
+            "jobnode top",
+            "jobnode top --every 5 --node 10.0.0.2:5000");
+        Option<int?> every = verb.Define(
+            Flags.Seconds("--every", $"Seconds between updates (default {DefaultRefreshSeconds}).", MaxRefreshSeconds));
+        Option<bool> verbose = verb.Define(VerboseFlag());
+        verb.DefineJson("Print a single line of JSON: {\"status\": GET /status, \"jobs\": GET /jobs}.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+            new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal && !parsed.AsJson
+                ? WatchAsync(
+                    parsed,
+                    client,
+                    parsed.GetValue(every) ?? DefaultRefreshSeconds,
+                    parsed.GetValue(verbose),
+                    () => FetchAsync(client, terminal.Height, cancellation),
+                    cancellation)
+                : ShowAsync(parsed, parsed.GetValue(verbose), FetchAsync(client, int.MaxValue, cancellation)));
     }
-    .WithApiAction((parsed, client, cancellation) => new AnsiConsoleOutput(parsed.Out) is { IsTerminal: true } terminal
-            && !parsed.AsJson
-        ? WatchAsync(
-            parsed,
-            client,
-            parsed.GetValue<int?>("--every") ?? DefaultRefreshSeconds,
-            () => FetchAsync(client, terminal.Height, cancellation),
-            cancellation)
-        : ShowAsync(parsed, FetchAsync(client, int.MaxValue, cancellation)));
 
     private static Option<bool> VerboseFlag() =>
         Flags.Switch("--verbose", "Also show the raft term, log index, kernels, lanes and capacity, as piped output does.");
@@ -111,7 +115,7 @@ internal static class StatusVerbs
         }
     }
 
-    private static async Task<int> ShowAsync(ParseResult parsed, Task<Frame> fetch)
+    private static async Task<int> ShowAsync(ParseResult parsed, bool isVerbose, Task<Frame> fetch)
     {
         Frame frame = await fetch;
         if (parsed.AsJson)
@@ -120,7 +124,7 @@ internal static class StatusVerbs
         }
         else
         {
-            Terminal.Open(parsed.Out).Write(frame.Render(parsed));
+            Terminal.Open(parsed.Out).Write(frame.Render(parsed, isVerbose));
         }
 
         return frame.Status.Leader is null ? ExitCode.NoLeader : 0;
@@ -130,7 +134,12 @@ internal static class StatusVerbs
     /// Redraws the screen on a terminal, or prints a line per refresh. Fails over if the node stops responding.
     /// </summary>
     private static async Task<int> WatchAsync(
-        ParseResult parsed, ApiClient client, int seconds, Func<Task<Frame>> fetch, CancellationToken cancellation)
+        ParseResult parsed,
+        ApiClient client,
+        int seconds,
+        bool isVerbose,
+        Func<Task<Frame>> fetch,
+        CancellationToken cancellation)
     {
         IAnsiConsole console = Terminal.Open(parsed.Out);
         if (!console.Profile.Out.IsTerminal || parsed.AsJson)
@@ -152,7 +161,7 @@ internal static class StatusVerbs
 
                 // An error replaces the last frame, whose "All is well" may no longer be true.
                 return PollAsync(
-                    (header, frame) => live.UpdateTarget(new Rows(new Text(header), frame.Render(parsed))),
+                    (header, frame) => live.UpdateTarget(new Rows(new Text(header), frame.Render(parsed, isVerbose))),
                     error => live.UpdateTarget(new Text(error, new Style(Color.Red))));
             });
 

@@ -4,7 +4,6 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
-using JobNode.Hashing;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -32,14 +31,11 @@ internal static class Terminal
         public TextReader? Answers => parsed.Invocation.Answers
             ?? (!Console.IsInputRedirected && IsTerminal(parsed.Error) ? Console.In : null);
 
-        public bool AsJson => parsed.GetValue<bool>("--json");
-
-        /// <summary>The value of <see cref="Flags.Hash"/>, or the default function.</summary>
-        public HashFunction Function => parsed.GetValue<HashFunction>("--hash") ?? HashFunction.Sha512;
+        public bool AsJson => parsed.CommandResult.Command is Verb { Json: { } json } && parsed.GetValue(json);
 
         private VerbInvocation Invocation => (VerbInvocation)parsed.InvocationConfiguration;
 
-        public bool IsFromVariable(string flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
+        public bool IsFromVariable(Option flag) => parsed.Invocation.UsedVariables.Contains(Variables.NameOf(flag));
 
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
         public void WriteNotice(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
@@ -93,7 +89,7 @@ internal static class Terminal
         public Task WriteAsync<T>(string text, T value, JsonTypeInfo<T> type) =>
             parsed.Out.WriteLineAsync(parsed.AsJson ? JsonSerializer.Serialize(value, type) : text);
 
-        /// <summary>Prints a message, or <c>{"detail"}</c> with --json (<see cref="Flags.JsonDetail"/>).</summary>
+        /// <summary>Prints a message, or <c>{"detail"}</c> with --json.</summary>
         public Task WriteDetailAsync(string detail) =>
             parsed.WriteAsync(detail, new Done(detail), ApiJson.Default.Done);
 

@@ -10,20 +10,22 @@ namespace JobNode.Cli.Queues;
 /// <summary><c>jobnode batches</c>.</summary>
 internal static class BatchesVerb
 {
-    public static Verb Create() => new Verb(
-        "batches",
-        "List batches with their progress and time left.",
-        "jobnode batches",
-        "jobnode batches --all-clients",
-        "jobnode batches --close photos  # its sender has stopped for good")
+    public static Verb Create()
     {
-        JobSelection.ClientFlag("Count only jobs"),
-        JobSelection.AllClientsFlag(),
-        JobSelection.FilterFlag(
-            "--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."),
-        Flags.Switch("--json", "Print the response of GET /batches, a line of JSON."),
+        var verb = new Verb(
+            "batches",
+            "List batches with their progress and time left.",
+            "jobnode batches",
+            "jobnode batches --all-clients",
+            "jobnode batches --close photos  # its sender has stopped for good");
+        SelectionFlags selection = new SelectionFlags(verb).WithClients("Count only jobs");
+        Option<string?> close = verb.Define(
+            Flags.Filter("--close", "NAME", "Accept an incomplete batch as it is: it no longer waits for its senders."));
+        verb.DefineJson("Print the response of GET /batches, a line of JSON.");
+        return verb.WithApiAction((parsed, client, cancellation) => parsed.GetValue(close) is { } name
+            ? CloseAsync(parsed, client, name, cancellation)
+            : ListAsync(parsed, client, selection.Read(parsed), cancellation));
     }
-    .WithApiAction(RunAsync);
 
     internal static ResponsiveTable BuildTable(IEnumerable<BatchView> batches)
     {
@@ -45,16 +47,15 @@ internal static class BatchesVerb
         return table;
     }
 
-    private static async Task RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private static async Task CloseAsync(ParseResult parsed, ApiClient client, string name, CancellationToken cancellation)
     {
-        if (parsed.GetValue<string>("--close") is { } name)
-        {
-            await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
-            await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
-            return;
-        }
+        await Batches.ReadAsync(client, new JobSelection { Batch = name, IsAllClients = true }, cancellation);
+        await client.ChangeAsync(parsed, HttpMethod.Delete, $"/senders?batch={Uri.EscapeDataString(name)}", cancellation);
+    }
 
-        var selection = JobSelection.Of(parsed);
+    private static async Task ListAsync(
+        ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
+    {
         string json = await client.SendAsync(
             HttpMethod.Get, selection.AppendTo("/batches"), cancellation, ownJobs: selection.PrefersOwnJobs);
         if (parsed.AsJson)

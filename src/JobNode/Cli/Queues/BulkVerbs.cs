@@ -33,34 +33,49 @@ internal static class BulkVerbs
         "jobnode resume --batch photos",
         "jobnode resume --state paused            # all of yours");
 
-    public static Verb CreatePrioritize()
+    public static Verb CreatePrioritize() => Create(
+        "prioritize",
+        "Change the priority of unfinished jobs.",
+        "jobnode prioritize --batch photos --priority 9");
+
+    private static Verb Create(string name, string summary, params string[] examples)
     {
-        Verb verb = Create(
-            "prioritize",
-            "Change the priority of unfinished jobs.",
-            "jobnode prioritize --batch photos --priority 9");
-        verb.Add(Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required());
+        var verb = new Verb(name, summary, examples);
+        SelectionFlags selection = new SelectionFlags(verb)
+            .WithIds()
+            .WithBatch("Select jobs in this batch.")
+            .WithClients("Select jobs")
+            .WithSearch("Select jobs whose name contains this text.")
+            .WithState("Select jobs in this state; pending means all unfinished ones.", "pending", "running", "paused");
+        Option<bool> yes = verb.Define(Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."));
+        verb.DefineJson("Print the node's responses, a line of JSON each.");
+        Option<int?>? priority = name != "prioritize" ? null
+            : Flags.Number("--priority", "From 0 to 9; higher runs first.", 0, Limits.MaxPriority).Required();
+        verb.WithApiAction((parsed, client, cancellation) => RunAsync(
+            name,
+            priority is null ? $"/jobs/{name}" : $"/jobs/priority?priority={parsed.GetValue(priority)}",
+            selection.Read(parsed),
+            parsed.GetValue(yes) ? null : parsed.Answers,
+            parsed,
+            client,
+            cancellation));
+        if (priority is not null)
+        {
+            verb.Add(priority);
+        }
+
         return verb;
     }
 
-    private static Verb Create(string name, string summary, params string[] examples) => new Verb(name, summary, examples)
+    private static async Task<int> RunAsync(
+        string verb,
+        string route,
+        JobSelection selection,
+        TextReader? answers,
+        ParseResult parsed,
+        ApiClient client,
+        CancellationToken cancellation)
     {
-        JobSelection.IdsArgument(),
-        JobSelection.BatchFlag("Select jobs in this batch."),
-        JobSelection.ClientFlag("Select jobs"),
-        JobSelection.AllClientsFlag(),
-        JobSelection.SearchFlag("Select jobs whose name contains this text."),
-        Flags.Choice("--state", "Select jobs in this state; pending means all unfinished ones.", "pending", "running", "paused"),
-        Flags.Switch("--yes", "Skip the confirmation prompt shown on a terminal."),
-        Flags.Switch("--json", "Print the node's responses, a line of JSON each."),
-    }
-    .WithApiAction((parsed, client, cancellation) => RunAsync(name, parsed, client, cancellation));
-
-    private static async Task<int> RunAsync(string verb, ParseResult parsed, ApiClient client, CancellationToken cancellation)
-    {
-        var selection = JobSelection.Of(parsed);
-        string route = verb == "prioritize" ? $"/jobs/priority?priority={parsed.GetRequiredValue<int?>("--priority")}"
-            : $"/jobs/{verb}";
         if (selection.Ids.Count > 0)
         {
             // Cancelling a single job is idempotent, so it needs no key.
@@ -87,7 +102,6 @@ internal static class BulkVerbs
         }
 
         string path = selection.AppendTo(route) + (selection.IsAllClients ? "&allClients=true" : "");
-        TextReader? answers = parsed.GetValue<bool>("--yes") ? null : parsed.Answers;
         if (answers is not null)
         {
             await ConfirmAndChangeAsync(verb, path, selection.PrefersOwnJobs, answers, parsed, client, cancellation);

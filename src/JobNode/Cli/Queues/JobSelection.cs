@@ -12,11 +12,6 @@ namespace JobNode.Cli.Queues;
 /// </summary>
 internal sealed record JobSelection
 {
-    private const string IdsName = "ID";
-    private const string AllClientsName = "--all-clients";
-
-    private static readonly string[] FilterNames = ["--batch", "--client", "--search", "--state"];
-
     public IReadOnlyList<string> Ids { get; init; } = [];
 
     public string? Batch { get; init; }
@@ -47,86 +42,8 @@ internal sealed record JobSelection
     public string AsFlags => (Batch is null ? "" : $" --batch {InputParser.ShellQuote(Batch)}")
         + (IsDefaultScope ? ""
             : Client is not null ? $" --client {InputParser.ShellQuote(Client)}"
-            : IsAllClients ? $" {AllClientsName}"
+            : IsAllClients ? " --all-clients"
             : "");
-
-    public static Argument<string[]> IdsArgument()
-    {
-        var ids = new Argument<string[]>(IdsName)
-        {
-            Description = "Job IDs, as printed by enqueue.",
-            Arity = ArgumentArity.ZeroOrMore,
-        };
-        ids.Validators.Add(result =>
-        {
-            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)))
-            {
-                result.AddError("A job ID is empty.");
-            }
-        });
-        return ids;
-    }
-
-    public static Option<string?> BatchFlag(string description) => FilterFlag("--batch", "NAME", description).Alias("-b");
-
-    /// <param name="description">The start of a sentence, such as "Only jobs".</param>
-    public static Option<string?> ClientFlag(string description) =>
-        FilterFlag("--client", "NAME", $"{description} from this client (its token name or address).");
-
-    public static Option<string?> SearchFlag(string description) => FilterFlag("--search", "TEXT", description);
-
-    public static Option<bool> AllClientsFlag(string description = "The default is your own jobs, if you have any.") =>
-        Flags.Switch(AllClientsName, $"Include the jobs of all clients. {description}");
-
-    /// <summary>Rejects an empty value, which usually comes from an unset shell variable and would match every job.</summary>
-    public static Option<string?> FilterFlag(string name, string valueName, string description)
-    {
-        Option<string?> flag = Flags.Text(name, valueName, description);
-        flag.Validators.Add(result =>
-        {
-            // Without quotes, the variable vanishes and the next flag becomes the value.
-            IEnumerable<Option> flags = flag.Parents.OfType<Command>().SelectMany(command => command.Options);
-            if (result.Tokens.Any(token => string.IsNullOrWhiteSpace(token.Value)
-                || flags.Any(other => other.Name == token.Value.Split('=')[0])))
-            {
-                result.AddError($"{name} is empty. Specify a value, or omit the flag.");
-            }
-        });
-        return flag;
-    }
-
-    /// <summary>Reads whichever of the selection's flags the command has. Arguments override environment variables.</summary>
-    /// <exception cref="CliException">The flags contradict each other.</exception>
-    public static JobSelection Of(ParseResult parsed)
-    {
-        Command command = parsed.CommandResult.Command;
-        string? ValueOf(string flag) =>
-            command.Options.Any(option => option.Name == flag) ? parsed.GetValue<string>(flag) : null;
-
-        if (command.Arguments.Count > 0 && parsed.GetValue<string[]>(IdsName) is { Length: > 0 } ids)
-        {
-            return FilterNames.FirstOrDefault(flag => ValueOf(flag) is not null && !parsed.IsFromVariable(flag)) is { } filter
-                ? throw new CliException(ExitCode.Usage, $"specify either job IDs or a filter such as {filter}, not both.")
-                : new JobSelection { Ids = ids };
-        }
-
-        (string? client, bool isAllClients) = (ValueOf("--client"), parsed.GetValue<bool>(AllClientsName));
-        if (client is not null && isAllClients)
-        {
-            (client, isAllClients) = parsed.IsFromVariable(AllClientsName) ? (client, false)
-                : parsed.IsFromVariable("--client") ? (default(string), true)
-                : throw new CliException(ExitCode.Usage, $"--client and {AllClientsName} cannot be used together.");
-        }
-
-        return new JobSelection
-        {
-            Batch = ValueOf("--batch"),
-            Client = client,
-            Search = ValueOf("--search"),
-            State = ValueOf("--state"),
-            IsAllClients = isAllClients,
-        };
-    }
 
     /// <summary>Returns the canonical form of a job ID.</summary>
     /// <exception cref="CliException">The text is not a complete ID.</exception>
@@ -158,7 +75,8 @@ internal sealed record JobSelection
             }
             catch (CliException failure) when (failure.Code == ExitCode.Failed && Ids.Count > 1)
             {
-                parsed.WriteNotice($"{(failure.Message.Contains(id, StringComparison.Ordinal) ? "" : $"{id}: ")}{failure.Message}");
+                parsed.WriteNotice(
+                    $"{(failure.Message.Contains(id, StringComparison.Ordinal) ? "" : $"{id}: ")}{failure.Message}");
                 code = ExitCode.Failed;
             }
         }

@@ -18,47 +18,45 @@ internal static class JobsVerb
 
     private const string TimeFormat = "yyyy-MM-dd HH:mm:ss";
 
-    public static Verb Create() => new Verb(
-        "jobs",
-        "List jobs, unfinished ones first, or describe one.",
-        "jobnode jobs",
-        "jobnode jobs 0198c0de-0000-7000-8000-000000000000  # its details and history",
-        "jobnode jobs --state completed --all",
-        "jobnode jobs --batch photos              # a batch: its progress and its jobs",
-        "jobnode jobs --search raw",
-        "jobnode jobs --limit 1000 --json")
+    public static Verb Create()
     {
-        JobSelection.IdsArgument(),
-        Flags.Choice(
-            "--state",
-            "Only jobs in this state; running and paused jobs count as pending.",
-            "pending",
-            "running",
-            "paused",
-            "completed",
-            "pulled",
-            "cancelled"),
-        JobSelection.BatchFlag("Only jobs in this batch."),
-        JobSelection.ClientFlag("Only jobs"),
-        JobSelection.AllClientsFlag("The table on a terminal shows only your own by default, if you have any."),
-        JobSelection.SearchFlag("Only jobs whose name contains this text."),
-        Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize),
-        Flags.Switch("--all", "List all jobs."),
-        Flags.Switch("--json", "Print the response of GET /jobs, a line of JSON per page; with IDs, that of GET /jobs/ID."),
-    }
-    .WithApiAction(async (parsed, client, cancellation) =>
-    {
-        var selection = JobSelection.Of(parsed);
-        if (selection.Ids.Count > 0)
+        var verb = new Verb(
+            "jobs",
+            "List jobs, unfinished ones first, or describe one.",
+            "jobnode jobs",
+            "jobnode jobs 0198c0de-0000-7000-8000-000000000000  # its details and history",
+            "jobnode jobs --state completed --all",
+            "jobnode jobs --batch photos              # a batch: its progress and its jobs",
+            "jobnode jobs --search raw",
+            "jobnode jobs --limit 1000 --json");
+        SelectionFlags flags = new SelectionFlags(verb)
+            .WithIds()
+            .WithState(
+                "Only jobs in this state; running and paused jobs count as pending.",
+                ["pending", "running", "paused", "completed", "pulled", "cancelled"])
+            .WithBatch("Only jobs in this batch.")
+            .WithClients("Only jobs", "The table on a terminal shows only your own by default, if you have any.")
+            .WithSearch("Only jobs whose name contains this text.");
+        Option<int?> limit = verb.Define(
+            Flags.Number("--limit", $"At most this many jobs (default {DefaultLimit}).", 1, MaxPageSize));
+        Option<bool> all = verb.Define(Flags.Switch("--all", "List all jobs."));
+        verb.DefineJson("Print the response of GET /jobs, a line of JSON per page; with IDs, that of GET /jobs/ID.");
+        return verb.WithApiAction(async (parsed, client, cancellation) =>
         {
-            return await selection.ForEachIdAsync(parsed, (id, index) => DescribeAsync(parsed, client, id, index, cancellation));
-        }
+            JobSelection selection = flags.Read(parsed);
+            if (selection.Ids.Count > 0)
+            {
+                return await selection.ForEachIdAsync(
+                    parsed, (id, index) => DescribeAsync(parsed, client, id, index, cancellation));
+            }
 
-        // Scripts rely on getting every client's jobs.
-        bool isForScript = parsed.AsJson || !Terminal.IsTerminal(parsed.Out);
-        await ListAsync(parsed, client, selection with { IsAllClients = selection.IsAllClients || isForScript }, cancellation);
-        return 0;
-    });
+            // Scripts rely on getting every client's jobs.
+            bool isForScript = parsed.AsJson || !Terminal.IsTerminal(parsed.Out);
+            selection = selection with { IsAllClients = selection.IsAllClients || isForScript };
+            await ListAsync(parsed, client, selection, parsed.GetValue(limit), parsed.GetValue(all), cancellation);
+            return 0;
+        });
+    }
 
     internal static ResponsiveTable BuildTable(IReadOnlyList<JobView> jobs)
     {
@@ -133,10 +131,8 @@ internal static class JobsVerb
     }
 
     private static async Task ListAsync(
-        ParseResult parsed, ApiClient client, JobSelection selection, CancellationToken cancellation)
+        ParseResult parsed, ApiClient client, JobSelection selection, int? limit, bool isAll, CancellationToken cancellation)
     {
-        bool isAll = parsed.GetValue<bool>("--all");
-        int? limit = parsed.GetValue<int?>("--limit");
         if (isAll && limit is not null)
         {
             throw new CliException(ExitCode.Usage, "--all and --limit cannot be used together.");

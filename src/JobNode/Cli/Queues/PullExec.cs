@@ -14,16 +14,17 @@ namespace JobNode.Cli.Queues;
 /// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
 /// result is redelivered.
 /// </remarks>
-internal sealed partial class PullExec(PullVerb pull, PullNotices notices, ParseResult parsed, ApiClient client)
+internal sealed partial class PullExec(
+    PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient client)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
-    private readonly TimeSpan _lease = TimeSpan.FromSeconds(parsed.GetValue<int?>("--lease") ?? 60);
+    private readonly TimeSpan _lease = TimeSpan.FromSeconds(options.LeaseSeconds ?? 60);
 
     public async Task RunAsync(CancellationToken cancellation)
     {
         RestoreSigPipe();
-        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        long remaining = options.Count ?? long.MaxValue;
         while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
             string key = PullVerb.NewKey();
@@ -80,7 +81,7 @@ internal sealed partial class PullExec(PullVerb pull, PullNotices notices, Parse
     {
         // Ctrl-C goes to the whole foreground process group. The child ignores it so that it can finish.
         using Process command = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {parsed.GetValue<string>("--exec")}"])
+            new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {options.Command}"])
             {
                 UseShellExecute = false,
                 RedirectStandardInput = true,

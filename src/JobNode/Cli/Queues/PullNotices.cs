@@ -113,8 +113,8 @@ internal sealed class PullNotices(ParseResult parsed, ApiClient client, JobScope
 
         if (batch.Cancelled + batch.Expired > 0)
         {
-            parsed.WriteNotice($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result to "
-                + $"pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
+            parsed.WriteNotice($"{HumanFormat.Count(batch.Cancelled + batch.Expired, "job")} of this batch will have no result "
+                + $"to pull: {batch.Cancelled} cancelled, {batch.Expired} expired.");
         }
 
         if (batch.Pulled - Pulled is > 0 and long earlier)

@@ -13,7 +13,7 @@ namespace JobNode.Cli.Queues;
 /// A pull removes results from the queue. Any node replays the response for the same idempotency key, so the key is kept until
 /// the results are written, and printed if they cannot be.
 /// </remarks>
-internal sealed class PullVerb(ParseResult parsed, ApiClient client)
+internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions options)
 {
     private const int DefaultTop = 10;
     private const int DefaultFollowTop = 1000;
@@ -30,74 +30,72 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     /// <summary>Null if the command does not write to the process's standard output.</summary>
     private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
 
-    private readonly JobScope _scope = new(parsed, client, JobSelection.Of(parsed));
+    private readonly JobScope _scope = new(parsed, client, options.Selection);
 
-    public static Verb Create() => new Verb(
-        "pull",
-        "Pull results, in sha512sum or sha256sum format.",
-        "jobnode pull --top 100",
-        "jobnode pull --batch photos --all >sums         # every result that is ready",
-        "jobnode pull --top 10 --order newest --json",
-        "jobnode pull --follow                           # continuously, until Ctrl-C",
-        "jobnode pull --follow --count 1000 --json >results.ndjson",
-        "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'")
+    public static Verb Create()
     {
-        Flags.Number(
-            "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue),
-        Flags.Switch("--all", "Pull every result that is ready."),
-        Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"),
-        JobSelection.BatchFlag("Only results in this batch."),
-        JobSelection.ClientFlag("Only results"),
-        JobSelection.AllClientsFlag(),
-        Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
-            + "key with once: to make an empty response final too."),
-        Flags.Switch("--follow", "Keep pulling results until Ctrl-C. No result is lost if a node fails.").Alias("-f"),
-        Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue),
-        Flags.Text(
+        var verb = new Verb(
+            "pull",
+            "Pull results, in sha512sum or sha256sum format.",
+            "jobnode pull --top 100",
+            "jobnode pull --batch photos --all >sums         # every result that is ready",
+            "jobnode pull --top 10 --order newest --json",
+            "jobnode pull --follow                           # continuously, until Ctrl-C",
+            "jobnode pull --follow --count 1000 --json >results.ndjson",
+            "jobnode pull --follow --exec 'echo \"$JOB_RESULT\" >\"$JOB_ID\"'");
+        Option<int?> top = verb.Define(Flags.Number(
+            "--top", $"Maximum results per pull (default {DefaultTop}; {DefaultFollowTop} with --follow).", 1, int.MaxValue));
+        Option<bool> all = verb.Define(Flags.Switch("--all", "Pull every result that is ready."));
+        Option<string?> order = verb.Define(
+            Flags.Choice("--order", "Which results to pull first (default oldest).", "oldest", "newest"));
+        SelectionFlags selection = new SelectionFlags(verb).WithBatch("Only results in this batch.").WithClients("Only results");
+        Option<string?> key = verb.Define(
+            Flags.IdempotencyKey("If a response is lost, repeat the pull with the same key to get the same results. Prefix the "
+            + "key with once: to make an empty response final too."));
+        Option<bool> follow = verb.Define(
+            Flags.Switch("--follow", "Keep pulling results until Ctrl-C. No result is lost if a node fails.").Alias("-f"));
+        Option<long?> count = verb.Define(
+            Flags.Number("--count", "With --follow: stop after this many results.", 1, long.MaxValue));
+        Option<string?> exec = verb.Define(Flags.Text(
             "--exec",
             "COMMAND",
             "With --follow: run this shell command for each result. It gets the result's JSON on standard input, and the "
             + "variables JOB_ID, JOB_RESULT, JOB_ITERATIONS, JOB_NAME, JOB_COMPLETED_AT and JOB_DELIVERIES. If it fails, the "
-            + "result is redelivered."),
-        Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
-            + "(default 60).", MaxLeaseSeconds),
-        Flags.Switch("--json", "Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
-            + "per result."),
+            + "result is redelivered."));
+        Option<int?> lease = verb.Define(
+            Flags.Seconds("--lease", "With --exec: time until a result is redelivered if its command fails or this process dies "
+            + "(default 60).", MaxLeaseSeconds));
+        verb.DefineJson("Print the response of POST /pullCompleted, a line of JSON; with --follow or --all, a line "
+            + "per result.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+        {
+            var options = new PullOptions
+            {
+                Selection = selection.Read(parsed),
+                Top = parsed.GetValue(top),
+                IsAll = parsed.GetValue(all),
+                Order = parsed.GetValue(order) ?? "oldest",
+                Key = parsed.GetValue(key),
+                IsFollowing = parsed.GetValue(follow),
+                Count = parsed.GetValue(count),
+                Command = parsed.GetValue(exec),
+                LeaseSeconds = parsed.GetValue(lease),
+            };
+            return options.FindUsageError() is { } error
+                ? throw new CliException(ExitCode.Usage, error)
+                : new PullVerb(parsed, client, options).RunAsync(cancellation);
+        });
     }
-    .WithApiAction((parsed, client, cancellation) => new PullVerb(parsed, client).RunAsync(cancellation));
 
     private async Task RunAsync(CancellationToken cancellation)
     {
-        string? key = parsed.GetValue<string>("--idempotency-key");
-        string? command = parsed.GetValue<string>("--exec");
-        bool isFollowing = parsed.GetValue<bool>("--follow");
-        bool isAll = parsed.GetValue<bool>("--all");
-        string? usageError =
-            isAll && isFollowing ? "--all ends when no result is ready, and --follow waits for more: choose one."
-            : isAll && parsed.GetValue<int?>("--top") is not null ? "--all and --top cannot be used together."
-            : (isFollowing || isAll) && key is not null
-                ? $"{(isAll ? "--all" : "--follow")} chooses its own keys: remove --idempotency-key."
-            : !isFollowing && parsed.GetValue<long?>("--count") is not null
-                ? "--count needs --follow. To limit a single pull, use --top."
-            : command is null && parsed.GetValue<int?>("--lease") is not null
-                ? "--lease needs --exec. Without it, results are not redelivered."
-            : command is null ? null
-            : string.IsNullOrWhiteSpace(command) ? "--exec is empty: specify the command to run, in quotes."
-            : !isFollowing ? "--exec needs --follow. For a single result, add --count 1, too."
-            : parsed.GetValue<int?>("--top") is not null ? "--exec takes one result at a time: remove --top."
-            : null;
-        if (usageError is not null)
-        {
-            throw new CliException(ExitCode.Usage, usageError);
-        }
-
         // Fail before consuming anything if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
         var notices = new PullNotices(parsed, client, _scope);
-        if (isFollowing)
+        if (options.IsFollowing)
         {
-            await (command is null ? FollowAsync(notices, cancellation)
-                : new PullExec(this, notices, parsed, client).RunAsync(cancellation));
+            await (options.Command is null ? FollowAsync(notices, cancellation)
+                : new PullExec(this, notices, options, parsed, client).RunAsync(cancellation));
             return;
         }
 
@@ -106,12 +104,13 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
             throw new CliException("the output cannot be written, so no results were pulled.");
         }
 
-        int top = isAll ? Limits.MaxJobsPerCommand : parsed.GetValue<int?>("--top") ?? DefaultTop;
+        bool isAll = options.IsAll;
+        int top = isAll ? Limits.MaxJobsPerCommand : options.Top ?? DefaultTop;
         int count;
         do
         {
             cancellation.ThrowIfCancellationRequested();
-            string pullKey = key ?? NewKey();
+            string pullKey = options.Key ?? NewKey();
             string json = await PullOrAdviseAsync(top, pullKey, isAll ? MaxAttempts : 1, cancellation);
             count = Print(json, pullKey, raw: parsed.AsJson && !isAll);
             notices.Pulled += count;
@@ -154,7 +153,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
         string lastKey = "";
         int lastCount = 0;
         bool hasWarned = false;
-        long remaining = parsed.GetValue<long?>("--count") ?? long.MaxValue;
+        long remaining = options.Count ?? long.MaxValue;
         while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
             if (!HasReader(lastCount, lastKey))
@@ -162,7 +161,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
                 return;
             }
 
-            int top = (int)Math.Min(parsed.GetValue<int?>("--top") ?? DefaultFollowTop, remaining);
+            int top = (int)Math.Min(options.Top ?? DefaultFollowTop, remaining);
             int count = 0;
             string node = client.Node;
             try
@@ -230,8 +229,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client)
     public async Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "")
     {
         JobSelection selection = await _scope.FixAsync(cancellation);
-        string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}"
-            + $"&order={parsed.GetValue<string>("--order") ?? "oldest"}{extraQuery}";
+        string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={options.Order}{extraQuery}";
         string json;
         try
         {

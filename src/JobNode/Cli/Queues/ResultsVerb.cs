@@ -13,7 +13,7 @@ using JobNode.Settings;
 namespace JobNode.Cli.Queues;
 
 /// <summary><c>jobnode results</c>: prints every result of a batch, and fails unless the list is complete.</summary>
-internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
+internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelection selection)
 {
     /// <summary>About 250 KB, so that a page arrives within the request timeout on a slow link.</summary>
     private const int PageSize = 1000;
@@ -28,25 +28,29 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
     private readonly List<string> _warnings = [];
     private readonly List<string> _missing = [];
     private readonly List<string> _unpulled = [];
-    private JobSelection _selection = JobSelection.Of(parsed);
+    private JobSelection _selection = selection;
     private long _listed;
     private long _pending;
 
-    public static Verb Create() => new Verb(
-        "results",
-        "Print every result of a batch, as sha512sum would.",
-        "jobnode results --batch photos >sums         # any number of times",
-        "jobnode wait --batch night && jobnode results --batch night --pull >sums")
+    public static Verb Create()
     {
-        JobSelection.BatchFlag("The batch. Its results are printed in the order sent, whether or not they were pulled. If any "
-            + "is missing, the command names it and fails.").Required(),
-        JobSelection.ClientFlag("Only results"),
-        JobSelection.AllClientsFlag(),
-        PullFlag(),
-        Flags.Switch("--json", "Print a line of JSON per result: {\"id\", \"name\", \"state\", \"result\", \"iterations\", "
-            + "\"hash\"}."),
+        var verb = new Verb(
+            "results",
+            "Print every result of a batch, as sha512sum would.",
+            "jobnode results --batch photos >sums         # any number of times",
+            "jobnode wait --batch night && jobnode results --batch night --pull >sums");
+        SelectionFlags selection = new SelectionFlags(verb)
+            .WithBatch(
+                "The batch. Its results are printed in the order sent, whether or not they were pulled. If any is missing, the "
+                + "command names it and fails.",
+                isRequired: true)
+            .WithClients("Only results");
+        Option<bool> pull = verb.Define(PullFlag());
+        verb.DefineJson("Print a line of JSON per result: {\"id\", \"name\", \"state\", \"result\", \"iterations\", "
+            + "\"hash\"}.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+            new ResultsVerb(parsed, client, selection.Read(parsed)).RunAsync(parsed.GetValue(pull), cancellation));
     }
-    .WithApiAction((parsed, client, cancellation) => new ResultsVerb(parsed, client).RunAsync(cancellation));
 
     public static Option<bool> PullFlag() => Flags.Switch(
         "--pull", "Once the results are printed, take them out of the queue. They stay readable until they expire.");
@@ -70,7 +74,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
         }
     }
 
-    private async Task<int> RunAsync(CancellationToken cancellation)
+    private async Task<int> RunAsync(bool pulls, CancellationToken cancellation)
     {
         // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
@@ -92,7 +96,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client)
         while (page.NextCursor is not null);
         parsed.WriteNotices(_warnings);
         parsed.WriteNotices(_missing);
-        if (parsed.GetValue<bool>("--pull"))
+        if (pulls)
         {
             await PullAsync(parsed, client, _unpulled, cancellation);
         }

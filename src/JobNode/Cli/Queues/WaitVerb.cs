@@ -9,31 +9,34 @@ using Spectre.Console;
 namespace JobNode.Cli.Queues;
 
 /// <summary><c>jobnode wait</c>: waits for jobs by ID, or for a batch.</summary>
-internal static class WaitVerb
+internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelection selection, TimeSpan? timeout, bool asSums)
 {
     private const int FirstPollMs = 50;
     private const int MaxPollMs = 1000;
 
-    public static Verb Create() => new Verb(
-        "wait",
-        "Wait for jobs and print their results, or for a batch.",
-        "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
-        "jobnode wait --batch photos && jobnode results --batch photos >sums")
+    public static Verb Create()
     {
-        JobSelection.IdsArgument(),
-        JobSelection.BatchFlag("Wait until this batch is sent and computed, and fail if it is cancelled or its sender has "
-            + "stopped. Prints no results: 'jobnode results' does."),
-        JobSelection.ClientFlag("With --batch: wait only for jobs"),
-        JobSelection.AllClientsFlag(),
-        Flags.Duration("--timeout", "Give up after this long (default: never)."),
-        Flags.Switch("--sums", "With IDs: print each result with its job's name, in sha512sum or sha256sum format."),
-        Flags.Switch("--json", "Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON."),
+        var verb = new Verb(
+            "wait",
+            "Wait for jobs and print their results, or for a batch.",
+            "jobnode wait 0198c0de-0000-7000-8000-000000000000 --timeout 5m",
+            "jobnode wait --batch photos && jobnode results --batch photos >sums");
+        SelectionFlags selection = new SelectionFlags(verb)
+            .WithIds()
+            .WithBatch("Wait until this batch is sent and computed, and fail if it is cancelled or its sender has stopped. "
+                + "Prints no results: 'jobnode results' does.")
+            .WithClients("With --batch: wait only for jobs");
+        Option<TimeSpan?> timeout = verb.Define(Flags.Duration("--timeout", "Give up after this long (default: never)."));
+        Option<bool> sums = verb.Define(
+            Flags.Switch("--sums", "With IDs: print each result with its job's name, in sha512sum or sha256sum format."));
+        verb.DefineJson("Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON.");
+        return verb.WithApiAction((parsed, client, cancellation) =>
+            new WaitVerb(parsed, client, selection.Read(parsed), parsed.GetValue(timeout), parsed.GetValue(sums))
+                .RunAsync(cancellation));
     }
-    .WithApiAction(RunAsync);
 
-    private static async Task<int> RunAsync(ParseResult parsed, ApiClient client, CancellationToken cancellation)
+    private async Task<int> RunAsync(CancellationToken cancellation)
     {
-        var selection = JobSelection.Of(parsed);
         if (selection is { Ids: [], Batch: null })
         {
             throw new CliException(ExitCode.Usage, "specify either job IDs or --batch.");
@@ -41,12 +44,10 @@ internal static class WaitVerb
 
         // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
-        Func<ParseResult, ApiClient, JobSelection, ProgressTask, CancellationToken, Task<int>> wait =
-            selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
+        Func<ProgressTask, CancellationToken, Task<int>> wait = selection.Batch is null ? WaitForJobsAsync : WaitForBatchAsync;
         try
         {
-            return await parsed.WithProgressAsync(
-                "Waiting", 1, bar => wait(parsed, client, selection, bar, cancellation), showEta: false);
+            return await parsed.WithProgressAsync("Waiting", 1, bar => wait(bar, cancellation), showEta: false);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -57,14 +58,13 @@ internal static class WaitVerb
         }
     }
 
-    private static Task<int> WaitForJobsAsync(
-        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    private Task<int> WaitForJobsAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var waiter = new JobPoller(parsed, client, selection.Ids, bar, parsed.GetValue<TimeSpan?>("--timeout"));
+        var waiter = new JobPoller(parsed, client, selection.Ids, bar, timeout);
         return selection.ForEachIdAsync(parsed, async (_, index) =>
         {
             ListedResult job = await waiter.WaitAsync(index, cancellation);
-            if (parsed.AsJson || !parsed.GetValue<bool>("--sums"))
+            if (parsed.AsJson || !asSums)
             {
                 parsed.PrintLine(
                     parsed.AsJson ? await client.SendAsync(HttpMethod.Get, $"/jobs/{job.Id}", cancellation) : job.Result!);
@@ -78,10 +78,9 @@ internal static class WaitVerb
         });
     }
 
-    private static async Task<int> WaitForBatchAsync(
-        ParseResult parsed, ApiClient client, JobSelection selection, ProgressTask bar, CancellationToken cancellation)
+    private async Task<int> WaitForBatchAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        var retries = new WaitRetries(parsed, client.Time, parsed.GetValue<TimeSpan?>("--timeout"));
+        var retries = new WaitRetries(parsed, client.Time, timeout);
         var scope = new JobScope(parsed, client, selection);
         Task<BatchView> ReadAsync() => retries.RunAsync(
             async () => await Batches.ReadAsync(client, await scope.FixAsync(cancellation), cancellation), cancellation);

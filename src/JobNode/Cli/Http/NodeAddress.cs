@@ -1,0 +1,29 @@
+using JobNode.Settings;
+
+namespace JobNode.Cli.Http;
+
+/// <summary>Converts between the syntax of <c>--node</c> and the base URL of a node's API.</summary>
+internal static class NodeAddress
+{
+    /// <summary>Parses HOST[:5000] or a URL; null if invalid. A proxy may serve the API under a path prefix.</summary>
+    public static Uri? Parse(string text, string scheme)
+    {
+        string url = text.Contains("://", StringComparison.Ordinal) ? text.Trim()
+            : HostPort.TryParse(text, HostPort.DefaultApiPort, out HostPort endpoint, out _) ? $"{scheme}://{endpoint}"
+            : "";
+        if (!Uri.TryCreate(url, UriKind.Absolute, out Uri? node) || node.Scheme is not ("http" or "https"))
+        {
+            return null;
+        }
+
+        // Request paths are relative, so the base needs a trailing slash. Only IdnHost preserves the zone of an address such as
+        // fe80::1%eth0, which URLs encode as %25eth0.
+        string root = node.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped);
+        string host = node.HostNameType == UriHostNameType.IPv6 ? $"[{node.IdnHost.Replace("%25", "%")}]" : node.Host;
+        return new Uri($"{root.Replace(node.Host, host).TrimEnd('/')}/");
+    }
+
+    public static string NameOf(Uri node) =>
+        (node.Scheme == Uri.UriSchemeHttp && node.AbsolutePath == "/" ? node.OriginalString["http://".Length..]
+            : node.OriginalString).TrimEnd('/');
+}

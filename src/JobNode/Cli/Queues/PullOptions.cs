@@ -1,0 +1,38 @@
+namespace JobNode.Cli.Queues;
+
+/// <summary>The flags of <c>jobnode pull</c>.</summary>
+internal sealed record PullOptions
+{
+    public required JobSelection Selection { get; init; }
+
+    public required int? Top { get; init; }
+
+    public required bool IsAll { get; init; }
+
+    public required string Order { get; init; }
+
+    public required string? Key { get; init; }
+
+    public required bool IsFollowing { get; init; }
+
+    public required long? Count { get; init; }
+
+    public required string? Command { get; init; }
+
+    public required int? LeaseSeconds { get; init; }
+
+    public string? FindUsageError() => this switch
+    {
+        { IsAll: true, IsFollowing: true } => "--all ends when no result is ready, and --follow waits for more: choose one.",
+        { IsAll: true, Top: not null } => "--all and --top cannot be used together.",
+        { IsAll: true, Key: not null } => "--all chooses its own keys: remove --idempotency-key.",
+        { IsFollowing: true, Key: not null } => "--follow chooses its own keys: remove --idempotency-key.",
+        { IsFollowing: false, Count: not null } => "--count needs --follow. To limit a single pull, use --top.",
+        { Command: null, LeaseSeconds: not null } => "--lease needs --exec. Without it, results are not redelivered.",
+        { Command: null } => null,
+        _ when string.IsNullOrWhiteSpace(Command) => "--exec is empty: specify the command to run, in quotes.",
+        { IsFollowing: false } => "--exec needs --follow. For a single result, add --count 1, too.",
+        { Top: not null } => "--exec takes one result at a time: remove --top.",
+        _ => null,
+    };
+}
