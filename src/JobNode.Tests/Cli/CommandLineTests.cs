@@ -5,7 +5,7 @@ namespace JobNode.Tests.Cli;
 
 public sealed class CommandLineTests
 {
-    private static readonly Command[] Commands = [.. Descendants(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
+    private static readonly Command[] Commands = [.. Descendants(CommandTree.Build((_, _) => Task.FromResult(0)))];
 
     [Theory]
     [InlineData("", "Required command")]
@@ -197,7 +197,7 @@ public sealed class CommandLineTests
     {
         foreach (Command command in Commands)
         {
-            string path = CommandLine.PathOf(command)["jobnode".Length..];
+            string path = CommandTree.PathOf(command)["jobnode".Length..];
             string help = (await CliRun.OfAsync($"{path} --help")).Output;
             string[] examples = help[help.IndexOf("Examples:", StringComparison.Ordinal)..].Split('\n');
             Assert.All(examples, line => Assert.InRange(line.Length, 0, 80));
@@ -238,7 +238,7 @@ public sealed class CommandLineTests
         string page = (await CliRun.OfAsync("man")).Output.Replace("\\-", "-", StringComparison.Ordinal);
         foreach (Command command in Commands.Where(command => !command.Hidden))
         {
-            Assert.Contains($".SH {CommandLine.PathOf(command)}\n", page, StringComparison.Ordinal);
+            Assert.Contains($".SH {CommandTree.PathOf(command)}\n", page, StringComparison.Ordinal);
             Assert.All(
                 command.Options.Where(option => !option.Hidden),
                 option => Assert.Contains(option.Name, page, StringComparison.Ordinal));

@@ -9,7 +9,7 @@ public sealed class ServeVerbTests
     [Fact]
     public async Task The_defaults_in_the_help_are_the_real_ones()
     {
-        Command serve = new CommandLine((_, _) => Task.FromResult(0)).BuildTree().Subcommands.Single(
+        Command serve = CommandTree.Build((_, _) => Task.FromResult(0)).Subcommands.Single(
             verb => verb.Name == "serve");
         (string Flag, string Default)[] named =
         [

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Text.RegularExpressions;
 using JobNode.Api;
+using JobNode.Cli;
 using JobNode.Tests.Support;
-using CommandLine = JobNode.Cli.CommandLine;
 
 namespace JobNode.Tests.Documents;
 
@@ -17,7 +17,7 @@ public sealed partial class DocumentTests
         .Where(path => !path.EndsWith("CHANGELOG.md", StringComparison.Ordinal))
         .ToDictionary(Path.GetFullPath, File.ReadAllText);
 
-    private static readonly RootCommand Program = new CommandLine((_, _) => Task.FromResult(0)).BuildTree();
+    private static readonly RootCommand Program = CommandTree.Build((_, _) => Task.FromResult(0));
 
     [Fact]
     public void Links_lead_to_a_file_and_a_heading()

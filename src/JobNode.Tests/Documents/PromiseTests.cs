@@ -11,7 +11,6 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Routing;
-using CommandLine = JobNode.Cli.CommandLine;
 
 namespace JobNode.Tests.Documents;
 
@@ -49,7 +48,7 @@ public sealed partial class PromiseTests
 
         // Some of raft's metrics appear only with followers, or once a leader has stepped down.
         (await cluster.Http.PostAsync(cluster.Api(0, "/transfer"), null)).EnsureSuccessStatusCode().Dispose();
-        string[] offered = [.. OfCommand(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())
+        string[] offered = [.. OfCommand(CommandTree.Build((_, _) => Task.FromResult(0)))
             .Concat(typeof(ExitCode).GetFields().Select(code => $"exit code {code.GetRawConstantValue()}"))
             .Concat(ProblemTypes().Matches(System.IO.File.ReadAllText(Repository.PathOf("docs/http.md")))
                 .Select(problem => $"problem {problem.Value}"))
@@ -90,7 +89,7 @@ public sealed partial class PromiseTests
 
     private static IEnumerable<string> OfCommand(Command command)
     {
-        string path = CommandLine.PathOf(command);
+        string path = CommandTree.PathOf(command);
         IEnumerable<string> flags = command.Options.SelectMany(option => option.Aliases.Prepend(option.Name).SelectMany(
             name => option.GetCompletions(CompletionContext.Empty).Select(value => $" {value.Label}").Prepend("")
                 .Select(value => $"flag {path} {name}{value}")));

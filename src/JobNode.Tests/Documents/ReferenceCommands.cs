@@ -4,7 +4,6 @@ using JobNode.Cli;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using static JobNode.Tests.Documents.ReferencePage;
-using CommandLine = JobNode.Cli.CommandLine;
 
 namespace JobNode.Tests.Documents;
 
@@ -39,7 +38,7 @@ internal static partial class ReferenceCommands
 
     public static void Write(ReferencePage page)
     {
-        Command[] commands = [.. Descendants(new CommandLine((_, _) => Task.FromResult(0)).BuildTree())];
+        Command[] commands = [.. Descendants(CommandTree.Build((_, _) => Task.FromResult(0)))];
         var client = new Verb("client", "");
         _ = new ConnectionFlags(client);
 
@@ -83,14 +82,14 @@ internal static partial class ReferenceCommands
         // Placeholders get their own code spans, because DocumentTests parses every span that has a command.
         List<string> usage =
         [
-            Code(CommandLine.PathOf(command)),
+            Code(CommandTree.PathOf(command)),
             .. command.Arguments.Select(argument => Code(UsageOf(argument))),
             .. flags.Where(flag => flag.Required).Select(flag => Code(UsageOf(flag))),
         ];
         usage.AddRange(flags.Any(flag => !flag.Required) ? ["[flags]"] : []);
         usage.AddRange(isClient ? ["[[client flags](#client-flags)]"] : []);
 
-        page.Add($"### {CommandLine.PathOf(command)}");
+        page.Add($"### {CommandTree.PathOf(command)}");
         page.Add(Prose(command.Description));
         page.Add($"Usage: {string.Join(' ', usage)}");
         page.AddTable(FlagHeaders, command.Arguments.Select(RowOf).Concat(flags.Select(RowOf)));

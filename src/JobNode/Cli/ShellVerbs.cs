@@ -97,7 +97,7 @@ internal static class ShellVerbs
             using var help = new StringWriter();
             command.Parse("--help").Invoke(new() { Output = help });
             string text = help.ToString().Replace("\\", "\\e").Replace("-", "\\-").Replace("\n.", "\n\\&.");
-            page.Append($".SH {CommandLine.PathOf(command)}\n.nf\n{text}\n");
+            page.Append($".SH {CommandTree.PathOf(command)}\n.nf\n{text}\n");
             foreach (Command subcommand in command.Subcommands.Where(subcommand => !subcommand.Hidden))
             {
                 Append(subcommand);

@@ -40,7 +40,7 @@ internal static class Suggestions
                 is { Commands: { } commands }
             ? commands.Split(',')
             : FindSimilar(word, names);
-        return Ask([.. meant.Select(name => $"'{CommandLine.PathOf(parent)} {name}'")]);
+        return Ask([.. meant.Select(name => $"'{CommandTree.PathOf(parent)} {name}'")]);
     }
 
     public static string ForFlag(string flag, Command command) => Ask(

@@ -131,8 +131,9 @@ internal sealed class ClusterHasher
         var jobs = new EnqueuedJob?[pieces.Length];
         try
         {
-            string path = $"/jobs?{new JobOptions { Function = _function, Batch = _batch }.Query}";
-            await _client.EnqueueManyAsync(path, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
+            var options = new JobOptions { Function = _function, Batch = _batch };
+            await BulkEnqueue.SendAsync(
+                _client, options.Query, Encoding.UTF8.GetBytes(string.Join('\n', lines) + "\n"), jobs, cancellation);
             return Array.ConvertAll(jobs, job => job!.Id);
         }
         catch (CliException failure) when (failure is

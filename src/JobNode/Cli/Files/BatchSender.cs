@@ -24,20 +24,12 @@ internal sealed class BatchSender : IAsyncDisposable
         _heartbeats = SendHeartbeatsAsync();
     }
 
-    /// <returns>Null if the cluster is too old to know senders.</returns>
-    public static async Task<BatchSender?> BeginAsync(
+    public static async Task<BatchSender> BeginAsync(
         ApiClient client, string batch, InputFiles inputs, CancellationToken cancellation)
     {
         string path = $"/senders?batch={Uri.EscapeDataString(batch)}&source={Uri.EscapeDataString(inputs.Source)}";
-        try
-        {
-            await client.SendAsync(HttpMethod.Post, $"{path}&files={inputs.Files.Count}&lease={Lease}", cancellation);
-            return new BatchSender(client, path);
-        }
-        catch (CliException failure) when (failure.NeedsUpgrade)
-        {
-            return null;
-        }
+        await client.SendAsync(HttpMethod.Post, $"{path}&files={inputs.Files.Count}&lease={Lease}", cancellation);
+        return new BatchSender(client, path);
     }
 
     public async Task FinishAsync(CancellationToken cancellation)

@@ -104,7 +104,7 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
     /// <returns>The files that are in the cluster.</returns>
     private async Task<(InputFile, EnqueuedJob)[]> SendAndPrintAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        using var run = new FileRun(parsed, client, options, inputs);
+        var run = new FileRun(parsed, client, options, inputs);
         try
         {
             await run.SendAsync(bar, cancellation);

@@ -17,16 +17,13 @@ namespace JobNode.Cli.Files;
 /// <param name="client">The cluster.</param>
 /// <param name="options">The jobs' settings.</param>
 /// <param name="inputs">The files. Those that cannot be sent are added to its errors.</param>
-internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs) : IDisposable
+internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs)
 {
     /// <summary>In the progress bar, submitting a file weighs as much as hashing this many bytes.</summary>
     private const int BytesPerFile = 16 << 10;
 
-    private readonly string _route = $"/jobs?{options.Query}&source={Uri.EscapeDataString(inputs.Source)}";
-    private readonly LegacyRun _legacy = new(client, options, inputs);
-
-    /// <summary>Set once a node has refused digests.</summary>
-    private volatile FileUploader? _uploader;
+    private readonly string _query = $"{options.Query}&source={Uri.EscapeDataString(inputs.Source)}";
+    private readonly LegacyRun _legacy = new(parsed, client, options, inputs);
 
     /// <summary>The job of each file that has one so far, also after a failure.</summary>
     public EnqueuedJob?[] Jobs { get; } = new EnqueuedJob?[inputs.Files.Count];
@@ -37,23 +34,18 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
 
         // Fails fast if the cluster is unreachable, and discovers other nodes for failover.
         Task connecting = client.GetStatusAsync(cancellation);
-        if (files.Exists(file => file.IsStream))
-        {
-            // A stream can be read only once, so find out first whether it must be uploaded.
-            await connecting;
-            await SubmitAsync([], cancellation);
-        }
+        using var uploader = new FileUploader(parsed, client, options, inputs, _legacy, Jobs, SubmitDigestsAsync);
+        await uploader.ProbeAsync(connecting, cancellation);
 
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        var hasher = new FileHasher(
-            options.Function, files.Count, i => _uploader?.Open(i) ?? files[i].Open(), mayBlock: i => files[i].IsStream);
+        var hasher = new FileHasher(options.Function, files.Count, uploader.Open, mayBlock: i => files[i].IsStream);
         IAsyncEnumerable<List<HashedFile>> chunks = HashOrder.ReadChunksAsync(hasher.Start(stop.Token), client.Time, stop.Token);
         try
         {
             await connecting;
             await using BatchSender? sender = options.Batch is not { } batch ? null
-                : await parsed.RetryAsync(() => BatchSender.BeginAsync(client, batch, inputs, cancellation), cancellation);
-            await _legacy.PrepareAsync(parsed, cancellation);
+                : await parsed.RetryAsync(() => BatchSender.BeginAsync(client, batch, inputs, cancellation), cancellation)
+                    .OrNullAsync();
 
             // Only for the bar, since it takes a system call per file.
             long bytes = Terminal.IsTerminal(parsed.Error) ? files.Sum(file => RawPaths.SizeOf(file.Path)) : 0;
@@ -65,8 +57,8 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                     .Select(file => $"{files[file.Index].Name} cannot be read: {file.Error!.TrimEnd('.')}."));
                 if (chunk.FindAll(file => file.Error is null) is { Count: > 0 } readable)
                 {
-                    readable.ForEach(_legacy.Add);
-                    await SubmitAsync(readable, cancellation);
+                    await _legacy.AddAsync(readable, cancellation);
+                    await uploader.SubmitAsync(readable, cancellation);
                 }
 
                 submitted += chunk.Count;
@@ -84,27 +76,10 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
         }
     }
 
-    public void Dispose() => _uploader?.Dispose();
-
-    private async Task SubmitAsync(List<HashedFile> chunk, CancellationToken cancellation)
+    private Task SubmitDigestsAsync(List<HashedFile> chunk, CancellationToken cancellation)
     {
         bool isRetry = false;
-        try
-        {
-            if (_uploader is null)
-            {
-                await parsed.RetryAsync(SubmitRestAsync, cancellation);
-                return;
-            }
-        }
-        catch (CliException failure) when (failure.NeedsUpgrade)
-        {
-            parsed.WriteNotice("a node of the cluster is older than 0.14, so the files are uploaded instead of their digests"
-                + (options.Batch is null ? "." : ", and the batch may look done before all of them have arrived."));
-            _uploader = new FileUploader(parsed, client, options, inputs, _legacy);
-        }
-
-        await _uploader.UploadAsync(chunk.FindAll(file => Jobs[file.Index] is null), Jobs, cancellation);
+        return parsed.RetryAsync(SubmitRestAsync, cancellation);
 
         async Task SubmitRestAsync()
         {
@@ -114,7 +89,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
             var jobs = new EnqueuedJob?[rest.Count];
             try
             {
-                await client.EnqueueManyAsync(_route, ToLines(rest), jobs, cancellation);
+                await BulkEnqueue.SendAsync(client, _query, ToLines(rest), jobs, cancellation);
             }
             finally
             {

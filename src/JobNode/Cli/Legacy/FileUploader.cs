@@ -2,11 +2,13 @@
 using System.Collections.Concurrent;
 using System.CommandLine;
 using System.IO.Pipelines;
+using System.Net.Http.Headers;
 using JobNode.Api;
+using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
 using JobNode.Cli.Files;
 using JobNode.Cli.Http;
-using JobNode.Hashing;
+using JobNode.Cli.Output;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
@@ -15,18 +17,44 @@ using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Cli.Legacy;
 
-/// <summary>Uploads files under the keys that a current node derives, so a run can continue after the upgrade.</summary>
-internal sealed class FileUploader(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs, LegacyRun legacy)
-    : IDisposable
+/// <summary>
+/// Submits digests until a node refuses them, and from then on uploads the files. It uses the keys that a current node derives,
+/// so a run can continue after the upgrade.
+/// </summary>
+internal sealed class FileUploader(
+    ParseResult parsed,
+    ApiClient client,
+    JobOptions options,
+    InputFiles inputs,
+    LegacyRun legacy,
+    EnqueuedJob?[] jobs,
+    Func<List<HashedFile>, CancellationToken, Task> submitDigests) : IDisposable
 {
     private const int MaxUploads = 8;
 
     /// <summary>Temporary copies of the streams, by index. Nodes disconnect an idle upload, and a retry reads again.</summary>
     private readonly ConcurrentDictionary<int, FileStream> _copies = new();
 
-    /// <summary>Opens a file to be hashed. A stream is first read to its end.</summary>
+    private volatile bool _uploads;
+
+    /// <summary>A stream can be read only once, so this finds out before the hashing whether one must be uploaded.</summary>
+    public async Task ProbeAsync(Task connecting, CancellationToken cancellation)
+    {
+        if (inputs.Files.Exists(file => file.IsStream))
+        {
+            await connecting;
+            await SubmitAsync([], cancellation);
+        }
+    }
+
+    /// <summary>Opens a file to be hashed. A stream that will be uploaded is first read to its end.</summary>
     public SafeFileHandle Open(int index)
     {
+        if (!_uploads)
+        {
+            return inputs.Files[index].Open();
+        }
+
         if (inputs.Files[index].IsStream)
         {
             using var stream = new FileStream(inputs.Files[index].Open(), FileAccess.Read);
@@ -38,7 +66,29 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, JobOpti
         return Reopen(index);
     }
 
-    public Task UploadAsync(List<HashedFile> files, EnqueuedJob?[] jobs, CancellationToken cancellation) => Parallel.ForEachAsync(
+    public async Task SubmitAsync(List<HashedFile> files, CancellationToken cancellation)
+    {
+        try
+        {
+            if (!_uploads)
+            {
+                await submitDigests(files, cancellation);
+                return;
+            }
+        }
+        catch (CliException failure) when (failure.NeedsUpgrade)
+        {
+            parsed.WriteNotice("a node of the cluster is older than 0.14, so the files are uploaded instead of their digests"
+                + (options.Batch is null ? "." : ", and the batch may look done before all of them have arrived."));
+            _uploads = true;
+        }
+
+        await UploadAsync(files.FindAll(file => jobs[file.Index] is null), cancellation);
+    }
+
+    public void Dispose() => _copies.Values.ToList().ForEach(copy => copy.Dispose());
+
+    private Task UploadAsync(List<HashedFile> files, CancellationToken cancellation) => Parallel.ForEachAsync(
         files,
         new ParallelOptions { MaxDegreeOfParallelism = MaxUploads, CancellationToken = cancellation },
         async (file, token) =>
@@ -55,8 +105,6 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, JobOpti
                 }
             }
         });
-
-    public void Dispose() => _copies.Values.ToList().ForEach(copy => copy.Dispose());
 
     private SafeFileHandle Reopen(int index) => !inputs.Files[index].IsStream ? inputs.Files[index].Open()
         : _copies.TryGetValue(index, out FileStream? copy) ? File.OpenHandle(copy.Name, share: FileShare.ReadWrite)
@@ -89,6 +137,16 @@ internal sealed class FileUploader(ParseResult parsed, ApiClient client, JobOpti
         // Without a length, since the file may grow, and those in /proc report none.
         await using Stream body = PipeReader.Create(new FileStream(Reopen(hashed.Index), FileAccess.Read)).AsStream();
         string name = file.IsStream ? "" : Uri.EscapeDataString(StoredName.Shorten(file.Name));
-        return await client.EnqueueAsync(body, $"{options.Query}&name={name}", key!, cancellation);
+        var content = new StreamContent(body, 256 << 10);
+        content.Headers.ContentType = new MediaTypeHeaderValue("application/octet-stream");
+        return await client.TransferAsync(
+            HttpMethod.Put,
+            $"/enqueue?{options.Query}&name={name}",
+            async (response, token) => new EnqueuedJob(
+                ApiClient.Deserialize(await response.Content.ReadAsStringAsync(token), ApiJson.Default.EnqueuedJob).Id,
+                response.Headers.Contains(JobEndpoints.ReplayedHeader)),
+            cancellation,
+            content,
+            key);
     }
 }

@@ -71,18 +71,25 @@ internal static class LegacyNames
         }
     }
 
-    /// <summary>Finds a value for a flag that was not given: from its old name, its variable, or its old variable.</summary>
-    /// <returns>The value, if any, and the variable that supplied it, if any.</returns>
-    public static (string? Value, string? Variable) FindValue(Option option, ParseResult parsed, Variables variables)
+    /// <summary>Finds a value for a flag that was not given, from its old name or its old variable.</summary>
+    /// <returns>The value and the variable that supplied it, if any; null if the flag's own variable applies.</returns>
+    public static (string? Value, string? Variable)? FindValue(Option option, ParseResult parsed, Variables variables)
     {
-        LegacyFlag? old = LegacyFlagsOf(parsed).FirstOrDefault(old => old.Replacement == option.Name);
-        if (old is not null && parsed.GetResult(old) is { Tokens: [var token] })
+        if (option is LegacyFlag)
         {
-            return (token.Value is "" ? null : token.Value, null);
+            // Its variable goes to its replacement.
+            return (null, null);
         }
 
-        string name = Variables.NameOf(old is not null && variables.Find(Variables.NameOf(option)) is null ? old : option);
-        return (variables.Find(name), name);
+        if (LegacyFlagsOf(parsed).FirstOrDefault(flag => flag.Replacement == option.Name) is not { } old)
+        {
+            return null;
+        }
+
+        string name = Variables.NameOf(old);
+        return parsed.GetResult(old) is { Tokens: [var token] } ? (token.Value is "" ? null : token.Value, null)
+            : variables.Find(Variables.NameOf(option)) is null ? (variables.Find(name), name)
+            : null;
     }
 
     /// <summary>Returns a warning for each legacy flag or variable in use.</summary>

@@ -16,7 +16,7 @@ using JobNode.Settings;
 namespace JobNode.Cli.Legacy;
 
 /// <summary>Gives each file the part of its <see cref="ContentKeys"/> that the node cannot derive.</summary>
-internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles inputs)
+internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions options, InputFiles inputs)
 {
     /// <summary>More than one, because a file may have been edited.</summary>
     private const int MaxProbes = 3;
@@ -24,29 +24,25 @@ internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles
     private readonly Dictionary<Digest512, int> _copies = [];
     private readonly Dictionary<int, string> _keys = [];
     private string? _caller;
+    private bool _hasProbed;
 
-    /// <summary>A SHA-256 run needs each file's SHA-512 too. That is computed only if a few files show such a run.</summary>
-    public async Task PrepareAsync(ParseResult parsed, CancellationToken cancellation)
+    /// <summary>Call it with every file once, in order, before the file is sent.</summary>
+    public async Task AddAsync(List<HashedFile> files, CancellationToken cancellation)
     {
-        if (options.Function == HashFunction.Sha512 || options.IsAgain || options.Key is not null
-            || !await parsed.RetryAsync(() => ExistsAsync(cancellation), cancellation))
+        if (options.Function == HashFunction.Sha512)
         {
-            return;
+            foreach (HashedFile file in files)
+            {
+                if (!inputs.Files[file.Index].IsStream && Number(file) is { } suffix)
+                {
+                    _keys[file.Index] = $"{file.Digest}{suffix}";
+                }
+            }
         }
-
-        parsed.WriteNotice("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
-        foreach (HashedFile file in await HashAsync([.. Enumerable.Range(0, inputs.Files.Count)], cancellation))
+        else if (options.Function == HashFunction.Sha256 && options is { IsAgain: false, Key: null } && !_hasProbed)
         {
-            _keys[file.Index] = $"{file.Digest}{Number(file)}";
-        }
-    }
-
-    /// <summary>Call it once per file, in order.</summary>
-    public void Add(HashedFile file)
-    {
-        if (options.Function == HashFunction.Sha512 && !inputs.Files[file.Index].IsStream && Number(file) is { } suffix)
-        {
-            _keys[file.Index] = $"{file.Digest}{suffix}";
+            _hasProbed = true;
+            await ResumeSha256Async(cancellation);
         }
     }
 
@@ -56,7 +52,8 @@ internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles
     /// <summary>Describes a file's job as the node does when it derives the job's keys.</summary>
     public async Task<Job> DescribeAsync(HashedFile file, CancellationToken cancellation) => new()
     {
-        ClientName = _caller ??= await ReadCallerAsync(cancellation),
+        ClientName = _caller ??=
+            (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation).OrNullAsync())?.Name ?? "",
         Batch = Batches.Normalize(options.Batch ?? ""),
         Hash = options.Function.Kind,
         Iterations = options.Iterations,
@@ -83,6 +80,21 @@ internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles
 
     private string? Number(HashedFile file) =>
         ++CollectionsMarshal.GetValueRefOrAddDefault(_copies, file.Digest, out _) is > 1 and int copy ? $"-{copy}" : null;
+
+    /// <summary>A SHA-256 run needs each file's SHA-512 too. That is computed only if a few files show such a run.</summary>
+    private async Task ResumeSha256Async(CancellationToken cancellation)
+    {
+        if (!await parsed.RetryAsync(() => ExistsAsync(cancellation), cancellation))
+        {
+            return;
+        }
+
+        parsed.WriteNotice("continuing a run that jobnode 0.13 began, which takes one more pass over the files.");
+        foreach (HashedFile file in await HashAsync([.. Enumerable.Range(0, inputs.Files.Count)], cancellation))
+        {
+            _keys[file.Index] = $"{file.Digest}{Number(file)}";
+        }
+    }
 
     private async Task<bool> ExistsAsync(CancellationToken cancellation)
     {
@@ -123,17 +135,5 @@ internal sealed class LegacyRun(ApiClient client, JobOptions options, InputFiles
                 .Start(cancellation).ReadAllAsync(cancellation).ToListAsync(cancellation);
         return hashed.Where(file => file.Error is null).Select(file => file with { Index = files[file.Index] })
             .OrderBy(file => file.Index);
-    }
-
-    private async Task<string> ReadCallerAsync(CancellationToken cancellation)
-    {
-        try
-        {
-            return (await client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation)).Name;
-        }
-        catch (CliException failure) when (failure.IsUnsupported)
-        {
-            return "";
-        }
     }
 }

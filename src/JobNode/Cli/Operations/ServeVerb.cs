@@ -1,5 +1,4 @@
 using System.CommandLine;
-using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;

@@ -1,6 +1,6 @@
 using JobNode.Api;
 using JobNode.Cli.Http;
-using JobNode.Jobs;
+using JobNode.Cli.Legacy;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
@@ -24,27 +24,27 @@ internal static class Batches
     public static async Task<BatchView> ReadAsync(ApiClient client, JobSelection selection, CancellationToken cancellation)
     {
         string name = Normalize(selection.Batch!);
-        var clients = new JobSelection { Client = selection.Client };
-        try
-        {
-            // A URL cannot have . or .. as a path segment.
-            if (name is not ("." or ".."))
-            {
-                string path = clients.AppendTo($"/batches/{Uri.EscapeDataString(name)}");
-                return await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs);
-            }
-        }
-        catch (CliException failure) when (failure.IsUnsupported)
-        {
-            // Nodes before 0.12 only list all batches, and not by client.
-            clients = new JobSelection();
-        }
+        string query = new JobSelection { Client = selection.Client }.AppendTo("");
+        string path = $"/batches/{Uri.EscapeDataString(name)}{query}";
+
+        // A URL cannot have . or .. as a path segment.
+        return name is "." or ".."
+            ? await FindInListAsync(client, selection, query, cancellation)
+            : await client.GetAsync(path, ApiJson.Default.BatchView, cancellation, selection.PrefersOwnJobs)
+                .OrFindInListAsync(client, selection, cancellation);
+    }
+
+    /// <inheritdoc cref="ReadAsync"/>
+    public static async Task<BatchView> FindInListAsync(
+        ApiClient client, JobSelection selection, string query, CancellationToken cancellation)
+    {
+        string name = Normalize(selection.Batch!);
 
         // The preference hides a batch in which the caller has no jobs from the list, although not from a read by name.
         List<BatchView> batches = [];
         foreach (bool ownJobs in (bool[])[selection.PrefersOwnJobs, false])
         {
-            batches = await client.GetAsync(clients.AppendTo("/batches"), ApiJson.Default.ListBatchView, cancellation, ownJobs);
+            batches = await client.GetAsync($"/batches{query}", ApiJson.Default.ListBatchView, cancellation, ownJobs);
             if (batches.Find(batch => batch.Name == name) is { } found)
             {
                 return found;
@@ -59,9 +59,7 @@ internal static class Batches
     /// <summary>The number of jobs that were computed, whatever became of their results.</summary>
     public static long DoneOf(BatchView batch) => batch.Completed + batch.Pulled + batch.Expired;
 
-    /// <summary>Nodes before 0.12 report only the counts.</summary>
-    public static string StateOf(BatchView batch) => batch.State
-        ?? (batch.Pending > 0 ? batch.Paused == batch.Pending ? "paused" : "running" : DoneOf(batch) > 0 ? "done" : "cancelled");
+    public static string StateOf(BatchView batch) => batch.State ?? LegacyBatches.StateOf(batch);
 
     /// <summary>Says of each sender that more is coming, or that it has stopped. The last sentence says what to do.</summary>
     public static IEnumerable<string> DescribeSenders(IReadOnlyList<SenderView>? senders, string batch)

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Settings;
 using Spectre.Console;
@@ -32,7 +33,7 @@ internal static class BatchesVerb
         var table = new ResponsiveTable("~/NAME", "STATE", ">DONE", ">JOBS", ">LEFT", "?>TO PULL", "?OWNERS");
         foreach (BatchView batch in batches)
         {
-            IReadOnlyList<string> owners = batch.Owners ?? (batch.Client is null ? [] : [batch.Client]);
+            IReadOnlyList<string> owners = batch.Owners ?? LegacyBatches.OwnersOf(batch);
             table.AddRow(
                 Style.Plain,
                 batch.Name,

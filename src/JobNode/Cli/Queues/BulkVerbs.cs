@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
@@ -108,18 +109,8 @@ internal static class BulkVerbs
             return 0;
         }
 
-        try
-        {
-            await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs);
-        }
-        catch (CliException failure) when (failure.IsUnsupported && verb == "cancel"
-            && selection is { IsAllClients: true, Batch: { } batch, Search: null, State: null })
-        {
-            // Nodes before 0.12 cancel a whole batch only by this route.
-            await client.ChangeAsync(
-                parsed, HttpMethod.Delete, $"/batches/{Uri.EscapeDataString(batch)}", cancellation, ApiClient.NewKey());
-        }
-
+        await client.ChangeAsync(parsed, HttpMethod.Post, path, cancellation, ApiClient.NewKey(), selection.PrefersOwnJobs)
+            .OrDeleteBatchAsync(verb, selection, parsed, client, cancellation);
         return 0;
     }
 

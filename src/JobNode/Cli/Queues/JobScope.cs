@@ -48,19 +48,8 @@ internal sealed class JobScope(ParseResult parsed, ApiClient client, JobSelectio
         return Selection;
     }
 
-    /// <summary>Falls back to the preference, for a cluster with a node before 0.12, where a pull cannot name a client.</summary>
-    /// <returns>False if a flag named the client, or there is none.</returns>
-    public bool TryRelease()
-    {
-        if (!Selection.MayHideOthers)
-        {
-            return false;
-        }
-
-        Selection = Selection with { Client = null, IsDefaultScope = false };
-        parsed.WriteNotice("this command covers the jobs of all clients as long as a node is too old to tell them apart.");
-        return true;
-    }
+    /// <summary>Leaves the choice of clients to the node again.</summary>
+    public void Release() => Selection = Selection with { Client = null, IsDefaultScope = false };
 
     /// <summary>Call once the command has found jobs. Says, once, if they may be other clients' although no flag asks.</summary>
     public void WarnOfOtherClients()

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
 using JobNode.Settings;
@@ -96,16 +97,8 @@ internal static class JobsVerb
         }
 
         JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
-        List<PastStep> history;
-        try
-        {
-            history = await client.GetAsync($"{path}/history", ApiJson.Default.ListPastStep, cancellation);
-        }
-        catch (CliException failure) when (failure.IsUnsupported)
-        {
-            history = [];
-        }
-
+        List<PastStep> history =
+            await client.GetAsync($"{path}/history", ApiJson.Default.ListPastStep, cancellation).OrNullAsync() ?? [];
         (string Label, string? Value)[] lines =
         [
             ("id", job.Id),

@@ -5,6 +5,7 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 
 namespace JobNode.Cli.Queues;
@@ -40,13 +41,7 @@ internal sealed partial class PullExec(
 
             foreach (PulledJob job in jobs)
             {
-                if (job.Deliveries is null)
-                {
-                    throw new CliException(
-                        $"{client.Node} runs an earlier version of jobnode, which does not support leases: upgrade it. "
-                            + pull.RetryHint(key));
-                }
-
+                LegacyNodes.RequireLease(job, client.Node, pull.RetryHint(key));
                 int code = await RunCommandAsync(job, key);
                 if (code == 0)
                 {

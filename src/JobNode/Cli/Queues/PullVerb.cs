@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
@@ -228,19 +229,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
 
     public async Task<string> PullAsync(int top, string key, CancellationToken cancellation, string extraQuery = "")
     {
-        JobSelection selection = await _scope.FixAsync(cancellation);
+        await _scope.FixAsync(cancellation);
         string path = $"/pullCompleted?top={Math.Min(top, Limits.MaxJobsPerCommand)}&order={options.Order}{extraQuery}";
-        string json;
-        try
-        {
-            json = await client.SendAsync(
-                HttpMethod.Post, selection.AppendTo(path), cancellation, key, ownJobs: selection.PrefersOwnJobs);
-        }
-        catch (CliException failure) when (failure.NeedsUpgrade && _scope.TryRelease())
-        {
-            return await PullAsync(top, key, cancellation, extraQuery);
-        }
+        Task<string> SendAsync() => client.SendAsync(
+            HttpMethod.Post, _scope.Selection.AppendTo(path), cancellation, key, ownJobs: _scope.Selection.PrefersOwnJobs);
 
+        string json = await SendAsync().OrPullUnscopedAsync(parsed, _scope, SendAsync);
         if (json != "[]")
         {
             _scope.WarnOfOtherClients();

@@ -5,6 +5,7 @@ using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Files;
 using JobNode.Cli.Http;
+using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
@@ -110,9 +111,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
             parsed.WriteNotice("other clients have jobs in this batch too; --all-clients would include them.");
         }
 
-        // A node before 0.14 does not say with the list how many jobs have expired.
-        long expired = page.Senders is not null ? page.Expired
-            : (await parsed.RetryAsync(() => Batches.ReadAsync(client, _selection, cancellation), cancellation)).Total - _listed;
+        long expired = await LegacyBatches.CountExpiredAsync(
+            page, _listed, () => parsed.RetryAsync(() => Batches.ReadAsync(client, _selection, cancellation), cancellation));
         string[] reasons =
         [
             .. _missing.Count > 0 ? [$"See the {HumanFormat.Count(_missing.Count, "job")} above."] : Array.Empty<string>(),
@@ -127,23 +127,11 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         return reasons.Length == 0 ? 0 : throw new CliException($"the list is incomplete. {string.Join(' ', reasons)}");
     }
 
-    private async Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation)
+    private Task<ResultPage> ReadPageAsync(string cursor, CancellationToken cancellation)
     {
-        try
-        {
-            return await ReadAsync("/results");
-        }
-        catch (CliException failure) when (failure.IsUnsupported)
-        {
-            // Nodes before 0.14 list a batch's jobs in the same order, and with the same fields.
-            return await ReadAsync("/jobs");
-        }
-
-        Task<ResultPage> ReadAsync(string route) => client.GetAsync(
-            _selection.AppendTo($"{route}?limit={PageSize}{cursor}"),
-            ApiJson.Default.ResultPage,
-            cancellation,
-            _selection.PrefersOwnJobs);
+        string query = _selection.AppendTo($"?limit={PageSize}{cursor}");
+        return client.GetAsync($"/results{query}", ApiJson.Default.ResultPage, cancellation, _selection.PrefersOwnJobs)
+            .OrListJobsAsync(client, _selection, query, cancellation);
     }
 
     private void Add(ListedResult job)

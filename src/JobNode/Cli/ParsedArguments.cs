@@ -1,0 +1,93 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using JobNode.Cli.Legacy;
+using JobNode.Settings;
+
+namespace JobNode.Cli;
+
+/// <summary>Arguments and environment variables, rewritten into what System.CommandLine understands, and parsed.</summary>
+/// <param name="Result">What the parser made of them.</param>
+/// <param name="MaybeFlags">The words before <c>--</c>.</param>
+/// <param name="UsedVariables">The variables that supplied a flag.</param>
+internal sealed record ParsedArguments(ParseResult Result, string[] MaybeFlags, List<(string Name, string Value)> UsedVariables)
+{
+    /// <summary>Everything after this token is positional, even if it starts with a dash.</summary>
+    private const string EndOfFlags = "--";
+
+    /// <summary>Treats an argument such as @list as a file name rather than a response file.</summary>
+    private static readonly ParserConfiguration NoResponseFiles = new() { ResponseFileTokenReplacer = null };
+
+    /// <summary>Whether there were no arguments at all.</summary>
+    public bool IsEmpty { get; private init; }
+
+    public static ParsedArguments Parse(RootCommand root, IReadOnlyList<string> arguments, Variables variables)
+    {
+        // Scripts with CRLF line endings leave a CR on the last argument.
+        string[] words = [.. arguments.Where(word => word != "\r").Select(word => word.TrimEnd('\r'))];
+        words = words switch
+        {
+            ["help" or "/h" or "/?", ..] => [.. words[1..], "--help"],
+
+            // Shell completion. System.CommandLine fails on a partial --flag=value.
+            [['[', 's', ..] suggest, var line] => [suggest, line.Replace('=', ' ')],
+            _ => words,
+        };
+        words = SplitEmptyValues(words, root.Parse(words, NoResponseFiles).CommandResult.Command);
+        (string[] all, List<(string Name, string Value)> used) =
+            AddVariables(words, root.Parse(words, NoResponseFiles), variables);
+        return new ParsedArguments(root.Parse(all, NoResponseFiles), [.. all.TakeWhile(word => word != EndOfFlags)], used)
+        {
+            IsEmpty = words.Length == 0,
+        };
+    }
+
+    /// <summary>Injects environment variables as flags so that both get the same validation. Explicit flags win.</summary>
+    private static (string[] Arguments, List<(string Name, string Value)> Used) AddVariables(
+        string[] arguments, ParseResult parsed, Variables variables)
+    {
+        Command command = parsed.CommandResult.Command;
+        var flags = new List<string>();
+        var used = new List<(string Name, string Value)>();
+        foreach (Option option in command.Options.Where(
+            option => option is not HelpOption && parsed.GetResult(option) is null or { Implicit: true }))
+        {
+            string name = Variables.NameOf(option);
+            (string? value, string? variable) = LegacyNames.FindValue(option, parsed, variables) ?? (variables.Find(name), name);
+            if (value is not null)
+            {
+                flags.Add($"{option.Name}={value}");
+                used.AddRange(variable is null ? [] : [(variable, value)]);
+            }
+        }
+
+        int depth = CommandTree.PathOf(command).Count(c => c == ' ');
+        IEnumerable<string> all = [.. arguments.Take(depth), .. flags, .. arguments.Skip(depth)];
+        int count = all.TakeWhile(argument => argument != EndOfFlags).Count();
+        return ([.. all.Take(count).Select(argument => NormalizeSwitch(argument, command)), .. all.Skip(count)], used);
+    }
+
+    /// <summary>System.CommandLine would take the argument after <c>--client=</c> as its value.</summary>
+    private static string[] SplitEmptyValues(string[] arguments, Command command)
+    {
+        HashSet<string> empty = [.. command.Options.Where(option => option.ValueType == typeof(string))
+            .SelectMany(option => option.Aliases.Append(option.Name)).Select(name => $"{name}=")];
+        int count = arguments.TakeWhile(argument => argument != EndOfFlags).Count();
+        return [.. arguments.SelectMany<string, string>(
+            (word, i) => i < count && empty.Contains(word) ? [word[..^1], ""] : [word])];
+    }
+
+    /// <summary>
+    /// System.CommandLine accepts only true and false, and would parse the "yes" of --insecure=yes as positional.
+    /// </summary>
+    private static string NormalizeSwitch(string argument, Command command)
+    {
+        string[] parts = argument.Split('=', 2);
+        Option? option = parts.Length < 2 ? null : command.Options.FirstOrDefault(
+            option => option.ValueType == typeof(bool) && option.Aliases.Append(option.Name).Contains(parts[0]));
+        return option is null ? argument
+            : InputParser.TryParseBool(parts[1], out bool value) ? $"{parts[0]}={value}"
+            : throw new CliException(
+                ExitCode.Usage,
+                $"Invalid value '{parts[1]}' for {option.Name} ({Variables.NameOf(option)}): expected yes or no.");
+    }
+}

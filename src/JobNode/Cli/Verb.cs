@@ -1,0 +1,78 @@
+using System.CommandLine;
+using JobNode.Cli.Http;
+
+namespace JobNode.Cli;
+
+/// <summary>A command with examples in its help.</summary>
+internal sealed class Verb(string name, string description, params string[] examples) : Command(name, description)
+{
+    public IReadOnlyList<string> Examples { get; } = examples;
+
+    /// <summary>Null unless the command has <c>--json</c>.</summary>
+    public Option<bool>? Json { get; private set; }
+
+    /// <summary>Null unless the command connects to a node.</summary>
+    public ConnectionFlags? Connection { get; private set; }
+
+    /// <summary>Adds a flag, and returns it for the action to read. The help lists flags in this order.</summary>
+    public Option<T> Define<T>(Option<T> flag)
+    {
+        Add(flag);
+        return flag;
+    }
+
+    public Argument<T> Define<T>(Argument<T> argument)
+    {
+        Add(argument);
+        return argument;
+    }
+
+    public void DefineJson(string description = "Print a line of JSON: {\"detail\"}.") =>
+        Json = Define(Flags.Switch("--json", description));
+
+    /// <summary>Adds the connection flags and passes a client to the action.</summary>
+    public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task<int>> action)
+    {
+        Connection = new ConnectionFlags(this);
+        return WithAction(async (parsed, cancellation) =>
+        {
+            using ApiClient client = ConnectionFlags.Connect(parsed);
+            return await action(parsed, client, cancellation);
+        });
+    }
+
+    /// <summary>Overload for actions that report failure only by throwing.</summary>
+    public Verb WithApiAction(Func<ParseResult, ApiClient, CancellationToken, Task> action) =>
+        WithApiAction(async (parsed, client, cancellation) =>
+        {
+            await action(parsed, client, cancellation);
+            return 0;
+        });
+
+    public Verb WithAction(Func<ParseResult, CancellationToken, Task<int>> action)
+    {
+        SetAction(action);
+        return this;
+    }
+
+    public Verb WithAction(Func<ParseResult, CancellationToken, Task> action)
+    {
+        SetAction(action);
+        return this;
+    }
+}
+
+/// <summary>What a command receives from its environment, besides the output and error writers.</summary>
+internal sealed class VerbInvocation(TimeProvider time) : InvocationConfiguration
+{
+    public TimeProvider Time => time;
+
+    /// <inheritdoc cref="CommandLine.Answers"/>
+    public TextReader? Answers { get; init; }
+
+    /// <summary>The names of the environment variables that supplied a flag.</summary>
+    public IReadOnlyList<string> UsedVariables { get; init; } = [];
+
+    /// <summary>While a progress bar is shown, the control codes that erase it; otherwise empty.</summary>
+    public string EraseBar { get; set; } = "";
+}
