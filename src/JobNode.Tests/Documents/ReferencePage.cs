@@ -45,6 +45,6 @@ internal sealed partial class ReferencePage
     private static string Row(IEnumerable<string> cells) =>
         $"| {string.Join(" | ", cells.Select(cell => cell.Replace("|", @"\|", StringComparison.Ordinal)))} |";
 
-    [GeneratedRegex(@"'jobnode [a-z ]+'|(?<![\w-])--[a-z]+(-[a-z]+)*|[*<]", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"'jobnode [a-z -]+'|(?<![\w-])--[a-z]+(-[a-z]+)*|[*<]", RegexOptions.ExplicitCapture)]
     private static partial Regex Markup();
 }

@@ -12,6 +12,11 @@ public sealed class ReferenceTests
     private static readonly string PagePath = Repository.PathOf("docs/reference.md");
 
     [Fact]
+    public void A_quoted_command_becomes_one_code_span_with_its_flags() => Assert.Equal(
+        "`jobnode status --verbose` shows it; see `--json`.",
+        ReferencePage.Prose("'jobnode status --verbose' shows it; see --json."));
+
+    [Fact]
     public async Task The_reference_matches_the_program()
     {
         // The certificate gives the expiry metric a sample, and with it its labels.
