@@ -1,5 +1,4 @@
 using System.Text;
-using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Settings;
 
@@ -16,40 +15,23 @@ internal static class TextFile
     /// <inheritdoc cref="Read"/>
     public static byte[] ReadBytes(string path, FileLimit limit)
     {
-        try
+        using FileStream file = UserFile.OpenRead(path);
+        if (file.CanSeek && file.Length - file.Position > limit.MaxBytes)
         {
-            using FileStream file = path == "-"
-                ? new FileStream(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read)
-                : File.OpenRead(path);
-            if (file.CanSeek && file.Length - file.Position > limit.MaxBytes)
-            {
-                throw new FileTooLargeException(path, limit);
-            }
+            throw new FileTooLargeException(path, limit);
+        }
 
-            // Count the bytes too, since pipes and devices have no length, and files in /proc misreport it.
-            using var content = new MemoryStream();
-            Span<byte> buffer = stackalloc byte[4096];
-            while (file.Read(buffer) is var count and > 0)
-            {
-                content.Write(content.Length + count <= limit.MaxBytes
-                    ? buffer[..count]
-                    : throw new FileTooLargeException(path, limit));
-            }
+        // Count the bytes too, since pipes and devices have no length, and files in /proc misreport it.
+        using var content = new MemoryStream();
+        Span<byte> buffer = stackalloc byte[4096];
+        while (file.Read(buffer) is var count and > 0)
+        {
+            content.Write(content.Length + count <= limit.MaxBytes
+                ? buffer[..count]
+                : throw new FileTooLargeException(path, limit));
+        }
 
-            return content.ToArray();
-        }
-        catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
-        {
-            throw new IOException($"{path} does not exist: check the path", error);
-        }
-        catch (UnauthorizedAccessException error)
-        {
-            throw new IOException(
-                Directory.Exists(path)
-                    ? $"{path} is a directory: specify a file in it"
-                    : $"the user {Environment.UserName} may not read {path}: change its owner or permissions",
-                error);
-        }
+        return content.ToArray();
     }
 
     /// <summary>

@@ -60,7 +60,7 @@ internal static class OfflineData
         JobTables tables;
         try
         {
-            await using Stream backup = backupFile == "-" ? Console.OpenStandardInput() : File.OpenRead(backupFile);
+            await using Stream backup = UserFile.OpenRead(backupFile);
             tables = await ReadBackupAsync(backup);
         }
         catch (InvalidDataException error)

@@ -205,7 +205,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
 
     private async Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation)
     {
-        await using Stream content = options.File == "-" ? Console.OpenStandardInput() : File.OpenRead(options.File);
+        await using Stream content = UserFile.OpenRead(options.File);
 
         // Pipe reads ignore cancellation.
         return await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation, function).AsTask().WaitAsync(cancellation);

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
+using JobNode.Settings;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
@@ -14,10 +15,7 @@ internal enum FileType
     Link = 10,
 }
 
-/// <summary>
-/// File access by paths that are bytes, as sha512sum has it. .NET cannot name a file whose name is not UTF-8, and takes an
-/// advisory lock on every file that it opens.
-/// </summary>
+/// <summary>File access by paths that are bytes, as sha512sum has it. .NET cannot name a file whose name is not UTF-8.</summary>
 internal static unsafe partial class RawPaths
 {
     private const int MaxPathBytes = 4096;
@@ -54,13 +52,7 @@ internal static unsafe partial class RawPaths
     }
 
     /// <exception cref="IOException">The message is only the reason.</exception>
-    public static SafeFileHandle Open(byte[] path)
-    {
-        const int ReadOnlyCloseOnExec = 0x80000;
-        return OpenFile([.. path, 0], ReadOnlyCloseOnExec) is >= 0 and int descriptor
-            ? new SafeFileHandle(descriptor, ownsHandle: true)
-            : throw LastError();
-    }
+    public static SafeFileHandle Open(byte[] path) => UserFile.TryOpen(path) ?? throw LastError();
 
     /// <summary>Lists a directory. The type is unknown on some file systems.</summary>
     /// <exception cref="IOException">The message is only the reason.</exception>
@@ -91,9 +83,6 @@ internal static unsafe partial class RawPaths
     }
 
     private static IOException LastError() => new(Marshal.GetLastPInvokeErrorMessage());
-
-    [LibraryImport("libc", EntryPoint = "open", SetLastError = true)]
-    private static partial int OpenFile(ReadOnlySpan<byte> path, int flags);
 
     [LibraryImport("libc", EntryPoint = "realpath")]
     private static partial byte* RealPath(ReadOnlySpan<byte> path, byte* resolved);
