@@ -47,6 +47,20 @@ public sealed class CommandLineTests
     }
 
     [Theory]
+    [InlineData("enqueue||--iterations|1", 2, "the FILE argument is empty. Specify a path. Nothing was sent.")]
+    [InlineData("verify||--step|1", 1, "the FILE argument is empty. Specify a path.")]
+    [InlineData("lock||--for|1s", 1, "the FILE argument is empty. Specify a path.")]
+    [InlineData("unlock|", 1, "the FILE argument is empty. Specify a path.")]
+    [InlineData("backup|", 1, "the FILE argument is empty. Specify a path.")]
+    [InlineData("restore||--data-dir|/nowhere/data", 1, "the FILE argument is empty. Specify a path.")]
+    [InlineData("check|", 1, "the DIR argument is empty. Specify a path.")]
+    public async Task An_empty_path_is_called_empty(string words, int code, string message)
+    {
+        CliRun run = await CliRun.OfAsync(words.Split('|'));
+        Assert.Equal((code, $"jobnode: {message}\n"), (run.Code, run.Errors));
+    }
+
+    [Theory]
     [InlineData("list", "'jobnode jobs' or 'jobnode batches'")]
     [InlineData("LS", "'jobnode jobs' or 'jobnode batches'")]
     [InlineData("result", "'jobnode pull' or 'jobnode wait'")]

@@ -169,6 +169,13 @@ internal static class Flags
         },
     };
 
+    /// <summary>Reads an argument that names a file or directory.</summary>
+    /// <exception cref="CliException">It is empty, which usually comes from an unset shell variable.</exception>
+    public static string GetPath(this ParseResult parsed, Argument<string> path) =>
+        parsed.GetRequiredValue(path) is { Length: > 0 } text
+            ? text
+            : throw new CliException($"the {path.Name} argument is empty. Specify a path.");
+
     /// <summary>Adds a short form, such as -i.</summary>
     public static Option<T> Alias<T>(this Option<T> option, string alias)
     {

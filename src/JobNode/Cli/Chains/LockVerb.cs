@@ -41,7 +41,7 @@ internal static class LockVerb
             Flags.Switch("--twice", "Compute every chain twice: a lock with a miscalculated chain can never be opened."));
         return verb.WithAction((parsed, cancellation) => RunAsync(
             parsed,
-            parsed.GetRequiredValue(file),
+            parsed.GetPath(file),
             parsed.GetRequiredValue(duration)!.Value,
             parsed.GetValue(checkpoint),
             copies: parsed.GetValue(twice) ? 2 : 1,

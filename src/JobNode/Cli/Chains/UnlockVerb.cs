@@ -21,7 +21,7 @@ internal static class UnlockVerb
             "jobnode unlock lock.json >key.txt");
         Argument<string> file = verb.Define(
             new Argument<string>("FILE") { Description = "A lock from 'jobnode lock'; - is standard input." });
-        return verb.WithAction((parsed, cancellation) => RunAsync(parsed, parsed.GetRequiredValue(file), cancellation));
+        return verb.WithAction((parsed, cancellation) => RunAsync(parsed, parsed.GetPath(file), cancellation));
     }
 
     private static async Task RunAsync(ParseResult parsed, string path, CancellationToken cancellation)

@@ -66,7 +66,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return verb.WithApiAction((parsed, client, cancellation) =>
         {
             var options = new VerifyOptions(
-                File: parsed.GetRequiredValue(file),
+                File: parsed.GetPath(file),
                 Id: parsed.GetValue(id),
                 ProofFile: parsed.GetValue(proofFile),
                 Step: parsed.GetValue(step),

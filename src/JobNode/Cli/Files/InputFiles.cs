@@ -36,6 +36,8 @@ internal sealed class InputFiles
             string name = StoredName.Escape(path);
             string? identity = name == StandardInput ? null : type switch
             {
+                FileType.Unknown when name.Length == 0 =>
+                    throw new CliException(ExitCode.Usage, "the FILE argument is empty. Specify a path. Nothing was sent."),
                 FileType.Unknown => throw new CliException(ExitCode.Usage, $"{name} does not exist. Nothing was sent."),
                 FileType.Directory => IdentityOf(path) ?? name,
                 FileType.Regular => IdentityInDirectory(path),

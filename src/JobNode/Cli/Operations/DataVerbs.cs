@@ -25,7 +25,7 @@ internal static class DataVerbs
             "--keep", "Treat FILE as a directory: add a backup named by its time, and keep only the newest N.", 1, 10_000));
         verb.DefineJson("Print a line of JSON: {\"file\", \"bytes\", \"index\", \"digest\", \"jobs\"}.");
         return verb.WithApiAction((parsed, client, cancellation) =>
-            BackUpAsync(parsed, client, parsed.GetRequiredValue(file), parsed.GetValue(keep), cancellation));
+            BackUpAsync(parsed, client, parsed.GetPath(file), parsed.GetValue(keep), cancellation));
     }
 
     public static Verb CreateRestore()
@@ -42,7 +42,7 @@ internal static class DataVerbs
         Option<string?> dataDir = verb.Define(Flags.Path("--data-dir", "DIR", "A new or empty directory.").Required());
         verb.DefineJson();
         return verb.WithAction((parsed, _) => RunOfflineAsync(
-            parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RestoreAsync(parsed.GetRequiredValue(file), dir)));
+            parsed, parsed.GetRequiredValue(dataDir)!, dir => OfflineData.RestoreAsync(parsed.GetPath(file), dir)));
     }
 
     public static Verb CreateRecover()
@@ -71,7 +71,7 @@ internal static class DataVerbs
             Flags.Switch("--yes", "If the directory holds version 0.1 data, revert it so that 0.1 can open it."));
         verb.DefineJson();
         return verb.WithAction((parsed, cancellation) => RunOfflineAsync(
-            parsed, parsed.GetRequiredValue(dataDir), dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes))));
+            parsed, parsed.GetPath(dataDir), dir => OfflineData.CheckAsync(dir, cancellation, parsed.GetValue(yes))));
     }
 
     private static async Task BackUpAsync(
