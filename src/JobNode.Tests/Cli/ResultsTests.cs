@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using static JobNode.Tests.Cli.SharedNode;
 
 namespace JobNode.Tests.Cli;
@@ -17,6 +18,16 @@ public sealed class ResultsTests(SharedNode node) : IClassFixture<SharedNode>
         CliRun pull = await node.RunAsync("ana", "pull -b often --all");
         Assert.Equal((0, ""), (pull.Code, pull.Output));
         Assert.Contains("12 results of this batch were pulled earlier", pull.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_job_named_like_standard_input_is_printed_as_a_file()
+    {
+        string id = await node.UploadAsync("dash", "-");
+        foreach (string line in (string[])["results -b dash", $"wait {id} --sums", "pull -b dash"])
+        {
+            Assert.Equal($"{Convert.ToHexStringLower(SHA512.HashData([]))}  ./-\n", (await node.RunAsync("op", line)).Output);
+        }
     }
 
     [Fact]

@@ -58,6 +58,16 @@ public sealed class SharedNode : IAsyncLifetime
         return LinesOf(run);
     }
 
+    /// <summary>Uploads an empty job of one iteration as op, under a name that the CLI would not give it.</summary>
+    /// <returns>Its ID.</returns>
+    internal async Task<string> UploadAsync(string batch, string name)
+    {
+        using HttpResponseMessage response = await Cluster.Http.PutAsync(
+            Cluster.Api(0, $"/enqueue?iterations=1&batch={batch}&name={name}"), content: null);
+        response.EnsureSuccessStatusCode();
+        return LinesOf(await RunAsync("op", $"jobs --batch {batch}"))[^1].Split(' ')[0];
+    }
+
     /// <summary>Counts the jobs of all clients.</summary>
     internal async Task<int> CountAsync(string batch, string state) =>
         LinesOf(await RunAsync("op", $"jobs --all --batch {batch} --state {state}")).Length - 2;

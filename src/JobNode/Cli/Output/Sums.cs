@@ -21,6 +21,9 @@ internal sealed class Sums(ParseResult parsed)
     public static string? WarnOfShortened(string? name) => !StoredName.IsShortened(name) ? null
         : $"{name} is only the end of a path that was too long to store, so its line cannot be checked.";
 
+    /// <summary>Adds a job under its name, or its ID if it has none. sha512sum would take "-" for standard input.</summary>
+    public void AddJob(string result, string? name, string id) => Add(result, name == "-" ? "./-" : name ?? id);
+
     /// <param name="result">In hex.</param>
     /// <param name="name">Escaped as a <see cref="StoredName"/>.</param>
     public void Add(string result, string name)

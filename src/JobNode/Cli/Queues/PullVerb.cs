@@ -261,7 +261,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
         }
         else
         {
-            jobs.ForEach(job => output.Add(job.Result, job.Name ?? job.Id));
+            jobs.ForEach(job => output.AddJob(job.Result, job.Name, job.Id));
         }
 
         parsed.WriteNotices([.. jobs.Select(job => Sums.WarnOfShortened(job.Name)).OfType<string>()]);

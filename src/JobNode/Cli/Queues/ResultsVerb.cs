@@ -161,7 +161,7 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
         }
         else
         {
-            _output.Add(job.Result, job.Name ?? job.Id);
+            _output.AddJob(job.Result, job.Name, job.Id);
         }
 
         if (Sums.WarnOfShortened(job.Name) is { } warning)

@@ -72,7 +72,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             }
 
             var sums = new Sums(parsed);
-            sums.Add(job.Result!, job.Name ?? job.Id);
+            sums.AddJob(job.Result!, job.Name, job.Id);
             sums.Flush();
             parsed.WriteNotices(Sums.WarnOfShortened(job.Name) is { } warning ? [warning] : []);
         });
