@@ -1,7 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
@@ -28,9 +27,9 @@ internal sealed class GrowthState
 
     public GrowthState(int clients, string directory)
     {
-        Apply(ClientNaming.CreateCommand(_machine!.Tables.Clients.Buckets!));
+        Apply(_machine!.Tables.Clients.Buckets!.ToCommand());
         Enqueue(GrowthRequest.Large, "history", 40 * clients, iterations: 1);
-        while (_machine.Tables.Completed.Count > 0)
+        while (_machine.Tables.Queues.Completed.Count > 0)
         {
             Apply(new Command { Pull = new Pull { Key = NewId().ToBytes(), Top = Limits.MaxJobsPerCommand } });
         }
@@ -83,7 +82,8 @@ internal sealed class GrowthState
     {
         var pull = new Pull { Key = key.ToBytes(), Top = 1 };
         var command = new Command { Lease = new Lease { Pull = pull, DurationMs = LeaseMs } };
-        return JobId.From((_machine!.Tables.ShortCircuit(command, _now.ToUnixTimeMilliseconds()) ?? Apply(command)).Jobs[0].Id);
+        var preview = new PullPreview(_machine!.Tables, _now.ToUnixTimeMilliseconds());
+        return JobId.From((preview.ShortCircuit(command) ?? Apply(command)).Jobs[0].Id);
     }
 
     private List<JobId> Enqueue(string client, string batch, int count, ulong iterations)

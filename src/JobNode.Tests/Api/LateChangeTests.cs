@@ -53,7 +53,7 @@ public sealed class LateChangeTests
         await CallAsync(cluster, 0, "POST /jobs/resume?batch=b");
         string current = FenceOf(await ForwardPauseAsync(fence));
 
-        Assert.False(cluster.JobsOf(0).Read(tables => tables.UsesPauses));
+        Assert.False(cluster.JobsOf(0).Read(tables => tables.LegacyRules.UsesPauses));
         Assert.Equal(1, (await ForwardPauseAsync(current)).Read(ApiJson.Default.ChangedJobs).Jobs);
 
         static string FenceOf(HttpResponseMessage response)

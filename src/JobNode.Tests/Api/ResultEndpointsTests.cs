@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -199,7 +198,7 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
         string[] ids = [.. (await response.Content.ReadAsStringAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split('"')[3])];
         Assert.Equal([true, true, false], ids.Select(id => node.Cluster.JobsOf(0).Read(
-            tables => tables.Find(JobId.TryParse(id, out JobId job) ? job : default)!.Value.HasProof)));
+            tables => tables.Jobs.Find(JobId.TryParse(id, out JobId job) ? job : default)!.Value.HasProof)));
     }
 
     private static string BodyHash(string text) =>

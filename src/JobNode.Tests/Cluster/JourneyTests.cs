@@ -205,7 +205,7 @@ public sealed class JourneyTests(ITestOutputHelper output)
         await cluster.EnqueueAsync(0, iterations: 3);
 
         await ClusterUnderTest.UntilAsync(
-            () => cluster.JobsOf(0).Read(tables => tables.Completed.Count) == 1, "the job is done");
+            () => cluster.JobsOf(0).Read(tables => tables.Queues.Completed.Count) == 1, "the job is done");
     }
 
     [Fact]

@@ -31,7 +31,7 @@ public sealed class BatchTests
             first[JobState.Pending], first[JobState.Completed], first[JobState.Pulled], first[JobState.Cancelled]));
         Assert.Equal(3, _machine.Tables.Labels.FindBatch(2)!.Totals[JobState.Pending]);
         Assert.Equal(["file 3"], Pull(key: 2).Select(job => job.Name));
-        Assert.Equal(new JobLabel("file 5", "batch 2"), _machine.Tables.FindLabel(5));
+        Assert.Equal(new JobLabel("file 5", "batch 2"), _machine.Tables.Labels.Of(5));
         Assert.Single(JobStateMachineTests.ListAll(_machine.Tables, new JobFilter(Search: new("FILE 7"))));
     }
 
@@ -48,7 +48,7 @@ public sealed class BatchTests
         JobTables restored = JobSnapshot.Read(new MemoryStream(SnapshotTests.Write(new JobSnapshot(_machine.Tables))));
         foreach (JobTables tables in (JobTables[])[_machine.Tables, restored])
         {
-            Assert.Equal(new JobLabel(name, name), tables.FindLabel(1));
+            Assert.Equal(new JobLabel(name, name), tables.Labels.Of(1));
             Assert.Single(JobStateMachineTests.ListAll(tables, new JobFilter(Search: new(name[^2..].ToUpperInvariant()))));
         }
 
@@ -93,7 +93,7 @@ public sealed class BatchTests
         double Progress(params (int Id, double Iterations)[] running)
         {
             (UInt128 key, Batch batch) = Assert.Single(_machine.Tables.Labels.BatchesByKey);
-            double unsaved = _machine.Tables
+            double unsaved = _machine.Tables.Jobs
                 .GroupByBatch(running.Select(job => (new JobId((UInt128)job.Id), job.Iterations)))[key]
                 .Sum(job => job.Iterations);
             return (batch.Totals.IterationsDone + unsaved) / batch.Totals.Iterations;
@@ -128,7 +128,7 @@ public sealed class BatchTests
         long cancellations = Jobs / 2 / 10;
         Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - start, 0, cancellations * (Jobs / 256 + 512));
         start = JobStateMachineTests.ScanStepsOf(_machine.Tables);
-        Assert.Empty(_machine.Tables.ReadPage(new JobFilter(JobState.Pending, [1]), 10, default).Jobs);
+        Assert.Empty(new JobPages(_machine.Tables, new JobFilter(JobState.Pending, [1])).Read(10, default).Jobs);
         Assert.InRange(JobStateMachineTests.ScanStepsOf(_machine.Tables) - start, 0, Jobs / 256 + 1);
     }
 
@@ -142,7 +142,7 @@ public sealed class BatchTests
         }
 
         var filter = new JobFilter(Search: new("ÜBUNG"));
-        (List<JobRecord> jobs, PageCursor? next) = _machine.Tables.ReadPage(filter, 10, default);
+        (List<JobRecord> jobs, PageCursor? next) = new JobPages(_machine.Tables, filter).Read(10, default);
         Assert.Empty(jobs);
         Assert.NotNull(next);
         Assert.Equal((UInt128)Named, Assert.Single(JobStateMachineTests.ListAll(_machine.Tables, filter)).Id);
@@ -177,12 +177,12 @@ public sealed class BatchTests
         Complete(3);
         JobId[] ids = [.. Enumerable.Range(1, 7).Select(id => new JobId((UInt128)id))];
         var filter = new JobFilter(JobState.Pending, Batches: [1]);
-        (List<JobRecord> jobs, PageCursor? next) = _machine.Tables.ReadPage(ids, filter, 1, default);
+        (List<JobRecord> jobs, PageCursor? next) = new JobPages(_machine.Tables, filter, ids).Read(1, default);
         Assert.Equal((UInt128)1, Assert.Single(jobs).Id);
-        (jobs, next) = _machine.Tables.ReadPage(ids, filter, 10, next!.Value);
+        (jobs, next) = new JobPages(_machine.Tables, filter, ids).Read(10, next!.Value);
         Assert.Equal((UInt128)5, Assert.Single(jobs).Id);
         Assert.Null(next);
-        Assert.Single(_machine.Tables.ReadPage(ids, new JobFilter(Search: new("FILE 2")), 10, default).Jobs);
+        Assert.Single(new JobPages(_machine.Tables, new JobFilter(Search: new("FILE 2")), ids).Read(10, default).Jobs);
     }
 
     private static Command Cancellation(int batch) =>

@@ -1,6 +1,5 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
@@ -14,7 +13,7 @@ public sealed class BoundedWorkTests
     private readonly JobStateMachine _machine = new();
     private int _lastId;
 
-    public BoundedWorkTests() => Apply(ClientNaming.CreateCommand(Tables.Clients.Buckets!));
+    public BoundedWorkTests() => Apply(Tables.Clients.Buckets!.ToCommand());
 
     private JobTables Tables => _machine.Tables;
 
@@ -31,7 +30,7 @@ public sealed class BoundedWorkTests
 
         long before = ScanSteps();
         Assert.Equal([10_002, 10_003], Take(new Command { Pull = PullOf("ana", 2, top: 10) }));
-        Assert.False(new ResultFilter(2, "ana").HasResults(Tables));
+        Assert.False(Tables.Queues.HasResults(new ResultFilter(2, "ana")));
         Assert.InRange(ScanSteps() - before, 0, 100);
 
         long ScanSteps() => Tables.Labels.FindBatch(2)!.Jobs.ScanSteps + Tables.Clients.Find("ana")!.Results.Queue.ScanSteps;
@@ -50,7 +49,7 @@ public sealed class BoundedWorkTests
             Apply(new Command { Acknowledgement = new Acknowledgement { Key = Number(1_000 + id), Jobs = { Number(id) } } });
         }
 
-        Assert.InRange(Tables.Pulls.ChainSteps, 1, Rounds);
+        Assert.InRange(Tables.Deliveries.Pulls.ChainSteps, 1, Rounds);
 
         int[] Lease() => Take(new Command { Lease = new Lease { Pull = new Pull { Key = Number(1), Top = 1 }, DurationMs = 9 } });
     }
@@ -66,8 +65,8 @@ public sealed class BoundedWorkTests
         Take(new Command { Pull = PullOf("ana", 0, top: 1) });
 
         var filter = new JobFilter(Clients: Tables.Clients.NumbersOf("ana"), IsNewestFirst: isNewestFirst);
-        (List<JobRecord> first, PageCursor? next) = Tables.ReadPage(filter, 3, filter.Start);
-        (List<JobRecord> second, PageCursor? end) = Restore().ReadPage(filter, 3, next!.Value);
+        (List<JobRecord> first, PageCursor? next) = new JobPages(Tables, filter).Read(3, filter.Start);
+        (List<JobRecord> second, PageCursor? end) = new JobPages(Restore(), filter).Read(3, next!.Value);
         Assert.Equal(
             isNewestFirst ? [10_005, 10_004, 3, 2, 1] : [2, 3, 10_004, 10_005, 1],
             first.Concat(second).Select(job => (int)job.Id));
@@ -89,14 +88,14 @@ public sealed class BoundedWorkTests
 
         var filter = new JobFilter(
             Batches: isBatch ? [1] : null, Clients: [0], IsNewestFirst: isNewestFirst, IsChronological: true);
-        (List<JobRecord> first, PageCursor? next) = Tables.ReadPage(filter, 2, filter.Start);
-        (List<JobRecord> second, PageCursor? end) = Tables.ReadPage(filter, 3, next!.Value);
+        (List<JobRecord> first, PageCursor? next) = new JobPages(Tables, filter).Read(2, filter.Start);
+        (List<JobRecord> second, PageCursor? end) = new JobPages(Tables, filter).Read(3, next!.Value);
         int[] sent = isBatch ? [1, 2, 10_003] : [1, 2, 10_003, 10_004];
         Assert.Equal(isNewestFirst ? sent.Reverse() : sent, first.Concat(second).Select(job => (int)job.Id));
         Assert.Null(end);
 
         // The scan understands the same cursor.
-        Assert.Equal(second[0], Tables.ReadPage(filter with { Clients = null }, 1, next.Value).Jobs[0]);
+        Assert.Equal(second[0], new JobPages(Tables, filter with { Clients = null }).Read(1, next.Value).Jobs[0]);
     }
 
     [Fact]
@@ -105,7 +104,7 @@ public sealed class BoundedWorkTests
         Enqueue("ana", batch: 0, count: 2 * JobPages.MaxScanned, iterations: 2);
         Apply(new Command { Change = new Change { Kind = ChangeKind.Pause, Jobs = { Number(_lastId) } } });
         var filter = new JobFilter(JobState.Pending, IsPausedOnly: true);
-        (List<JobRecord> page, PageCursor? end) = Tables.ReadPage(filter, 9, default);
+        (List<JobRecord> page, PageCursor? end) = new JobPages(Tables, filter).Read(9, default);
         Assert.Equal((_lastId, null), ((int)Assert.Single(page).Id, end));
     }
 
@@ -145,7 +144,8 @@ public sealed class BoundedWorkTests
         new() { Key = Number(++_lastId), Top = top, BatchKey = batch.ToBytes(), Owner = new Owner { Name = client } };
 
     private int[] Take(Command command) =>
-        [.. (Tables.ShortCircuit(command, nowMs: 1) ?? Apply(command)).Jobs.Select(job => (int)job.Id.ToUInt128())];
+        [.. (new PullPreview(Tables, nowMs: 1).ShortCircuit(command) ?? Apply(command)).Jobs
+            .Select(job => (int)job.Id.ToUInt128())];
 
     private void Enqueue(string client, UInt128 batch, int count = 1, ulong iterations = 1)
     {

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
@@ -78,7 +77,7 @@ public sealed class ClientTests
         _machine.Tables = Restore();
         Assert.Equal(Code.Ok, Enqueue("one more").Code);
         Assert.Equal(4, Tables.Clients.Find("one more")!.Number);
-        Assert.Equal(2, Tables.ReadPage(new JobFilter(Clients: [59_999]), 10, default).Jobs.Count);
+        Assert.Equal(2, new JobPages(Tables, new JobFilter(Clients: [59_999])).Read(10, default).Jobs.Count);
     }
 
     [Fact]
@@ -98,7 +97,7 @@ public sealed class ClientTests
         Assert.Equal([Number(1), Number(5_002)], outcome.Jobs.Select(job => job.Id));
         Assert.InRange(ScanSteps() - before, 0, 20);
 
-        long ScanSteps() => Tables.Completed.ScanSteps + Tables.Clients.All.Sum(client => client.Results.Queue.ScanSteps);
+        long ScanSteps() => Tables.Queues.Completed.ScanSteps + Tables.Clients.All.Sum(client => client.Results.Queue.ScanSteps);
     }
 
     [Fact]
@@ -111,7 +110,7 @@ public sealed class ClientTests
             Apply(new Command { Cancel = Number(_lastId), Caller = caller });
         }
 
-        Cancellations restored = Restore().Cancellations;
+        Cancellations restored = Restore().Queues.Cancellations;
         Assert.Equal(callers, Enumerable.Range(0, 4).Select(sequence => restored.CallerOf((ulong)sequence) ?? ""));
     }
 
@@ -128,7 +127,7 @@ public sealed class ClientTests
 
     private Command NameClients()
     {
-        Command command = ClientNaming.CreateCommand(Tables.Clients.Buckets!);
+        Command command = Tables.Clients.Buckets!.ToCommand();
         Apply(command);
         return command;
     }

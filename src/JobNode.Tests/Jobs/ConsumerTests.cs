@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
@@ -34,7 +33,7 @@ public sealed class ConsumerTests
     {
         Deliver(_machine);
         _machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = 2_000, Max = 100 } }, 1_000);
-        Assert.Equal(["ben"], _machine.Tables.Pulls.Consumers.All.Select(consumer => consumer.Name));
+        Assert.Equal(["ben"], _machine.Tables.Deliveries.Pulls.Consumers.All.Select(consumer => consumer.Name));
     }
 
     /// <summary>Delivers six results to several clients, in ID order.</summary>
@@ -60,7 +59,8 @@ public sealed class ConsumerTests
     private static string[] NameConsumers(JobTables tables) =>
     [
         .. Enumerable.Range(1, 6).Select(id =>
-            tables.ClientNameOf(tables.FindPull(tables.Find(JobId.From(Number(id)))!.Value)!.Value) ?? "unknown"),
+            tables.Deliveries.Pulls.Consumers.NameOf(
+                tables.Deliveries.FindPull(tables.Jobs.Find(JobId.From(Number(id)))!.Value)!.Value.Client) ?? "unknown"),
     ];
 
     private static JobTables Restore(JobTables tables) =>

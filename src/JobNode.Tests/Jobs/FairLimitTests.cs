@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Membership;
@@ -33,7 +34,7 @@ public sealed class FairLimitTests
             }
         }
 
-        Assert.InRange(_lastId, Limits.MaxLegacyBatches + 2, MaxJobs);
+        Assert.InRange(_lastId, LegacyRules.MaxBatches + 2, MaxJobs);
         AssertRefuses("One client holds most");
         Assert.Equal(Code.Ok, Enqueue("ben", batch: -1));
 
@@ -50,7 +51,7 @@ public sealed class FairLimitTests
     {
         while (Enqueue("ana", _lastId + 1) == Code.Ok)
         {
-            Assert.InRange(_lastId, 0, Limits.MaxLegacyBatches);
+            Assert.InRange(_lastId, 0, LegacyRules.MaxBatches);
         }
 
         AssertRefuses("New batches are refused");

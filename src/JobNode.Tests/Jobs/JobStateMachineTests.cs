@@ -1,6 +1,5 @@
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
@@ -77,7 +76,7 @@ public sealed class JobStateMachineTests
         Expire(5_000);
         Assert.Single(Pull(9).Jobs);
         Expire(5_001);
-        Assert.Null(_machine.Tables.Find(new JobId(1)));
+        Assert.Null(_machine.Tables.Jobs.Find(new JobId(1)));
     }
 
     [Fact]
@@ -91,9 +90,9 @@ public sealed class JobStateMachineTests
 
         _machine.Apply(new Command { RewindClock = true }, 2_000);
         Enqueue(2);
-        Assert.Equal(2_000, _machine.Tables.Find(new JobId(2))!.Value.EnqueuedMs);
+        Assert.Equal(2_000, _machine.Tables.Jobs.Find(new JobId(2))!.Value.EnqueuedMs);
         Expire(2_001);
-        Assert.Null(_machine.Tables.Find(new JobId(1)));
+        Assert.Null(_machine.Tables.Jobs.Find(new JobId(1)));
     }
 
     [Fact]
@@ -114,7 +113,7 @@ public sealed class JobStateMachineTests
             Assert.InRange(machine.Tables.Jobs.Count, Math.Max(0, expected), Math.Max(0, expected + 3));
         }
 
-        Assert.Equal((0, 0), (machine.Tables.Jobs.Count, machine.Tables.Pulls.NonEmpty.Count));
+        Assert.Equal((0, 0), (machine.Tables.Jobs.Count, machine.Tables.Deliveries.Pulls.NonEmpty.Count));
     }
 
     [Fact]
@@ -152,7 +151,7 @@ public sealed class JobStateMachineTests
             Pull(key);
         }
 
-        Assert.Equal(Limits.MaxEmptyPulls, _machine.Tables.Pulls.Records.Count);
+        Assert.Equal(Limits.MaxEmptyPulls, _machine.Tables.Deliveries.Pulls.Records.Count);
         Enqueue(1);
         Complete(1);
         Assert.Empty(Pull(2).Jobs);
@@ -193,7 +192,7 @@ public sealed class JobStateMachineTests
         }
 
         long before = ScanStepsOf(machine.Tables);
-        Assert.Empty(machine.Tables.ReadPage(new JobFilter(JobState.Pending), 10, default).Jobs);
+        Assert.Empty(new JobPages(machine.Tables, new JobFilter(JobState.Pending)).Read(10, default).Jobs);
         Assert.Equal(before, ScanStepsOf(machine.Tables));
     }
 
@@ -218,7 +217,7 @@ public sealed class JobStateMachineTests
         Assert.Equal(Code.QueueFull, Enqueue(machine).Code);
         machine.Apply(new Command { Cancel = Number(2) }, 5);
         Assert.Equal(Code.Ok, Enqueue(machine).Code);
-        Assert.Null(machine.Tables.Find(new JobId(2)));
+        Assert.Null(machine.Tables.Jobs.Find(new JobId(2)));
 
         static Outcome Enqueue(JobStateMachine machine) => machine.Apply(
             new Command { Enqueue = new Job { Id = Number(9), Digest = Digest(0), Iterations = 10 } }, 5);
@@ -257,7 +256,7 @@ public sealed class JobStateMachineTests
         {
             Assert.True(PageCursor.TryParse(from.ToString(), out from));
             long before = ScanStepsOf(tables);
-            (List<JobRecord> page, next) = tables.ReadPage(filter, limit, from);
+            (List<JobRecord> page, next) = new JobPages(tables, filter).Read(limit, from);
             Assert.InRange(ScanStepsOf(tables) - before, 0, 3 * JobPages.MaxScanned);
             joined.AddRange(page);
         }
@@ -331,14 +330,14 @@ public sealed class JobStateMachineTests
             if (change.Kind == JobEventKind.Added)
             {
                 var added = new List<JobRecord>();
-                foreach (int queue in tables.Pending.Used)
+                foreach (int queue in tables.Queues.Pending.Used)
                 {
-                    tables.ReadPending(cursor, queue, int.MaxValue, added);
+                    tables.Queues.ReadPending(cursor, queue, int.MaxValue, added);
                 }
 
                 unfinished.UnionWith(added.Select(job => new JobId(job.Id)));
             }
-            else if (change.Kind == JobEventKind.Finished || tables.Find(change.Id) is { IsPaused: true })
+            else if (change.Kind == JobEventKind.Finished || tables.Jobs.Find(change.Id) is { IsPaused: true })
             {
                 unfinished.Remove(change.Id);
             }
@@ -356,8 +355,8 @@ public sealed class JobStateMachineTests
         Assert.True(jobs.SequenceEqual(ListAll(tables).Select(job => job.ToJob())), where);
         Job[] toDo = [.. jobs.Where(job => job is { State: JobState.Pending, IsPaused: false })];
         Assert.True(unfinished.SetEquals(toDo.Select(job => JobId.From(job.Id))), where);
-        Assert.Equal(tables.Pending.Count - toDo.Length, tables.Pending.PausedCount);
-        Assert.True(model.Quarantined.SequenceEqual(tables.Quarantined), where);
+        Assert.Equal(tables.Queues.Pending.Count - toDo.Length, tables.Queues.Pending.PausedCount);
+        Assert.True(model.Quarantined.SequenceEqual(tables.Quarantines.All), where);
         foreach (UInt128 key in (UInt128[])[0, 1])
         {
             bool hasRule = tables.Pauses.All.Any(
@@ -366,7 +365,7 @@ public sealed class JobStateMachineTests
         }
 
         Assert.Equal(model.DifferentResults, tables.DifferentResults);
-        Assert.Equal(toDo.Sum(job => (long)(job.Iterations - job.Done)), (long)tables.Pending.IterationsLeft);
+        Assert.Equal(toDo.Sum(job => (long)(job.Iterations - job.Done)), (long)tables.Queues.Pending.IterationsLeft);
 
         var state = (JobState)random.Next(5);
         int batch = random.Next(4);
@@ -374,7 +373,8 @@ public sealed class JobStateMachineTests
         EvictedJobs evicted = totals?.Evicted ?? new();
         long total = (totals?.Retained ?? 0) + evicted.Pulled + evicted.Cancelled + evicted.Unpulled;
         Assert.True(model.HasResent || model.TotalOf(Number(batch)) == total, where);
-        Assert.True(!tables.Clients.AreNamed || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
+        Assert.True(
+            !tables.LegacyRules.HasNamedClients || tables.Clients.Count == jobs.DistinctBy(job => job.Client).Count(), where);
         int[]? clients = random.Next(2) == 0 ? null : [random.Next(3)];
         Job[] wanted = [.. (batch == 0 ? jobs : model.InBatch(Number(batch)))
             .Where(job => (state == JobState.None || job.State == state) && clients?.Contains((int)job.Client) != false)];

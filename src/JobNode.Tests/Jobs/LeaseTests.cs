@@ -131,9 +131,9 @@ public sealed class LeaseTests
         JobStateMachineTests.Fill(_machine, 2, iterations: 1);
         Lease(key: 1, atMs: 1_000, top: 2);
         Acknowledge(1);
-        Assert.NotNull(_machine.Tables.Pulls.NextExpiry);
+        Assert.NotNull(_machine.Tables.Deliveries.Pulls.NextExpiry);
         Acknowledge(2);
-        Assert.Null(_machine.Tables.Pulls.NextExpiry);
+        Assert.Null(_machine.Tables.Deliveries.Pulls.NextExpiry);
         Assert.Empty(Lease(key: 1, atMs: 1_000, top: 2));
 
         void Acknowledge(int id) => _machine.Apply(
@@ -158,7 +158,8 @@ public sealed class LeaseTests
 
         IEnumerable<int> Expire(long nowMs)
         {
-            var expire = new Expire { UnpulledBeforeMs = _machine.Tables.ClampToLeases(beforeMs: 900, nowMs), Max = 99 };
+            long beforeMs = _machine.Tables.Deliveries.ClampToLeases(beforeMs: 900, nowMs);
+            var expire = new Expire { UnpulledBeforeMs = beforeMs, Max = 99 };
             _machine.Apply(new Command { Expire = expire }, nowMs);
             return JobStateMachineTests.ListAll(_machine.Tables).Select(job => (int)job.Id);
         }
@@ -174,8 +175,8 @@ public sealed class LeaseTests
         }
 
         Assert.Single(Lease(key: 11, atMs: 2_000, top: 1));
-        Assert.InRange(_machine.Tables.Leases.Active.Count, 1, 10_000 - Limits.MaxJobsPerCommand + 1);
-        while (_machine.Tables.Leases.Active.Count > 1)
+        Assert.InRange(_machine.Tables.Deliveries.Leases.Active.Count, 1, 10_000 - Limits.MaxJobsPerCommand + 1);
+        while (_machine.Tables.Deliveries.Leases.Active.Count > 1)
         {
             Lease(key: 11, atMs: 2_000, top: 1);
         }
@@ -196,9 +197,9 @@ public sealed class LeaseTests
         Assert.NotNull(ShortCircuit(new Command { Pull = pull }));
         Assert.Null(ShortCircuit(
             new Command { Lease = new Lease { Pull = new Pull(pull) { Key = Number(2) }, DurationMs = 1 } }));
-        Assert.Null(_machine.Tables.ShortCircuit(new Command { Pull = pull }, nowMs: 2_000));
+        Assert.Null(new PullPreview(_machine.Tables, nowMs: 2_000).ShortCircuit(new Command { Pull = pull }));
 
-        Outcome? ShortCircuit(Command command) => _machine.Tables.ShortCircuit(command, nowMs: 1_010);
+        Outcome? ShortCircuit(Command command) => new PullPreview(_machine.Tables, nowMs: 1_010).ShortCircuit(command);
     }
 
     private (int Id, int Deliveries)[] Lease(int key, long atMs, int top) =>

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using static JobNode.Tests.Jobs.RandomCommands;
@@ -45,7 +44,7 @@ public sealed class ProofTests
         for (ulong done = 2; done <= 10_000; done++)
         {
             SetProgress(done);
-            Assert.InRange(_machine.Tables.Proofs.Points.Count, 2, Limits.MaxProofPoints);
+            Assert.InRange(_machine.Tables.Jobs.Proofs.Points.Count, 2, Limits.MaxProofPoints);
         }
 
         ulong[] positions = Positions();
@@ -61,7 +60,7 @@ public sealed class ProofTests
         SetProgress(10);
         _machine.Apply(new Command { Cancel = Number(1) }, 9);
         _machine.Apply(new Command { Expire = new Expire { FinishedBeforeMs = 10, Max = 1 } }, 10);
-        Assert.Equal((0, 0L), (_machine.Tables.Proofs.Points.Count, _machine.Tables.Weight));
+        Assert.Equal((0, 0L), (_machine.Tables.Jobs.Proofs.Points.Count, _machine.Tables.Jobs.Weight));
     }
 
     [Fact]
@@ -96,7 +95,7 @@ public sealed class ProofTests
     private void SetProgress(ulong done) => Assert.Equal(Code.Ok, _machine.Apply(
         new Command { Checkpoint = new Job { Id = Number(1), Digest = DigestAt(done), Done = done } }, 9).Code);
 
-    private List<ProofPoint> Points() => _machine.Tables.Proofs.Read(_machine.Tables.Find(new JobId(1))!.Value);
+    private List<ProofPoint> Points() => _machine.Tables.Jobs.Proofs.Read(_machine.Tables.Jobs.Find(new JobId(1))!.Value);
 
     private ulong[] Positions() => [.. Points().Select(point => point.Position)];
 }

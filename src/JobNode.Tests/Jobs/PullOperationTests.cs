@@ -96,8 +96,8 @@ public sealed class PullOperationTests
             step();
         }
 
-        int slot = machine.Tables.Pulls.Records.Find(1);
-        return response != (slot < 0 ? 0 : machine.Tables.Pulls.Records[slot].JobCount);
+        int slot = machine.Tables.Deliveries.Pulls.Records.Find(1);
+        return response != (slot < 0 ? 0 : machine.Tables.Deliveries.Pulls.Records[slot].JobCount);
 
         void CompetingPull() => machine.Apply(new Command { Pull = new Pull { Key = Number(2), Top = 9 } }, 1);
 
@@ -139,7 +139,7 @@ public sealed class PullOperationTests
 
         void Propose(Command command, Action<Outcome> handle) => steps.Add(() =>
         {
-            Outcome? shortCircuited = machine.Tables.ShortCircuit(command, 1);
+            Outcome? shortCircuited = new PullPreview(machine.Tables, 1).ShortCircuit(command);
             steps.Add(() =>
             {
                 Outcome outcome = shortCircuited ?? machine.Apply(command, 1);
@@ -159,7 +159,7 @@ public sealed class PullOperationTests
         {
             Assert.InRange(attempt, 1, 3);
             Command command = operation.Next(isLast: true);
-            Outcome outcome = _machine.Tables.ShortCircuit(command, atMs) ?? _machine.Apply(command, atMs);
+            Outcome outcome = new PullPreview(_machine.Tables, atMs).ShortCircuit(command) ?? _machine.Apply(command, atMs);
             if (operation.Handle(outcome) == PullStep.Respond)
             {
                 return [.. outcome.Jobs.Select(job => (int)job.Id.ToUInt128())];

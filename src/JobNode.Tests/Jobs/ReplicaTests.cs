@@ -92,17 +92,20 @@ public sealed class ReplicaTests
     {
         var report = new Report();
         report.SetCounts(tables, running: 0, quota: 9);
-        yield return $"{report} {tables.Pending.IterationsLeft} {tables.Load()} {LogProtocol.RequiredBy(tables)} {tables.Digest}";
-        yield return Join(tables.Quarantined) + Join(tables.Pauses.All);
+        yield return $"{report} {tables.Queues.Pending.IterationsLeft} {tables.Capacity.Load} "
+            + $"{LogProtocol.RequiredBy(tables)} {tables.Digest}";
+        yield return Join(tables.Quarantines.All) + Join(tables.Pauses.All);
         foreach (JobRecord job in JobStateMachineTests.ListAll(tables))
         {
-            yield return $"{Describe(job)} {tables.FindLabel(job.Id)} {tables.ClientNameOf(job)} {Join(tables.Proofs.Read(job))} "
-                + $"{tables.Leases.DeliveriesOf(job.Id)} "
-                + (job.State == JobState.Cancelled ? tables.Cancellations.CallerOf(job.Sequence) : "")
-                + (tables.FindPull(job) is { } pull ? $"{pull.TimeMs} {pull.Kind} {tables.ClientNameOf(pull)}" : "");
+            yield return $"{Describe(job)} {tables.Labels.Of(job.Id)} {tables.Clients.NameOf(job.Client)} "
+                + $"{Join(tables.Jobs.Proofs.Read(job))} {tables.Deliveries.Leases.DeliveriesOf(job.Id)} "
+                + (job.State == JobState.Cancelled ? tables.Queues.Cancellations.CallerOf(job.Sequence) : "")
+                + (tables.Deliveries.FindPull(job) is { } pull
+                    ? $"{pull.TimeMs} {pull.Kind} {tables.Deliveries.Pulls.Consumers.NameOf(pull.Client)}"
+                    : "");
         }
 
-        yield return Join(Enumerable.Range(1, 12).Select(key => tables.FindByKey((UInt128)key)?.Id));
+        yield return Join(Enumerable.Range(1, 12).Select(key => tables.Jobs.FindByKey((UInt128)key)?.Id));
         string[] clients = [.. Enumerable.Range(0, 5).Select(number => $"client{number}")];
         foreach (Client client in clients.SelectMany(tables.Clients.NumbersOf).Select(number => tables.Clients[number]))
         {
@@ -119,16 +122,17 @@ public sealed class ReplicaTests
         for (UInt128 key = 0; key < 4; key++)
         {
             yield return tables.Labels.FindBatch(key) is { } batch
-                ? $"{tables.BatchNameOf(key)} {tables.ClientNameOf(batch)} {Join(batch.Parts.Keys.Order())}"
+                ? $"{tables.Labels.BatchNameOf(key)} {tables.Jobs.LastClientOf(batch)} {Join(batch.Parts.Keys.Order())}"
                 : "";
             yield return Join(tables.Senders.Of(key, client: null).Select(sender => $"{sender}").Order(StringComparer.Ordinal));
             var filter = new JobFilter(Batches: key == 0 ? null : [key], IsChronological: true);
             yield return Join(JobStateMachineTests.ListAll(tables, filter).Select(job => job.Id));
-            yield return $"{tables.ReadPage(filter with { IsChronological = false }, 3, default).Next}";
+            yield return $"{new JobPages(tables, filter with { IsChronological = false }).Read(3, default).Next}";
             foreach (string? client in clients.Append(null))
             {
-                yield return Join(tables.TotalsOf(key, client).Select(Describe));
-                yield return $"{tables.HasResults([key], client is null ? null : new Owner { Name = client }, nowMs: 0)}";
+                yield return Join(tables.Labels.TotalsOf(key, client).Select(Describe));
+                Owner? owner = client is null ? null : new Owner { Name = client };
+                yield return $"{new PullPreview(tables, nowMs: 0).HasResults([key], owner)}";
             }
         }
     }

@@ -24,7 +24,8 @@ public sealed class ClockCorrectionTests
 
         static long[] ListTimes(JobTables tables) =>
         [
-            .. Enumerable.Range(0, tables.Pulls.Records.SlotCount).Select(slot => tables.Pulls.Records[slot])
+            .. Enumerable.Range(0, tables.Deliveries.Pulls.Records.SlotCount)
+                .Select(slot => tables.Deliveries.Pulls.Records[slot])
                 .Where(pull => pull.Key != UInt128.Zero).Select(pull => pull.TimeMs),
         ];
     }
@@ -42,7 +43,7 @@ public sealed class ClockCorrectionTests
         jobs.Read(tables => tables.LastTimeMs = now.AddHours(11).ToUnixTimeMilliseconds());
 
         await CorrectAsync(cluster, now);
-        long expiryMs = cluster.JobsOf(0).Read(tables => tables.Pulls.NextExpiry!.Value.ExpiryMs);
+        long expiryMs = cluster.JobsOf(0).Read(tables => tables.Deliveries.Pulls.NextExpiry!.Value.ExpiryMs);
         Assert.InRange(DateTimeOffset.FromUnixTimeMilliseconds(expiryMs), now.AddHours(1.5), now.AddHours(1.6));
     }
 

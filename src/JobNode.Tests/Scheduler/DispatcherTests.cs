@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
@@ -92,7 +91,7 @@ public sealed class DispatcherTests
         Enqueue(1, Long);
         Assign();
         Assert.Equal(RandomCommands.Number(20_001), Assert.Single(worker.Jobs).Id.ToBytes());
-        Assert.InRange(_machine.Tables.Pending[Limits.MaxPriority]!.ScanSteps, 0, 1_000);
+        Assert.InRange(_machine.Tables.Queues.Pending[Limits.MaxPriority]!.ScanSteps, 0, 1_000);
 
         Change(ChangeKind.Cancel, first: 20_001, count: 1);
         Change(ChangeKind.Resume, first: 9, count: 2);
@@ -463,7 +462,7 @@ public sealed class DispatcherTests
             Priority = priority,
         };
         ApplyResult applied = _machine.Apply(new Entry { Commands = { new Command { Change = change } } });
-        applied.Events.ForEach(changed => _dispatcher.OnChanged(changed, id => _machine.Tables.Find(id)));
+        applied.Events.ForEach(changed => _dispatcher.OnChanged(changed, id => _machine.Tables.Jobs.Find(id)));
     }
 
     private void Assign()

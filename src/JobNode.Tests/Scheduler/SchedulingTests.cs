@@ -114,7 +114,7 @@ public sealed class SchedulingTests
         double limit = (SchedulingPolicy.AgingFactor + 8) * iterations / (Lanes * Rate);
         while (_cluster.Now < limit)
         {
-            while (_cluster.Tables.Pending.Count < 20)
+            while (_cluster.Tables.Queues.Pending.Count < 20)
             {
                 Enqueue(1, size * (0.5 + random.NextDouble()));
             }

@@ -1,6 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
@@ -38,7 +36,7 @@ internal sealed class SimulatedCluster
     /// <summary>All jobs in order of arrival.</summary>
     public List<SimulatedJob> Jobs { get; } = [];
 
-    public bool HasWork => Tables.Pending.Count > 0 || _enqueues.Count > 0;
+    public bool HasWork => Tables.Queues.Pending.Count > 0 || _enqueues.Count > 0;
 
     /// <summary>The ID of the job at this index in <see cref="Jobs"/>.</summary>
     public static JobId IdOf(int job) => new((UInt128)(job + 1));
@@ -156,7 +154,7 @@ internal sealed class SimulatedCluster
     }
 
     /// <summary>Estimates when a job starts and ends, in seconds from now.</summary>
-    public JobEta EtaOf(EtaSnapshot snapshot, int job) => Tables.Find(IdOf(job)) is { State: JobState.Pending } pending
+    public JobEta EtaOf(EtaSnapshot snapshot, int job) => Tables.Jobs.Find(IdOf(job)) is { State: JobState.Pending } pending
         ? snapshot.OfJob(pending, TimeSpan.FromSeconds(Now)) : JobEta.Unknown;
 
     private SimulatedJob Find(Job job) => Jobs[(int)JobId.From(job.Id).Value - 1];
@@ -194,7 +192,7 @@ internal sealed class SimulatedCluster
         }
     }
 
-    private JobRecord? FindPending(JobId id) => Tables.Find(id) is { State: JobState.Pending } job ? job : null;
+    private JobRecord? FindPending(JobId id) => Tables.Jobs.Find(id) is { State: JobState.Pending } job ? job : null;
 }
 
 /// <summary>A job's timeline, in seconds since the start.</summary>

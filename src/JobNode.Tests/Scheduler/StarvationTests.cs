@@ -60,7 +60,7 @@ public sealed class StarvationTests
         _cluster.Run(0);
         while (_cluster.Dispatcher.Jobs.Find(SimulatedCluster.IdOf(0)) is not { IsOverdue: true, Worker: not null })
         {
-            for (int pending = _cluster.Tables.Pending.Count; pending < 3; pending++)
+            for (int pending = _cluster.Tables.Queues.Pending.Count; pending < 3; pending++)
             {
                 _cluster.Enqueue(0, 10 * Rate);
             }

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Scheduler;
@@ -143,9 +142,9 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     public void Finish(string where)
     {
         Change(ChangeKind.Resume, 1);
-        for (int turn = 0; Tables.Pending.Count > 0 || _log.Count > 0; turn++)
+        for (int turn = 0; Tables.Queues.Pending.Count > 0 || _log.Count > 0; turn++)
         {
-            Assert.True(turn < 5_000, $"{where}: {Tables.Pending.Count} jobs never finish");
+            Assert.True(turn < 5_000, $"{where}: {Tables.Queues.Pending.Count} jobs never finish");
             DeliverAll();
             Dispatch();
             _workers.Values.Where(worker => worker.State is not null).ToList().ForEach(Compute);
@@ -172,7 +171,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
             // A worker may hold an extra job if its result crossed a reassignment of that job in flight.
             bool IsWanted(JobId id) => worker.State!.SpotChecks.ContainsKey(id)
                 || _dispatcher.FindRunning(id) is { IsFinished: false };
-            Assert.DoesNotContain(worker.State!.LongJobs, job => Tables.Find(job.Id) is { IsPaused: true });
+            Assert.DoesNotContain(worker.State!.LongJobs, job => Tables.Jobs.Find(job.Id) is { IsPaused: true });
             Assert.Equal(
                 worker.State!.Jobs.Select(job => job.ChainId).Concat(worker.State.SpotChecks.Keys).Order(),
                 worker.Jobs.Keys.Select(JobId.From).Where(IsWanted).Order());
@@ -214,7 +213,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         return digest;
     }
 
-    private JobRecord? FindPending(JobId id) => Tables.Find(id) is { State: JobState.Pending } job ? job : null;
+    private JobRecord? FindPending(JobId id) => Tables.Jobs.Find(id) is { State: JobState.Pending } job ? job : null;
 
     private void Dispatch()
     {

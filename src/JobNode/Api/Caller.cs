@@ -1,6 +1,5 @@
 using System.Net;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
@@ -45,7 +44,7 @@ internal sealed record Caller(string Name, int Bucket)
 
     /// <summary>Returns a job, or null if it does not exist or is hidden from the caller.</summary>
     public JobRecord? Find(JobTables tables, JobId id) =>
-        tables.Find(id) is { } job && (!IsConfined || tables.ClientNameOf(job) == Name) ? job : null;
+        tables.Jobs.Find(id) is { } job && (!IsConfined || tables.Clients.NameOf(job.Client) == Name) ? job : null;
 
     /// <summary>Adds the caller to a cancellation or an acknowledgement.</summary>
     public Command Sign(Command command)

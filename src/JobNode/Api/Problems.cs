@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using JobNode.Jobs.Batches;
+using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -218,7 +219,7 @@ internal static class Problems
         30);
 
     public static Problem TooManyBatches() => new("too-many-batches", 507, "Too many batches",
-        $"Until every voter runs jobnode 0.14, the limit is {Limits.MaxLegacyBatches} batches, and a batch counts until all its "
+        $"Until every voter runs jobnode 0.14, the limit is {LegacyRules.MaxBatches} batches, and a batch counts until all its "
         + "jobs have expired (--retention): upgrade the voters, or send the job with an existing batch or none.",
         30);
 

@@ -3,7 +3,7 @@ using JobNode.Protocol;
 namespace JobNode.Jobs;
 
 /// <summary>
-/// Who cancelled which jobs, as runs of sequence numbers in <see cref="JobTables.Cancelled"/>. Only displayed, so excluded from
+/// Who cancelled which jobs, as runs of sequence numbers in <see cref="JobQueues.Cancelled"/>. Only displayed, so excluded from
 /// the state digest.
 /// </summary>
 internal sealed class Cancellations

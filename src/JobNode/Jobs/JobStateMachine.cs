@@ -1,6 +1,3 @@
-using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Legacy;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -26,7 +23,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         _events = new List<JobEvent>(outcomes.Length);
         for (int i = 0; i < outcomes.Length; i++)
         {
-            outcomes[i] = Apply(entry.Commands[i], entry.TimeMs);
+            outcomes[i] = Apply(Tables.LegacyRules.Restrict(entry.Commands[i]), entry.TimeMs);
         }
 
         return new ApplyResult(outcomes, _events);
@@ -35,7 +32,6 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private Outcome Apply(Command command, long timeMs)
     {
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
-        bool isNamed = Tables.Clients.AreNamed;
         return command.KindCase switch
         {
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
@@ -51,19 +47,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             Command.KindOneofCase.Recall => Result(SetProgress(command.Recall, isRecall: true)),
             Command.KindOneofCase.Pull => Deliver(command.Pull),
             Command.KindOneofCase.Lease => Deliver(command.Lease.Pull, command.Lease.DurationMs),
-            Command.KindOneofCase.Acknowledgement => Tables.Acknowledge(command),
+            Command.KindOneofCase.Acknowledgement => Tables.Deliveries.Acknowledge(command, Tables.LastTimeMs),
             Command.KindOneofCase.Cancel => Result(Cancel(JobId.From(command.Cancel), command)),
             Command.KindOneofCase.CancelBatch => CancelBatch(command.CancelBatch, command),
             Command.KindOneofCase.Change => Change(command),
-            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(Pauses.Normalize(command.Pause, isNamed))),
-            Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(Pauses.Normalize(command.Resume, isNamed))),
+            Command.KindOneofCase.Pause => Result(Tables.Pauses.Add(command.Pause)),
+            Command.KindOneofCase.Resume => Result(Tables.Pauses.Remove(command.Resume)),
             Command.KindOneofCase.Expire => Tables.Expire(command.Expire),
-            Command.KindOneofCase.Quarantine => Result(Quarantine(command.Quarantine)),
-            Command.KindOneofCase.Release => Result(Release(command.Release)),
+            Command.KindOneofCase.Quarantine => OnQuarantine(Tables.Quarantines.Add(command.Quarantine, Tables.LastTimeMs)),
+            Command.KindOneofCase.Release => OnQuarantine(Tables.Quarantines.Release(command.Release)),
             Command.KindOneofCase.RewindClock => Tables.RewindClock(timeMs),
             Command.KindOneofCase.JumpMs => ApplyClockJump(command.JumpMs),
-            Command.KindOneofCase.NameClients => Result(Tables.NameClients(command.NameClients)),
-            Command.KindOneofCase.UseFairLimits => Result(Tables.UseFairLimits()),
+            Command.KindOneofCase.NameClients => Result(Tables.LegacyRules.NameClients(command.NameClients)),
+            Command.KindOneofCase.UseFairLimits => Result(Tables.LegacyRules.UseFairLimits()),
             _ => throw new InvariantException($"unknown command {command.KindCase} from a newer jobnode; upgrade this node"),
         };
     }
@@ -80,7 +76,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Invariant.That(Enum.IsDefined(function), "the function is known");
         Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");
         Invariant.That(command.Priority <= Limits.MaxPriority, "the priority is within bounds");
-        Tables.Clients.Buckets?.Add((int)command.Client, command.ClientName);
+        string owner = Tables.Clients.Identify(command);
         bool isComplete = command.Iterations == 1;
         UInt128 batch = command.BatchKey.ToUInt128();
         var job = new JobRecord
@@ -96,25 +92,25 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             IsGlobalPriority = command.IsGlobalPriority,
             HasProof = hasProof,
             Function = function,
-            PauseLevel = isComplete ? PauseLevel.None : Tables.Pauses.LevelFor(command, Tables.Clients.AreNamed),
+            PauseLevel = isComplete ? PauseLevel.None : Tables.Pauses.LevelFor(owner, batch),
         };
-        if (Tables.Jobs.Find(job.Id) >= 0)
+        if (Tables.Jobs.Records.Find(job.Id) >= 0)
         {
             return new Outcome { Code = Code.Duplicate, Id = command.Id };
         }
 
         UInt128 key = command.Key.ToUInt128();
-        int keySlot = key == UInt128.Zero ? -1 : Tables.Keys.Find(key);
+        int keySlot = key == UInt128.Zero ? -1 : Tables.Jobs.Keys.Find(key);
         int replaced = -1;
         if (keySlot >= 0)
         {
-            KeyRecord original = Tables.Keys[keySlot];
+            KeyRecord original = Tables.Jobs.Keys[keySlot];
             if (original.Fingerprint != KeyRecord.FingerprintOf(job))
             {
                 return Result(Code.KeyReused);
             }
 
-            replaced = source == 0 ? -1 : Tables.Jobs.Find(original.Job);
+            replaced = source == 0 ? -1 : Tables.Jobs.Records.Find(original.Job);
             if (replaced < 0 || Tables.Jobs[replaced].State != JobState.Cancelled)
             {
                 return new Outcome { Code = Code.Duplicate, Id = original.Job.ToBytes() };
@@ -132,25 +128,24 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return new Outcome { Code = Code.QueueFull, TooManyClients = true };
         }
 
-        if (!Tables.HasFairLimits && batch != UInt128.Zero
-            && Tables.Labels.Batches.Count >= Limits.MaxLegacyBatches && Tables.Labels.FindBatch(batch) is null)
+        if (batch != UInt128.Zero && Tables.Capacity.RefusesNewBatches && Tables.Labels.FindBatch(batch) is null)
         {
             return Result(Code.TooManyBatches);
         }
 
         if (replaced >= 0)
         {
-            Tables.Evict(replaced, isReplaced: true);
+            Tables.Jobs.Evict(replaced, isReplaced: true);
         }
 
-        if (!Tables.TryMakeRoom(command, job.Weight, maxJobs))
+        if (!Tables.Capacity.TryMakeRoom(command, job.Weight, maxJobs))
         {
             return Result(Code.QueueFull);
         }
 
         // Only now, because an eviction may have removed the client.
         job = job with { Client = (ushort)Tables.Clients.Register(command) };
-        Tables.Add(job, key, command.Name, command.Batch, batch, source);
+        Tables.Jobs.Add(job, key, command.Name, command.Batch, batch, source);
         Emit(isComplete ? JobEventKind.AddedCompleted : JobEventKind.Added, job.Id);
         return new Outcome();
     }
@@ -171,7 +166,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// </summary>
     private Code Complete(Job command)
     {
-        int slot = Tables.Jobs.Find(command.Id.ToUInt128());
+        int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
         if (slot < 0)
         {
             return Code.UnknownJob;
@@ -190,7 +185,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
                 return Code.DifferentResult;
         }
 
-        Tables.Transition(slot, job with
+        Tables.Jobs.Transition(slot, job with
         {
             Digest = result,
             Done = job.Iterations,
@@ -204,7 +199,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Sets a pending job's progress. A checkpoint may only move it forward, and a recall only backward.</summary>
     private Code SetProgress(Job command, bool isRecall)
     {
-        int slot = Tables.Jobs.Find(command.Id.ToUInt128());
+        int slot = Tables.Jobs.Records.Find(command.Id.ToUInt128());
         if (slot < 0)
         {
             return Code.UnknownJob;
@@ -221,7 +216,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return Code.Stale;
         }
 
-        Tables.SetProgress(slot, Digest512.From(command.Digest.Span), command.Done);
+        Tables.Jobs.SetProgress(slot, Digest512.From(command.Digest.Span), command.Done);
         if (isRecall)
         {
             Emit(JobEventKind.Recalled, job.Id);
@@ -236,19 +231,19 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Invariant.That(pull.Top is >= 1 and <= Limits.MaxJobsPerCommand, "a pull is within its limit");
         Invariant.That(pull.Key.ToUInt128() != UInt128.Zero, "a pull has a key");
         Invariant.That(leaseMs is null or (>= 1 and <= Limits.MaxLeaseMs), "a lease is within its limit");
-        Tables.TrimEmptyPulls();
-        if (Tables.ExpireLeases())
+        Tables.Deliveries.Pulls.TrimEmpty(Tables.LastTimeMs);
+        if (Tables.Deliveries.ExpireLeases(Tables.LastTimeMs))
         {
             Emit(JobEventKind.Requeued, default);
         }
 
-        return Tables.Deliver(pull, leaseMs);
+        return Tables.Deliveries.Deliver(pull, leaseMs, Tables.LastTimeMs);
     }
 
     private Outcome ApplyClockJump(long jumpMs)
     {
         Invariant.That(jumpMs > 0, "time jumps forward");
-        Tables.Pulls.ShiftLeases(Tables.LastTimeMs, jumpMs);
+        Tables.Deliveries.Pulls.ShiftLeases(Tables.LastTimeMs, jumpMs);
         return new Outcome();
     }
 
@@ -289,14 +284,14 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return Cancel(id, request) == Code.Ok;
         }
 
-        int slot = Tables.Jobs.Find(id.Value);
+        int slot = Tables.Jobs.Records.Find(id.Value);
         if (slot < 0 || Tables.Jobs[slot].State != JobState.Pending)
         {
             return false;
         }
 
         JobRecord job = Tables.Jobs[slot];
-        PauseLevel level = command.ByOperator && Tables.Clients.AreNamed ? PauseLevel.Operator : PauseLevel.Owner;
+        PauseLevel level = command.ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
         if (command.Kind == ChangeKind.Priority)
         {
             if ((job.Priority, job.IsGlobalPriority) == ((int)command.Priority, command.IsGlobalPriority))
@@ -304,11 +299,11 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
                 return true;
             }
 
-            Tables.SetPriority(slot, (int)command.Priority, command.IsGlobalPriority);
+            Tables.Jobs.SetPriority(slot, (int)command.Priority, command.IsGlobalPriority);
         }
         else if (job.IsChangedBy(command, level))
         {
-            Tables.SetPauseLevel(slot, command.Kind == ChangeKind.Pause ? level : PauseLevel.None);
+            Tables.Jobs.SetPauseLevel(slot, command.Kind == ChangeKind.Pause ? level : PauseLevel.None);
         }
         else
         {
@@ -322,7 +317,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// <summary>Cancels a pending job. Idempotent: cancelling it again also returns Ok.</summary>
     private Code Cancel(JobId id, Command request)
     {
-        int slot = Tables.FindSlot(id.Value, request);
+        int slot = Tables.Jobs.FindSlot(id.Value, request);
         if (slot < 0)
         {
             return Code.UnknownJob;
@@ -334,39 +329,20 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
             return job.State == JobState.Cancelled ? Code.Ok : Code.AlreadyFinished;
         }
 
-        Tables.Cancellations.Add(Tables.Cancelled.Next, request.Caller);
-        Tables.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
+        Tables.Queues.Cancellations.Add(Tables.Queues.Cancelled.Next, request.Caller);
+        Tables.Jobs.Transition(slot, job with { State = JobState.Cancelled, FinishedMs = Tables.LastTimeMs });
         Emit(JobEventKind.Finished, job.Id);
         return Code.Ok;
     }
 
-    /// <summary>Quarantines a node. A node that is already quarantined keeps its original reason.</summary>
-    private Code Quarantine(Quarantine command)
+    private Outcome OnQuarantine(bool isChanged)
     {
-        if (Tables.Quarantined.Exists(existing => existing.Node == command.Node))
+        if (isChanged)
         {
-            return Code.Duplicate;
+            Emit(JobEventKind.QuarantineChanged, default);
         }
 
-        if (Tables.Quarantined.Count == Limits.MaxQuarantined)
-        {
-            Tables.Quarantined.RemoveAt(0);
-        }
-
-        Tables.Quarantined.Add(new Quarantine(command) { SinceMs = Tables.LastTimeMs });
-        Emit(JobEventKind.QuarantineChanged, default);
-        return Code.Ok;
-    }
-
-    private Code Release(string node)
-    {
-        if (Tables.Quarantined.RemoveAll(existing => existing.Node == node) == 0)
-        {
-            return Code.Duplicate;
-        }
-
-        Emit(JobEventKind.QuarantineChanged, default);
-        return Code.Ok;
+        return Result(isChanged ? Code.Ok : Code.Duplicate);
     }
 
     private void Emit(JobEventKind kind, UInt128 id)

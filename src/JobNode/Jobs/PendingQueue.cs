@@ -69,7 +69,7 @@ internal sealed class PendingQueue
         foreach (int queue in ChangedSince(_digest.Version))
         {
             ref Entry entry = ref _byIndex[queue]!.ValueRef;
-            UInt128 hash = JobTables.HashQueue(queue, entry.Jobs);
+            UInt128 hash = QueueIndex.Hash(queue, entry.Jobs);
             (_digest.Sum, entry.Hash) = (_digest.Sum + hash - entry.Hash, hash);
         }
 

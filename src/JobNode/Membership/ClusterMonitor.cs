@@ -194,8 +194,8 @@ internal sealed partial class ClusterMonitor(
         (Dictionary<string, string> quarantined, uint required) = jobs.Read(tables =>
         {
             report.SetCounts(tables, (ulong)(work?.JobsByNode.Values.Sum() ?? 0), options.ClientQuota);
-            report.IterationsLeft = Math.Max(0, (double)tables.Pending.IterationsLeft - (work?.UnsavedIterations ?? 0));
-            return (tables.Quarantined.ToDictionary(node => node.Node, node => node.Reason), LogProtocol.RequiredBy(tables));
+            report.IterationsLeft = Math.Max(0, (double)tables.Queues.Pending.IterationsLeft - (work?.UnsavedIterations ?? 0));
+            return (tables.Quarantines.All.ToDictionary(node => node.Node, node => node.Reason), LogProtocol.RequiredBy(tables));
         });
         _workload?.AddEstimates(report);
         foreach (Member member in report.Members)

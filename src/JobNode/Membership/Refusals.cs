@@ -1,4 +1,5 @@
 using JobNode.Jobs;
+using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 
@@ -14,16 +15,16 @@ internal static class Refusals
     /// <param name="maxJobs">The state machine's capacity.</param>
     public static IEnumerable<string> Of(JobTables tables, int quota, int maxJobs = Limits.MaxJobs)
     {
-        if (tables.IsFull(maxJobs))
+        if (tables.Capacity.IsFull(maxJobs))
         {
             yield return $"The queue is full, so new jobs are refused. {EvictionAdvice}";
         }
-        else if (tables.IsFullForLargeClient((uint)quota, maxJobs))
+        else if (tables.Capacity.IsFullForLargeClient((uint)quota, maxJobs))
         {
             yield return $"One client holds most of the nearly full queue, so its new jobs are refused. {EvictionAdvice}";
         }
 
-        if (tables.Weight >= quota && tables.Clients.All.Count(client => client.Outstanding >= quota) is > 0 and int clients)
+        if (tables.Jobs.Weight >= quota && tables.Clients.All.Count(client => client.Outstanding >= quota) is > 0 and int clients)
         {
             yield return $"New jobs are refused for {HumanFormat.Count(clients, "client")} at the limit of "
                 + $"{HumanFormat.Count(quota, "unfinished or unpulled job")}. Pull results, or raise --max-jobs-per-client.";
@@ -35,9 +36,9 @@ internal static class Refusals
                 + "has expired: pull results, shorten --retention, or let programs share a token name.";
         }
 
-        if (!tables.HasFairLimits && tables.Labels.Batches.Count >= Limits.MaxLegacyBatches)
+        if (tables.Capacity.RefusesNewBatches)
         {
-            yield return $"New batches are refused, because {Limits.MaxLegacyBatches} have jobs. Upgrade every voter to 0.14, "
+            yield return $"New batches are refused, because {LegacyRules.MaxBatches} have jobs. Upgrade every voter to 0.14, "
                 + "which has no such limit.";
         }
 

@@ -40,13 +40,13 @@ internal static class ReportExtensions
 
     public static void SetCounts(this Report report, JobTables tables, ulong running, int quota)
     {
-        ulong unfinished = (ulong)tables.Pending.Count;
+        ulong unfinished = (ulong)tables.Queues.Pending.Count;
         report.Running = Math.Min(running, unfinished);
         report.Pending = unfinished - report.Running;
-        report.Completed = (ulong)tables.Completed.Count;
-        report.Pulled = (ulong)tables.Pulled.Count;
-        report.Cancelled = (ulong)tables.Cancelled.Count;
-        report.Paused = (ulong)tables.Pending.PausedCount;
+        report.Completed = (ulong)tables.Queues.Completed.Count;
+        report.Pulled = (ulong)tables.Queues.Pulled.Count;
+        report.Cancelled = (ulong)tables.Queues.Cancelled.Count;
+        report.Paused = (ulong)tables.Queues.Pending.PausedCount;
         report.Refusals.Clear();
         report.Refusals.Add(Refusals.Of(tables, quota));
         report.PausedWork = string.Join("; ", tables.Pauses.All.Take(MaxListedPauses).Select(pause => pause.Name))

@@ -46,7 +46,7 @@ internal sealed partial class ClockCorrection(
             await proposer.ProposeAsync(
                 [new Command { Pull = new Pull { Key = unique, BatchKey = unique, Top = 1 } }], token);
         }
-        while (jobs.Read(tables => tables.Pulls.NextExpiry?.ExpiryMs <= tables.LastTimeMs));
+        while (jobs.Read(tables => tables.Deliveries.Pulls.NextExpiry?.ExpiryMs <= tables.LastTimeMs));
     }
 
     [LoggerMessage(1, LogLevel.Warning, "A clock was wrong, and jobs had times up to {Latest:u}. They were corrected.",

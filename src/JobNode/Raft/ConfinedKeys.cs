@@ -1,7 +1,6 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 
 namespace JobNode.Raft;
@@ -15,8 +14,8 @@ internal static class ConfinedKeys
 {
     /// <summary>Returns the key under which a confined client's job is stored, or is to be.</summary>
     public static UInt128 KeyOf(JobTables tables, UInt128 key, string client) =>
-        tables.Keys.Find(OwnKey(key, client)) >= 0
-        || (tables.Clients.AreNamed && tables.FindByKey(key) is { } job && tables.ClientNameOf(job) != client)
+        tables.Jobs.Keys.Find(OwnKey(key, client)) >= 0
+        || (tables.Jobs.FindByKey(key) is { } job && tables.Clients.IsForeign(job, client))
             ? OwnKey(key, client)
             : key;
 

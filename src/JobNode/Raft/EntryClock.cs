@@ -66,7 +66,7 @@ internal sealed class EntryClock(DebouncedClock clock)
         {
             long nowMs = NowMs(tables);
             long jumpMs = clock.GetUtcNow().ToUnixTimeMilliseconds() - nowMs;
-            bool hasLeases = tables.Pulls.LastExpiryMs > nowMs;
+            bool hasLeases = tables.Deliveries.Pulls.LastExpiryMs > nowMs;
             if (jumpMs < 0 ? !RewindsClock(entry) : hasLeases && (jumpMs < MinJumpMs || !mayMoveLeases))
             {
                 jumpMs = 0;

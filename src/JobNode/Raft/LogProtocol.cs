@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
@@ -59,12 +58,12 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint RequiredBy(JobTables tables) => tables.HasFairLimits ? FairLimits
+    public static uint RequiredBy(JobTables tables) => tables.LegacyRules.HasFairLimits ? FairLimits
         : tables.Senders.Count > 0 ? Files
-        : tables.UsesOtherFunctions ? HashFunctions
-        : tables.Clients.AreNamed ? NamedClients
-        : tables.UsesPauses ? BulkChanges
-        : tables.UsesLeases ? LeasesAndProofs
+        : tables.Jobs.UsesOtherFunctions ? HashFunctions
+        : tables.LegacyRules.HasNamedClients ? NamedClients
+        : tables.LegacyRules.UsesPauses ? BulkChanges
+        : tables.LegacyRules.UsesLeases ? LeasesAndProofs
         : 0;
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>

@@ -101,7 +101,7 @@ internal sealed class Proposer(
         var outcomes = new Outcome?[commands.Count];
         for (int i = 0; i < outcomes.Length; i++)
         {
-            outcomes[i] = tables.ShortCircuit(commands[i], now);
+            outcomes[i] = new PullPreview(tables, now).ShortCircuit(commands[i]);
         }
 
         return outcomes;

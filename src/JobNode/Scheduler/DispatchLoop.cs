@@ -1,6 +1,5 @@
 using System.Threading.Channels;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Membership;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -93,7 +92,7 @@ internal sealed partial class DispatchLoop(
             dispatcher.OnChanged(change, FindPending);
             if (change.Kind == JobEventKind.QuarantineChanged)
             {
-                HashSet<string> nodes = jobs.Read(tables => tables.Quarantined.Select(known => known.Node).ToHashSet());
+                HashSet<string> nodes = jobs.Read(tables => tables.Quarantines.All.Select(known => known.Node).ToHashSet());
                 dispatcher.Quarantine(nodes);
             }
         }
@@ -118,7 +117,7 @@ internal sealed partial class DispatchLoop(
             }
 
             _workers.Add(session, worker);
-            worker.IsQuarantined = jobs.Read(tables => tables.Quarantined.Exists(node => node.Node == hello.Node.Id));
+            worker.IsQuarantined = jobs.Read(tables => tables.Quarantines.Contains(hello.Node.Id));
             dispatcher.Join(worker, hello.Assigned, FindPending);
             dispatcher.Finish(worker, hello.Finished);
             return true;
@@ -262,7 +261,7 @@ internal sealed partial class DispatchLoop(
     }
 
     private JobRecord? FindPending(JobId id) =>
-        jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending } job ? job : null;
+        jobs.Read(tables => tables.Jobs.Find(id)) is { State: JobState.Pending } job ? job : null;
 
     [LoggerMessage(1, LogLevel.Error, "{Address} computed a wrong result and is quarantined. {Reason}",
         EventName = "LogFaulty")]

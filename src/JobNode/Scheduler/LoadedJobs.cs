@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Collections;
-using JobNode.Jobs.Queries;
 
 namespace JobNode.Scheduler;
 
@@ -91,7 +90,7 @@ internal sealed class LoadedJobs
         for (int left = Math.Min(_stale.Count, QueuesPerRefill); left > 0; left--)
         {
             RunQueue queue = _stale.Dequeue();
-            bool isDone = tables.Pending[queue.PendingIndex] is not { } pending || Refill(tables, pending, queue);
+            bool isDone = tables.Queues.Pending[queue.PendingIndex] is not { } pending || Refill(tables, pending, queue);
             queue.IsStale = false;
             if (!isDone)
             {
@@ -121,18 +120,18 @@ internal sealed class LoadedJobs
 
     private void IndexNewJobs(JobTables tables)
     {
-        foreach (int queue in tables.Pending.ChangedSince(_version))
+        foreach (int queue in tables.Queues.Pending.ChangedSince(_version))
         {
             MarkUnindexed(queue);
         }
 
-        _version = tables.Pending.Version;
+        _version = tables.Queues.Pending.Version;
         for (int left = JobsPerRefill; left > 0 && _unindexed.Order.TryDequeue(out int queue); left -= 1 + _read.Count)
         {
             _unindexed.Members.Remove(queue);
             _read.Clear();
-            if (tables.Pending[queue] is { Count: > 0 }
-                && !tables.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read))
+            if (tables.Queues.Pending[queue] is { Count: > 0 }
+                && !tables.Queues.ReadPending(_indexed, queue, SchedulingPolicy.JobsPerRead, _read))
             {
                 MarkUnindexed(queue);
             }

@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -32,7 +31,7 @@ internal sealed class RetentionSweeper(
             FinishedBeforeMs = Cutoff(options.Retention),
             UnpulledBeforeMs = options.RetentionUnpulled == TimeSpan.Zero
                 ? 0
-                : tables.ClampToLeases(Cutoff(options.RetentionUnpulled), clock.NowMs(tables)),
+                : tables.Deliveries.ClampToLeases(Cutoff(options.RetentionUnpulled), clock.NowMs(tables)),
             Max = Limits.MaxJobsPerCommand,
         };
         return tables.HasExpired(expire) ? expire : null;

@@ -3,7 +3,6 @@ using System.IO.Compression;
 using System.IO.Pipelines;
 using DotNext.IO.Log;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Settings;
 using JobNode.Storage.Legacy;
@@ -121,7 +120,7 @@ internal static class OfflineData
         : throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
 
     private static string Describe(JobTables tables) =>
-        $"{tables.Jobs.Count} jobs ({tables.Pending.Count} to do, {tables.Completed.Count} to pull)";
+        $"{tables.Jobs.Count} jobs ({tables.Queues.Pending.Count} to do, {tables.Queues.Completed.Count} to pull)";
 
     /// <summary>
     /// Rebuilds the state from the snapshot and all log entries, committed or not, without modifying the data. With

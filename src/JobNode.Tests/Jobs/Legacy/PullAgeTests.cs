@@ -23,6 +23,6 @@ public sealed class PullAgeTests
     private Outcome Pull(uint openMs, long atMs)
     {
         var command = new Command { Pull = new Pull { Key = RandomCommands.Number(1), Top = 1, OpenMs = openMs } };
-        return _machine.Tables.ShortCircuit(command, atMs) ?? _machine.Apply(command, atMs);
+        return new PullPreview(_machine.Tables, atMs).ShortCircuit(command) ?? _machine.Apply(command, atMs);
     }
 }

@@ -1,6 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Legacy;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
 using JobNode.Settings;
@@ -31,7 +29,7 @@ public sealed class UnnamedTokensTests
         EnqueueAndPause(batch);
         Enqueue(2, hasUsedNewerNode ? Token.Name : "the token in line 3", batch);
 
-        Apply(_tokens.NameClients(Tables.Clients.Buckets!, Tables.Pauses.All));
+        Apply(_tokens.NameClients(Tables.Clients.Buckets!, Tables.LegacyRules.PausesOfBuckets));
 
         Assert.True(Enqueue(3, Token.Name, batch).IsPaused);
         Assert.Equal(batch == 0, Enqueue(4, Token.Name, batch: 8).IsPaused);
@@ -43,7 +41,7 @@ public sealed class UnnamedTokensTests
     public void A_pause_that_an_earlier_migration_left_behind_applies_again()
     {
         EnqueueAndPause(batch: 0);
-        Apply([ClientNaming.CreateCommand(Tables.Clients.Buckets!)]);
+        Apply([Tables.Clients.Buckets!.ToCommand()]);
 
         Apply(_tokens.RepairPauses(Tables));
 
@@ -55,7 +53,7 @@ public sealed class UnnamedTokensTests
     public void A_revoked_token_keeps_its_old_name()
     {
         EnqueueAndPause(batch: 0);
-        Apply(new UnnamedTokens(() => []).NameClients(Tables.Clients.Buckets!, Tables.Pauses.All));
+        Apply(new UnnamedTokens(() => []).NameClients(Tables.Clients.Buckets!, Tables.LegacyRules.PausesOfBuckets));
         Assert.Equal((OldName, OldName), (Assert.Single(Tables.Clients.All).Name, Assert.Single(Tables.Pauses.All).ClientName));
     }
 
@@ -69,7 +67,7 @@ public sealed class UnnamedTokensTests
     {
         var job = new Job { Id = Number(id), Digest = Digest(0), Iterations = 9, BatchKey = Number(batch) };
         Apply([new Command { Enqueue = new Job(job) { Client = Bucket, ClientName = client } }]);
-        return Tables.Find(new JobId((UInt128)id))!.Value;
+        return Tables.Jobs.Find(new JobId((UInt128)id))!.Value;
     }
 
     private void Apply(List<Command> commands) => commands.ForEach(command => _machine.Apply(command, 1));

@@ -77,9 +77,9 @@ public sealed class FormatTests : IDisposable
         Assert.Equal((2, 2, 2 * pausedJobs, 2 * pausedBatches), Count(ReadState()));
 
         static (int Leases, int Proofs, int Jobs, int Batches) Count(JobTables tables) => (
-            tables.Leases.Records.Count,
-            tables.ReadPage(new JobFilter(), 1000, default).Item1.Count(job => job.HasProof),
-            tables.Pending.PausedCount,
+            tables.Deliveries.Leases.Records.Count,
+            new JobPages(tables, new JobFilter()).Read(1000, default).Item1.Count(job => job.HasProof),
+            tables.Queues.Pending.PausedCount,
             tables.Pauses.All.Count);
     }
 
@@ -114,8 +114,9 @@ public sealed class FormatTests : IDisposable
         JobTables tables = ReadState();
         List<JobRecord> jobs = JobStateMachineTests.ListAll(tables);
         Assert.Equal((14, 4), (jobs.Count(job => job.Function == HashKind.Sha256), jobs.Count(job => job.HasProof)));
-        Assert.Equal((2, 2, 10), (tables.Leases.Active.Count, tables.Pauses.All.Count, tables.Pending.PausedCount));
-        Assert.Equal(3, tables.TotalsOf(Query.BatchKey("shared first"), "bob").Single().Retained);
+        Assert.Equal(
+            (2, 2, 10), (tables.Deliveries.Leases.Active.Count, tables.Pauses.All.Count, tables.Queues.Pending.PausedCount));
+        Assert.Equal(3, tables.Labels.TotalsOf(Query.BatchKey("shared first"), "bob").Single().Retained);
     }
 
     /// <summary>Each folder has an unfinished sender, and a file that was cancelled and sent again.</summary>
@@ -125,11 +126,11 @@ public sealed class FormatTests : IDisposable
         Unpack("0.14");
         await OfflineData.RecoverAsync(DataPath, apply: true, default);
         JobTables tables = ReadState();
-        Assert.True(tables.HasFairLimits);
+        Assert.True(tables.LegacyRules.HasFairLimits);
         foreach (string batch in (string[])["first", "second"])
         {
             Sender sender = Assert.Single(tables.Senders.Of(Query.BatchKey(batch), client: null));
-            BatchTotals part = tables.TotalsOf(Query.BatchKey(batch), sender.Client).Single();
+            BatchTotals part = tables.Labels.TotalsOf(Query.BatchKey(batch), sender.Client).Single();
             Assert.Equal(($"/{batch}", 5UL, Query.SourceKey($"/{batch}")), (sender.Source, sender.Files, part.Source));
             Assert.Equal((4, 2, 0, true), (part.Retained, part.Paused, part[JobState.Cancelled], part.LastCancelledMs > 0));
         }
@@ -205,8 +206,8 @@ public sealed class FormatTests : IDisposable
     {
         await OfflineData.RestoreAsync(Sample("0.1.backup"), DataPath);
         JobTables tables = ReadState();
-        Assert.True(tables.HasLegacyKeys);
-        string known = new JobId(tables.Keys[tables.Keys.Find(TextKey.Of("enqueue:put-0"))].Job).ToString();
+        Assert.True(tables.LegacyRules.HasOldKeys);
+        string known = new JobId(tables.Jobs.Keys[tables.Jobs.Keys.Find(TextKey.Of("enqueue:put-0"))].Job).ToString();
         Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
 
         var repeated = new Command
@@ -285,7 +286,7 @@ public sealed class FormatTests : IDisposable
         var lines = new List<string>();
         for (PageCursor? next = default(PageCursor); next is not null;)
         {
-            (List<JobRecord> page, next) = tables.ReadPage(new JobFilter(), 1000, next.Value);
+            (List<JobRecord> page, next) = new JobPages(tables, new JobFilter()).Read(1000, next.Value);
             lines.AddRange(page.Select(job => string.Join(
                 '\t',
                 new JobId(job.Id),
@@ -296,8 +297,8 @@ public sealed class FormatTests : IDisposable
                 Query.ToIso(job.EnqueuedMs),
                 job.FinishedMs == 0 ? "" : Query.ToIso(job.FinishedMs),
                 job.State is JobState.Completed or JobState.Pulled ? HashFunction.Of(job.Function).Format(job.Digest) : "",
-                tables.FindLabel(job.Id).Name,
-                tables.FindLabel(job.Id).Batch).TrimEnd()));
+                tables.Labels.Of(job.Id).Name,
+                tables.Labels.Of(job.Id).Batch).TrimEnd()));
         }
 
         return lines;

@@ -43,9 +43,9 @@ internal static class BatchResults
         {
             (List<JobRecord> found, PageCursor? rest) = reader.Read(tables, count, from ?? reader.Start);
             return (
-                found.ConvertAll(job => (job, tables.FindLabel(job.Id).Name)),
+                found.ConvertAll(job => (job, tables.Labels.Of(job.Id).Name)),
                 rest,
-                keys.SelectMany(key => tables.TotalsOf(key, selection.Client)).Select(part => part.EvictedCount).ToArray(),
+                keys.SelectMany(key => tables.Labels.TotalsOf(key, selection.Client)).Select(part => part.EvictedCount).ToArray(),
                 tables.Senders.Of(Query.BatchKey(name), selection.Client).ToArray());
         });
         return keys.Length > 0 && expired.Length + senders.Length == 0

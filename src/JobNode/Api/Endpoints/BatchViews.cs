@@ -1,7 +1,6 @@
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;
@@ -121,7 +120,7 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
     {
         IReadOnlyCollection<(JobId, double)> running =
             await scheduler.QueryAsync(dispatcher => dispatcher.SinceCheckpoints(), token) ?? [];
-        return jobs.Read(tables => tables.GroupByBatch(running));
+        return jobs.Read(tables => tables.Jobs.GroupByBatch(running));
     }
 
     private List<BatchView> ReadBatches(HttpContext http, UInt128[] keys, string? owner, Unsaved unsaved)
@@ -179,14 +178,14 @@ internal sealed class BatchViews(ReplicatedJobs jobs, SchedulerService scheduler
         IEnumerable<int> owners =
             client is { } own && (hideOthers || batch.Parts.Count > MaxOwnersOfPart) ? [own] : batch.Parts.Keys;
         var view = new BatchView(
-            tables.BatchNameOf(key),
+            tables.Labels.BatchNameOf(key),
             totals[JobState.Pending],
             totals[JobState.Completed],
             totals[JobState.Pulled] + (totals.Evicted?.Pulled ?? 0),
             totals[JobState.Cancelled] + (totals.Evicted?.Cancelled ?? 0),
             Progress: 1,
             totals.Paused,
-            client is null ? tables.ClientNameOf(batch) : tables.Clients.NameOf(client.Value),
+            client is null ? tables.Jobs.LastClientOf(batch) : tables.Clients.NameOf(client.Value),
             Owners: [.. owners.Select(tables.Clients.NameOf).OfType<string>()],
             Expired: totals.Evicted?.Unpulled ?? 0);
         double done = totals.IterationsDone

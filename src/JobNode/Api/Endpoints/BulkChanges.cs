@@ -51,13 +51,13 @@ internal sealed class BulkChanges(
 
         reader = reader with { Filter = reader.Filter with { State = JobState.Pending } };
         Pause? rule = CreateRule(selection, reader.Filter, change);
-        if (jobs.Read(tables => NeedsNamedClients(tables, reader.Filter, rule)))
+        if (jobs.Read(tables => tables.LegacyRules.NeedsNames(reader.Filter.Clients, isRule: rule is not null)))
         {
             await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
         }
 
         PauseLevel level =
-            change.ByOperator && jobs.Read(tables => tables.Clients.AreNamed) ? PauseLevel.Operator : PauseLevel.Owner;
+            jobs.Read(tables => tables.LegacyRules.Restrict(change)).ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
         var summary = new BulkSummary(selection, change, hasRule: rule is not null)
         {
             IsWidened = selection is { Client: null, Id: null } && !allClients && Ownership.PrefersOwnJobs(http.Request),
@@ -155,11 +155,6 @@ internal sealed class BulkChanges(
 
         return rule;
     }
-
-    /// <summary>While an older voter remains, a client can be selected only if it has a hash bucket to itself.</summary>
-    private static bool NeedsNamedClients(JobTables tables, JobFilter filter, Pause? rule) =>
-        tables.Clients.Buckets is { } buckets && filter.Clients is { } clients
-        && (clients.Any(bucket => buckets.Of(bucket).Count > 1) || (rule is not null && clients.Length != 1));
 
     /// <summary>Returns the selection with the client that it is restricted to.</summary>
     private Selection Authorize(HttpContext http, Selection selection, bool allClients, ChangeKind kind)

@@ -1,5 +1,3 @@
-using JobNode.Jobs.Batches;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Settings;
@@ -83,7 +81,7 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
         }
 
         if (selection.Client is not { } client
-            || (batches ?? [0]).Any(batch => jobs.Read(tables => tables.HasJobsOf(client, batch))))
+            || (batches ?? [0]).Any(batch => jobs.Read(tables => tables.Labels.HasJobsOf(client, batch))))
         {
             return "No unfinished job matches.";
         }

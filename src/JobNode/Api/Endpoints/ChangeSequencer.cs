@@ -2,7 +2,6 @@ using Google.Protobuf;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -58,7 +57,8 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         }
 
         var shared = new SharedChangeKey(keyText, request);
-        if (key != 0 && jobs.Read(tables => tables.Pulls.Records.Find(key) >= 0 || shared.WasRecordedByOldLeader(tables)))
+        if (key != 0
+            && jobs.Read(tables => tables.Deliveries.Pulls.Records.Find(key) >= 0 || shared.WasRecordedByOldLeader(tables)))
         {
             http.Response.Headers[JobEndpoints.ReplayedHeader] = "true";
             return await change(_ => Task.FromResult(new Outcome()), true);

@@ -7,6 +7,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -247,7 +248,7 @@ internal static class JobEndpoints
             _ = Query.ParseKey(text, "enqueue");
             job = new JobId(jobs.Read(tables => LegacySpellings.KeyVariants(text, "enqueue")
                 .Select(key => caller.IsConfined ? ConfinedKeys.KeyOf(tables, key.ToUInt128(), caller.Name) : key.ToUInt128())
-                .Select(tables.FindByKey).FirstOrDefault(known => known is not null))?.Id ?? 0);
+                .Select(tables.Jobs.FindByKey).FirstOrDefault(known => known is not null))?.Id ?? 0);
         }
         else
         {
@@ -273,7 +274,7 @@ internal static class JobEndpoints
             null => Problems.JobUnknown(id),
             { HasProof: false } => Problems.ProofUnknown(id),
             { State: JobState.Pending or JobState.Cancelled } => Problems.NotCompleted(id),
-            { } found => Results.Text(FormatProof(HashFunction.Of(found.Function), tables.Proofs.Read(found))),
+            { } found => Results.Text(FormatProof(HashFunction.Of(found.Function), tables.Jobs.Proofs.Read(found))),
         });
     }
 
@@ -282,7 +283,7 @@ internal static class JobEndpoints
         + string.Concat(points.Select(point => $"{point.Position} {function.Format(point.Digest)}\n"));
 
     private static LabeledJob WithLabels(JobTables tables, in JobRecord job) =>
-        new(job, tables.FindLabel(job.Id), tables.ClientNameOf(job));
+        new(job, tables.Labels.Of(job.Id), tables.Clients.NameOf(job.Client));
 
     private static async Task<List<JobView>> ToViewsAsync(
         List<LabeledJob> jobs, SchedulerService scheduler, EtaService eta, CancellationToken token)

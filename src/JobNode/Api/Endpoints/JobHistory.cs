@@ -1,6 +1,5 @@
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Scheduler;
@@ -23,18 +22,20 @@ internal static class JobHistory
     private static List<PastStep> BuildSteps(
         JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
-        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Enqueued{By(tables.ClientNameOf(job))}") };
+        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Enqueued{By(tables.Clients.NameOf(job.Client))}") };
         steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
             steps.Add(Step(
                 job.FinishedMs,
-                job.State == JobState.Cancelled ? $"Cancelled{By(tables.Cancellations.CallerOf(job.Sequence))}" : "Completed"));
+                job.State == JobState.Cancelled
+                    ? $"Cancelled{By(tables.Queues.Cancellations.CallerOf(job.Sequence))}"
+                    : "Completed"));
         }
 
-        if (tables.FindPull(job) is { } pull)
+        if (tables.Deliveries.FindPull(job) is { } pull)
         {
-            string? client = tables.ClientNameOf(pull);
+            string? client = tables.Deliveries.Pulls.Consumers.NameOf(pull.Client);
             steps.Add(Step(pull.TimeMs, pull.Kind == PullKind.Leased
                 ? $"Returns to the queue unless {client ?? "its consumer"} acknowledges it"
                 : $"Pulled{By(client)}"));

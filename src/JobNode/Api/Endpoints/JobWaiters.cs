@@ -1,5 +1,4 @@
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -40,7 +39,7 @@ internal sealed class JobWaiters
         }
 
         // Check after registering to avoid a lost wakeup.
-        if (_jobs.Read(tables => tables.Find(id)) is { State: JobState.Pending })
+        if (_jobs.Read(tables => tables.Jobs.Find(id)) is { State: JobState.Pending })
         {
             await finished.Task.WaitAsync(cts.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }

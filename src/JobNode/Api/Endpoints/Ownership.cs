@@ -52,7 +52,7 @@ internal static class Ownership
         foreach (JobId id in ids)
         {
             (bool exists, string? owner) = jobs.Read(
-                tables => caller.Find(tables, id) is { } job ? (true, tables.ClientNameOf(job)) : default);
+                tables => caller.Find(tables, id) is { } job ? (true, tables.Clients.NameOf(job.Client)) : default);
             if (!exists || (owner != caller.Name && !MayReachOthers(caller, action)))
             {
                 throw exists ? Forbid(caller, $"Job {id} belongs") : new ProblemException(Problems.JobUnknown($"{id}"));
@@ -74,7 +74,8 @@ internal static class Ownership
     {
         Owner? asked = Parse(http, selection.Client, ignorePreference || selection.ParseIds() is not null);
         UInt128[] batches = selection.ParseBatch() ?? [0];
-        string? client = asked is null ? null : jobs.Read(tables => tables.ResolveOwner(asked, batches, isPull: false));
+        string? client =
+            asked is null ? null : jobs.Read(tables => OwnerFilter.Resolve(asked, batches, tables.Labels, tables.Senders));
 
         // The header suggests that the request could be widened, which a confined caller's cannot.
         if (client is not null && asked!.IsPreference && !Caller.Of(http).IsConfined)

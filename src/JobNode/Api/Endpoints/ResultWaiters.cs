@@ -2,7 +2,6 @@ using Grpc.Core;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -84,7 +83,7 @@ internal sealed class ResultWaiters : IDisposable
     /// <summary>Waits on this node, which should be the leader.</summary>
     public async Task WaitLocallyAsync(UInt128[] batches, Owner? owner, TimeSpan timeout, CancellationToken token)
     {
-        Waiter waiter = Add(_jobs.Read(tables => Array.ConvertAll(batches, batch => ResultFilter.Of(tables, batch, owner))));
+        Waiter waiter = Add(_jobs.Read(tables => Array.ConvertAll(batches, batch => tables.FilterOf(batch, owner))));
         try
         {
             // Check after registering to avoid a lost wakeup.
@@ -169,7 +168,7 @@ internal sealed class ResultWaiters : IDisposable
 
         ResultFilter[] results = _jobs.Read(tables => changes
             .Where(change => change.Kind is JobEventKind.Finished or JobEventKind.AddedCompleted)
-            .Select(change => tables.Find(change.Id).GetValueOrDefault())
+            .Select(change => tables.Jobs.Find(change.Id).GetValueOrDefault())
             .Where(job => job.State == JobState.Completed)
             .Select(job => new ResultFilter(tables.Labels.BatchOf(job.Id), tables.Clients[job.Client].Name))
             .ToArray());
@@ -222,7 +221,7 @@ internal sealed class ResultWaiters : IDisposable
     }
 
     private bool HasResults(UInt128[] batches, Owner? owner) =>
-        _jobs.Read(tables => tables.HasResults(batches, owner, _clock.NowMs(tables)));
+        _jobs.Read(tables => new PullPreview(tables, _clock.NowMs(tables)).HasResults(batches, owner));
 
     /// <param name="number">Arrival order: lower numbers have waited longer.</param>
     private sealed class Waiter(long number)

@@ -111,20 +111,18 @@ internal sealed record JobReader(JobFilter Filter, JobId[]? Ids, string? Client)
 
     public JobReader IgnoringPauses() => this with { Filter = Filter with { IsPausedOnly = false } };
 
-    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from) => Ids is null
-        ? tables.ReadPage(FilterFor(tables), limit, from)
-        : tables.ReadPage(Ids, FilterFor(tables), limit, from);
+    public (List<JobRecord> Jobs, PageCursor? Next) Read(JobTables tables, int limit, PageCursor from) =>
+        PagesOf(tables).Read(limit, from);
 
     /// <summary>Like <see cref="Read"/>, but fills an empty list with the jobs' slots instead of copying them.</summary>
-    public PageCursor? Find(JobTables tables, int limit, PageCursor from, List<int> slots) => Ids is null
-        ? tables.FindPage(FilterFor(tables), limit, from, slots)
-        : tables.FindPage(Ids, FilterFor(tables), limit, from, slots);
+    public PageCursor? Find(JobTables tables, int limit, PageCursor from, List<int> slots) =>
+        PagesOf(tables).Find(limit, from, slots);
 
     /// <summary>Finds the selected jobs among those of one page.</summary>
     public void FindAmong(JobTables tables, JobId[] page, List<int> slots) =>
         (this with { Ids = Ids is null ? page : [.. page.Intersect(Ids)] }).Find(tables, page.Length, default, slots);
 
     /// <summary>Between two pages, a client may be forgotten and its number given to another.</summary>
-    private JobFilter FilterFor(JobTables tables) =>
-        Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) };
+    private JobPages PagesOf(JobTables tables) =>
+        new(tables, Client is null ? Filter : Filter with { Clients = tables.Clients.NumbersOf(Client) }, Ids);
 }

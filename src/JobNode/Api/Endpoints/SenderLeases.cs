@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using JobNode.Jobs;
 using JobNode.Jobs.Batches;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -42,7 +41,7 @@ internal sealed class SenderLeases(RaftNode raft, ReplicatedJobs jobs, Proposer 
             {
                 unused.Remove(KeyOf(sender));
                 if (Overdue(sender) > options.Retention
-                    && !jobs.Read(tables => tables.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
+                    && !jobs.Read(tables => tables.Labels.HasJobsOf(sender.Client, sender.BatchKey.ToUInt128())))
                 {
                     await proposer.ProposeAsync([new Command { RemoveSender = sender }], leading);
                 }

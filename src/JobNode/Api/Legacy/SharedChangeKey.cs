@@ -1,7 +1,6 @@
 // Needed for leaders of versions 0.10 to 0.13, and the keys that they recorded.
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 
 namespace JobNode.Api.Legacy;
 
@@ -22,5 +21,5 @@ internal readonly struct SharedChangeKey(string? text, string request)
     private UInt128 Marker => Query.ParseKey(text, $"scoped change {request}");
 
     public bool WasRecordedByOldLeader(JobTables tables) =>
-        tables.Pulls.Records.Find(Key) >= 0 && tables.Pulls.Records.Find(Marker) < 0;
+        tables.Deliveries.Pulls.Records.Find(Key) >= 0 && tables.Deliveries.Pulls.Records.Find(Marker) < 0;
 }

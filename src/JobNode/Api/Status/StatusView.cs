@@ -140,8 +140,9 @@ internal sealed class StatusView(
     private (QueueStatus Queue, double Iterations) FindWork(Report? report, bool isCurrent) =>
         !isCurrent && voters.IsVoter && log.IsOpen ? jobs.Read(tables => (
             new QueueStatus(
-                tables.Pending.Count, 0, tables.Completed.Count, tables.Pulled.Count, tables.Cancelled.Count, LastKnown: true),
-            (double)tables.Pending.IterationsLeft))
+                tables.Queues.Pending.Count, 0, tables.Queues.Completed.Count, tables.Queues.Pulled.Count,
+                tables.Queues.Cancelled.Count, LastKnown: true),
+            (double)tables.Queues.Pending.IterationsLeft))
         : report is null ? (QueueStatus.Unknown, -1)
         : (new QueueStatus(
                 (long)report.Pending,

@@ -172,7 +172,7 @@ internal sealed class NodeMetrics : IDisposable
             view.Describe().IterationsRemaining is >= 0 and var left ? (Measurement<double>[])[new(left)] : []);
 
         Gauge<double>("oldest_pending_job_age_seconds", "Age of the oldest unfinished job in seconds", () =>
-            jobs.ReadClients(JobQueries.OldestPendingMs).Min() is { } oldest
+            jobs.ReadClients((tables, client) => tables.Queues.OldestPendingMs(client)).Min() is { } oldest
             ? Math.Max(0, (time.GetUtcNow().ToUnixTimeMilliseconds() - oldest) / 1e3)
             : 0);
         _meter.CreateObservableCounter(

@@ -7,7 +7,7 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Batches;
 
 /// <summary>Job names and batch membership.</summary>
-internal sealed class Labels
+internal sealed class Labels(Clients clients)
 {
     private readonly Dictionary<UInt128, Batch> _batches = [];
     private readonly Dictionary<int, int> _partsByClient = [];
@@ -20,6 +20,9 @@ internal sealed class Labels
     public Table<BatchRecord> Batches { get; } = new();
 
     public Table<SavedTotals> Saved { get; } = new();
+
+    /// <summary>The batches that have jobs, by client number.</summary>
+    public BatchIndex<int> BatchIndex { get; } = new();
 
     /// <summary>The number of <see cref="Batch.Parts"/> in all batches.</summary>
     public int PartCount { get; private set; }
@@ -41,8 +44,31 @@ internal sealed class Labels
     /// <summary>Returns the key of a job's batch, or zero if it has none.</summary>
     public UInt128 BatchOf(UInt128 job) => Records.Find(job) is >= 0 and int slot ? Records[slot].Batch : UInt128.Zero;
 
-    public string NameOf(in Label label) =>
-        label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Overflow);
+    public JobLabel Of(UInt128 job) => Records.Find(job) is >= 0 and int slot
+        ? new JobLabel(NameOf(Records[slot]), BatchNameOf(Records[slot].Batch))
+        : new JobLabel("", "");
+
+    public string BatchNameOf(UInt128 key) =>
+        Batches.Find(key) is >= 0 and int slot ? Batches[slot].Name.ToString(Batches[slot].NameOverflow) : "";
+
+    /// <summary>Whether a client has a job in any state, either in a batch or, if its key is zero, at all.</summary>
+    public bool HasJobsOf(string client, UInt128 batch)
+    {
+        foreach (int number in clients.NumbersOf(client))
+        {
+            if (batch == UInt128.Zero || FindBatch(batch)?.Parts.ContainsKey(number) == true)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns the totals of a batch, or of a client's part if one is named. Empty if it has no such jobs.</summary>
+    public IEnumerable<BatchTotals> TotalsOf(UInt128 key, string? client) => FindBatch(key) is not { } batch ? []
+        : client is null ? [batch.Totals]
+        : clients.NumbersOf(client).Select(batch.Parts.GetValueOrDefault).OfType<BatchTotals>();
 
     /// <summary>Decodes the name of the label in a slot into a buffer of <see cref="Limits.MaxNameBytes"/> characters.</summary>
     public Span<char> ReadName(int slot, Span<char> buffer)
@@ -70,7 +96,7 @@ internal sealed class Labels
         Batch? members = batchKey == UInt128.Zero ? null : ReserveInBatch(batchKey, batch);
         if (members?.Parts.ContainsKey(job.Client) == false)
         {
-            CountPart(job.Client, 1);
+            AddPart(job.Client, batchKey);
         }
 
         if (members?.AddSource(job.Client, source) == true)
@@ -113,6 +139,7 @@ internal sealed class Labels
             if (!batch.Parts.ContainsKey(job.Client))
             {
                 CountPart(job.Client, -1);
+                BatchIndex.Remove(job.Client, key, isLast: batch.Jobs.Count == 0);
             }
 
             if (batch.Jobs.Count == 0)
@@ -202,7 +229,7 @@ internal sealed class Labels
             batch.UpdateCounts(job, label.Sequence, 1);
             if (batch.Parts[job.Client].Retained == 1)
             {
-                CountPart(job.Client, 1);
+                AddPart(job.Client, label.Batch);
             }
 
             return true;
@@ -226,6 +253,15 @@ internal sealed class Labels
         batch.Jobs.BeginRestore(first, next);
         _batches.Add(key, batch);
         return batch;
+    }
+
+    private string NameOf(in Label label) =>
+        label.Name.ToString(label.LongNameSlot == 0 ? default : LongNames[label.LongNameSlot - 1].Overflow);
+
+    private void AddPart(int client, UInt128 batch)
+    {
+        CountPart(client, 1);
+        BatchIndex.Add(client, batch);
     }
 
     private void CountPart(int client, int delta)
@@ -267,3 +303,6 @@ internal sealed class Labels
         return batch;
     }
 }
+
+/// <summary>The name of a job and of its batch. Either may be empty.</summary>
+internal readonly record struct JobLabel(string Name, string Batch);

@@ -1,6 +1,6 @@
 using Google.Protobuf;
+using JobNode.Jobs.Batches;
 using JobNode.Jobs.Collections;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
@@ -8,59 +8,34 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Delivery;
 
 /// <summary>
-/// Result delivery. A pull dequeues results; a lease hides them until they are acknowledged or the lease expires. Every request
-/// carries an idempotency key, so it can be retried.
+/// Who has received which results. A pull dequeues results; a lease hides them until they are acknowledged or the lease expires.
+/// Every request carries an idempotency key, so it can be retried. A result leaves the completed queue only through this class,
+/// so no lease outlives its job.
 /// </summary>
-internal static class Deliveries
+internal sealed class Deliveries(JobStore jobs, JobQueues queues, Labels labels)
 {
+    public Pulls Pulls { get; } = new();
+
+    public Leases Leases { get; } = new();
+
+    public UInt128 Digest => Pulls.Records.Digest + Leases.Records.Digest;
+
+    public long FreeBytes => Pulls.Records.FreeBytes + Leases.Records.FreeBytes;
+
+    public UInt128 RecomputeDigest() => Pulls.Records.RecomputeDigest() + Leases.Records.RecomputeDigest();
+
+    /// <summary>Resolves the owner that a logged pull asks for against the current state.</summary>
+    public ResultFilter FilterOf(UInt128 batch, Owner? owner) =>
+        new(batch, OwnerFilter.Resolve(owner, [batch], labels, senders: null));
+
     /// <summary>
-    /// Whether a pull from these batches might find results. An expired lease counts, since the pull would requeue its results.
+    /// Finds the pull or acknowledgement that dequeued a result, or the lease that covers it. Returns null if there is none or it
+    /// has been evicted.
     /// </summary>
-    public static bool HasResults(this JobTables tables, UInt128[] batches, Owner? owner, long nowMs)
-    {
-        bool hasResults = tables.Pulls.NextExpiry?.ExpiryMs <= nowMs;
-        foreach (UInt128 batch in batches)
-        {
-            hasResults = hasResults || ResultFilter.Of(tables, batch, owner).HasResults(tables);
-        }
-
-        return hasResults;
-    }
-
-    /// <summary>
-    /// Runs on the leader before a command is proposed, and resolves its idempotency key. Returns the outcome of a pull that
-    /// would change nothing and so need not be logged; otherwise null.
-    /// </summary>
-    public static Outcome? ShortCircuit(this JobTables tables, Command command, long nowMs)
-    {
-        if (LegacyKeys.HasAny(command))
-        {
-            LegacyKeys.ResolveKey(tables, command);
-        }
-
-        if ((command.Pull ?? command.Lease?.Pull) is not { } pull)
-        {
-            return null;
-        }
-
-        PullRecord? existing = tables.ResolveKey(pull, nowMs);
-        if (existing is { } record && (record.Kind == PullKind.Ended || !PullAge.TryPassFence(command, record, nowMs)))
-        {
-            return new Outcome { IsOver = true };
-        }
-
-        if (existing is { EmptyPullId: 0 })
-        {
-            // A retry of a pull that returned results.
-            return null;
-        }
-
-        ulong emptyPull = existing?.EmptyPullId ?? 0;
-        bool isFenced = existing is not null && emptyPull != pull.Fence && (command.Lease is null || pull.IsOnce);
-        return isFenced || (pull.MayForget && !tables.HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner, nowMs))
-            ? new Outcome { EmptyPull = emptyPull }
+    public PullRecord? FindPull(in JobRecord job) => job.State == JobState.Pulled ? Pulls.FindByPulled(job.Sequence)
+        : Leases.Records.Find(job.Id) is >= 0 and int lease && Leases.Records[lease].Sequence is > 0 and ulong sequence
+            ? Pulls.Records[Pulls.FindByLease(sequence - 1)]
             : null;
-    }
 
     /// <summary>
     /// Applies a pull, or a lease if <paramref name="leaseMs"/> is set. A known key replays the original results, ignoring the
@@ -69,162 +44,250 @@ internal static class Deliveries
     /// would receive. Only a lease passes the fence, or a pull that cites the empty pull's ID and was therefore sent after its
     /// response.
     /// </summary>
-    public static Outcome Deliver(this JobTables tables, Pull command, uint? leaseMs)
+    public Outcome Deliver(Pull command, uint? leaseMs, long nowMs)
     {
         UInt128 key = command.Key.ToUInt128();
-        long timeMs = tables.LastTimeMs + (leaseMs ?? 0);
-        int pullSlot = tables.Pulls.Records.Find(key);
-        ulong emptyPull = pullSlot < 0 ? 0 : tables.Pulls.Records[pullSlot].EmptyPullId;
+        long timeMs = nowMs + (leaseMs ?? 0);
+        int pullSlot = Pulls.Records.Find(key);
+        ulong emptyPull = pullSlot < 0 ? 0 : Pulls.Records[pullSlot].EmptyPullId;
         if (pullSlot >= 0 && (emptyPull == 0 || (leaseMs is null && command.Fence != emptyPull)))
         {
-            if (leaseMs is not null && tables.Pulls.Records[pullSlot].Kind == PullKind.Leased)
+            if (leaseMs is not null && Pulls.Records[pullSlot].Kind == PullKind.Leased)
             {
-                tables.Pulls.Renew(pullSlot, timeMs);
+                Pulls.Renew(pullSlot, timeMs);
             }
 
-            return tables.Replay(tables.Pulls.Records[pullSlot]);
+            return Replay(Pulls.Records[pullSlot]);
         }
 
-        ulong firstJob = (leaseMs is null ? tables.Pulled : tables.Leases.Active).Next;
+        ulong firstJob = (leaseMs is null ? queues.Pulled : Leases.Active).Next;
         var outcome = new Outcome();
-        var filter = ResultFilter.Of(tables, command.BatchKey.ToUInt128(), command.Owner);
-        foreach (int slot in filter.Find(tables, command.Newest).Take((int)command.Top))
+        ResultFilter filter = FilterOf(command.BatchKey.ToUInt128(), command.Owner);
+        foreach (int slot in queues.FindResults(filter, command.Newest).Take((int)command.Top))
         {
             if (leaseMs is null)
             {
-                tables.MarkPulled(slot);
+                MarkPulled(slot);
             }
             else
             {
-                tables.LeaseResult(slot);
+                Leases.Acquire(slot, jobs[slot].Id);
+                queues.MarkLeased(slot, isLeased: true);
             }
 
-            outcome.Jobs.Add(tables.ToNamedJob(tables.Jobs[slot]));
+            outcome.Jobs.Add(ToResult(jobs[slot]));
         }
 
         if (leaseMs is null || outcome.Jobs.Count > 0)
         {
             if (pullSlot >= 0)
             {
-                tables.Pulls.Remove(pullSlot);
+                Pulls.Remove(pullSlot);
             }
 
-            tables.Pulls.Add(new PullRecord
+            Pulls.Add(new PullRecord
             {
                 Key = key,
                 TimeMs = timeMs,
                 FirstJob = firstJob,
                 JobCount = (uint)outcome.Jobs.Count,
                 Kind = leaseMs is null ? PullKind.Taken : PullKind.Leased,
-                Client = outcome.Jobs.Count == 0 ? default : tables.Pulls.Consumers.Acquire(command.Client?.Name),
+                Client = outcome.Jobs.Count == 0 ? default : Pulls.Consumers.Acquire(command.Client?.Name),
             });
-            outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? tables.Pulls.Empty.Next : 0;
+            outcome.OwnEmptyPull = outcome.Jobs.Count == 0 ? Pulls.Empty.Next : 0;
         }
 
         return outcome;
     }
 
     /// <summary>Dequeues results regardless of who leases them. The outcome lists the jobs that this command dequeued.</summary>
-    public static Outcome Acknowledge(this JobTables tables, Command request)
+    public Outcome Acknowledge(Command request, long nowMs)
     {
         Acknowledgement command = request.Acknowledgement;
         Invariant.That(command.Jobs.Count is >= 1 and <= Limits.MaxJobsPerCommand, "an acknowledgement is within its limit");
         UInt128 key = command.Key.ToUInt128();
         Invariant.That(key != UInt128.Zero, "an acknowledgement has a key");
-        int pullSlot = tables.Pulls.Records.Find(key);
+        int pullSlot = Pulls.Records.Find(key);
         if (pullSlot >= 0)
         {
-            return tables.Replay(tables.Pulls.Records[pullSlot]);
+            return Replay(Pulls.Records[pullSlot]);
         }
 
-        ulong firstJob = tables.Pulled.Next;
+        ulong firstJob = queues.Pulled.Next;
         var outcome = new Outcome();
         foreach (ByteString id in command.Jobs)
         {
-            int slot = tables.FindSlot(id.ToUInt128(), request);
-            if (slot >= 0 && tables.Jobs[slot].State == JobState.Completed)
+            int slot = jobs.FindSlot(id.ToUInt128(), request);
+            if (slot >= 0 && jobs[slot].State == JobState.Completed)
             {
-                tables.MarkPulled(slot);
+                MarkPulled(slot);
                 outcome.Jobs.Add(new Job { Id = id });
             }
         }
 
         if (outcome.Jobs.Count > 0)
         {
-            tables.Pulls.Add(new PullRecord
+            Pulls.Add(new PullRecord
             {
                 Key = key,
-                TimeMs = tables.LastTimeMs,
+                TimeMs = nowMs,
                 FirstJob = firstJob,
                 JobCount = (uint)outcome.Jobs.Count,
-                Client = tables.Pulls.Consumers.Acquire(command.Client?.Name),
+                Client = Pulls.Consumers.Acquire(command.Client?.Name),
             });
         }
 
         return outcome;
     }
 
-    /// <summary>Ends expired leases. The work per call is bounded; later calls handle the remainder.</summary>
+    /// <summary>
+    /// Ends expired leases. Their unacknowledged results become available again at their original queue positions. The work per
+    /// call is bounded; later calls handle the remainder.
+    /// </summary>
     /// <returns>True if any results were requeued.</returns>
-    public static bool ExpireLeases(this JobTables tables)
+    public bool ExpireLeases(long nowMs)
     {
         int budget = Limits.MaxJobsPerCommand;
-        while (budget > 0 && tables.Pulls.NextExpiry is { } next && next.ExpiryMs <= tables.LastTimeMs)
+        while (budget > 0 && Pulls.NextExpiry is { } next && next.ExpiryMs <= nowMs)
         {
-            budget -= tables.EndLease(tables.Pulls.Records.Find(next.Pull));
+            int pullSlot = Pulls.Records.Find(next.Pull);
+            PullRecord pull = Pulls.Records[pullSlot];
+            for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
+            {
+                if (Leases.Active.SlotAt(sequence) is >= 0 and int slot)
+                {
+                    Leases.Release(slot, jobs[slot].Id);
+                    queues.MarkLeased(slot, isLeased: false);
+                    budget--;
+                }
+            }
+
+            Pulls.EndLease(pullSlot);
         }
 
         return budget < Limits.MaxJobsPerCommand;
     }
 
-    /// <summary>
-    /// Finds the record for a pull's key. If the key is reusable and its lease has ended, replaces it with a derived key that can
-    /// lease new results.
-    /// </summary>
-    private static PullRecord? ResolveKey(this JobTables tables, Pull pull, long nowMs)
+    /// <summary>Evicts the jobs that were pulled before a time, and each pull's record after its last job.</summary>
+    /// <returns>What is left of the budget, which counts jobs and records.</returns>
+    public int ExpirePulled(long beforeMs, int budget)
     {
-        while (tables.Pulls.Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
+        while (budget > 0 && Pulls.FindExpired(beforeMs) is >= 0 and int pullSlot)
         {
-            PullRecord existing = tables.Pulls.Records[slot];
-            if (pull.IsOnce || existing.Kind == PullKind.Taken || (existing.Kind == PullKind.Leased && existing.TimeMs > nowMs))
+            ulong end = Pulls.Records[pullSlot].EndJob;
+            for (; budget > 0 && queues.Pulled.TryNext(0, out ulong sequence, out int slot) && sequence < end; budget--)
             {
-                return existing;
+                jobs.Evict(slot);
             }
 
-            pull.Key = (existing.Kind == PullKind.Ended ? tables.Pulls.SkipEndedLeases(existing) : existing).NextKey.ToBytes();
+            if (budget > 0)
+            {
+                Pulls.Remove(pullSlot);
+                budget--;
+            }
         }
 
-        return null;
+        return budget;
     }
 
-    private static void MarkPulled(this JobTables tables, int slot) =>
-        tables.Transition(slot, tables.Jobs[slot] with { State = JobState.Pulled });
+    /// <summary>Evicts up to <paramref name="budget"/> results that were completed before a time, leased or not.</summary>
+    public void ExpireUnpulled(long beforeMs, int budget)
+    {
+        for (; budget > 0 && queues.FindExpired(JobState.Completed, beforeMs) is >= 0 and int slot; budget--)
+        {
+            DropLease(slot);
+            jobs.Evict(slot);
+        }
+    }
 
-    /// <summary>Rebuilds the outcome of a recorded pull. For a lease, includes only the results that it still holds.</summary>
-    private static Outcome Replay(this JobTables tables, in PullRecord pull)
+    /// <summary>
+    /// Lowers the cutoff for unpulled results so that it stops at the first result under a live lease. An Expire command evicts
+    /// in queue order, so later results must wait for that lease to end. Leases are ended lazily by pulls, so the expiry time is
+    /// checked here.
+    /// </summary>
+    public long ClampToLeases(long beforeMs, long nowMs)
+    {
+        // One command cannot reach a lease that is further back.
+        int budget = Limits.MaxJobsPerCommand;
+        for (ulong cursor = 0; queues.Completed.TryNext(cursor, out cursor, out int slot, SequenceQueue.Hidden); cursor++)
+        {
+            ref readonly JobRecord job = ref jobs[slot];
+            if (job.FinishedMs >= beforeMs || budget-- == 0)
+            {
+                break;
+            }
+
+            if (FindPull(job)?.TimeMs > nowMs)
+            {
+                return job.FinishedMs;
+            }
+        }
+
+        return beforeMs;
+    }
+
+    /// <summary>
+    /// Restores a lease from a snapshot. Returns false if its job is missing or its sequence number is invalid.
+    /// </summary>
+    public bool RestoreLease(LeaseRecord lease)
+    {
+        int slot = jobs.Records.Find(lease.Job);
+        if (slot < 0 || jobs[slot].State != JobState.Completed)
+        {
+            return false;
+        }
+
+        Leases.Records.Add(lease);
+        bool isLeased = lease.Sequence > 0 && Leases.Active.Restore(lease.Sequence - 1, slot);
+        if (isLeased)
+        {
+            queues.MarkLeased(slot, isLeased);
+        }
+
+        return isLeased || lease.Sequence == 0;
+    }
+
+    private void MarkPulled(int slot)
+    {
+        DropLease(slot);
+        jobs.Transition(slot, jobs[slot] with { State = JobState.Pulled });
+    }
+
+    /// <summary>Forgets that a result was ever leased, and ends its lease if that covers no other.</summary>
+    private void DropLease(int slot)
+    {
+        ulong sequence = Leases.Remove(slot, jobs[slot].Id);
+        if (sequence > 0 && Pulls.FindByLease(sequence - 1) is var pull && !Leases.HasActive(Pulls.Records[pull]))
+        {
+            Pulls.EndLease(pull);
+        }
+    }
+
+    /// <summary>Rebuilds the outcome of a recorded pull. For a lease, includes only the results that it still covers.</summary>
+    private Outcome Replay(in PullRecord pull)
     {
         var outcome = new Outcome { EmptyPull = pull.EmptyPullId };
-        SequenceQueue queue = pull.Kind == PullKind.Leased ? tables.Leases.Active : tables.Pulled;
+        SequenceQueue queue = pull.Kind == PullKind.Leased ? Leases.Active : queues.Pulled;
         for (ulong sequence = pull.FirstJob; sequence < pull.EndJob; sequence++)
         {
             if (queue.SlotAt(sequence) is >= 0 and int slot)
             {
-                outcome.Jobs.Add(tables.ToNamedJob(tables.Jobs[slot]));
+                outcome.Jobs.Add(ToResult(jobs[slot]));
             }
         }
 
         return outcome;
     }
 
-    private static Job ToNamedJob(this JobTables tables, in JobRecord job)
+    private Job ToResult(in JobRecord job)
     {
-        Job named = job.ToJob();
+        Job result = job.ToJob();
 
         // Without the padding, so that nodes which know only SHA-512 return the result correctly too.
         int length = Digest512.LengthOf(job.Function);
-        named.Digest = length == Digest512.SizeBytes ? named.Digest : ByteString.CopyFrom(named.Digest.Span[..length]);
-        named.Name = tables.FindLabel(job.Id).Name;
-        named.Deliveries = tables.Leases.DeliveriesOf(job.Id);
-        return named;
+        result.Digest = length == Digest512.SizeBytes ? result.Digest : ByteString.CopyFrom(result.Digest.Span[..length]);
+        result.Name = labels.Of(job.Id).Name;
+        result.Deliveries = Leases.DeliveriesOf(job.Id);
+        return result;
     }
 }

@@ -58,7 +58,7 @@ internal sealed class Pulls
 
     public Consumers Consumers { get; } = new();
 
-    public int MaxEmpty { get; set; } = Limits.MaxEmptyPulls;
+    public int MaxEmpty { get; set; } = Limits.MaxRecentEmptyPulls;
 
     /// <summary>Pulls and acknowledgements that dequeued results, oldest first.</summary>
     public SequenceQueue NonEmpty { get; } = new();
@@ -128,26 +128,38 @@ internal sealed class Pulls
     }
 
     /// <summary>
-    /// A key that is reused leaves a chain of ended leases (<see cref="PullRecord.NextKey"/>). Returns the last of those that
-    /// follow this one, in amortized constant time.
+    /// Finds the record for a pull's key. If the key is reusable and its lease has ended, replaces it with a derived key that can
+    /// lease new results.
     /// </summary>
-    public PullRecord SkipEndedLeases(in PullRecord first)
+    public PullRecord? ResolveKey(Pull pull, long nowMs)
     {
-        // Tombstones are dropped oldest first, so a shortcut over newer ones stays valid for as long as its start exists.
-        PullRecord last = _shortcuts.TryGetValue(first.Key, out UInt128 known) ? Records[Records.Find(known)] : first;
-        while (Records.Find(last.NextKey) is >= 0 and int slot
-            && Records[slot] is { Kind: PullKind.Ended } next && next.Sequence > last.Sequence)
+        while (Records.Find(pull.Key.ToUInt128()) is >= 0 and int slot)
         {
-            ChainSteps++;
-            last = next;
+            PullRecord existing = Records[slot];
+            if (pull.IsOnce || existing.Kind == PullKind.Taken || (existing.Kind == PullKind.Leased && existing.TimeMs > nowMs))
+            {
+                return existing;
+            }
+
+            pull.Key = (existing.Kind == PullKind.Ended ? SkipEndedLeases(existing) : existing).NextKey.ToBytes();
         }
 
-        if (last.Key != first.Key)
-        {
-            _shortcuts[first.Key] = last.Key;
-        }
+        return null;
+    }
 
-        return last;
+    /// <summary>Returns the slot of the oldest pull with results if it was applied before a time; otherwise -1.</summary>
+    public int FindExpired(long beforeMs) =>
+        NonEmpty.TryNext(0, out _, out int slot) && Records[slot].TimeMs < beforeMs ? slot : -1;
+
+    /// <summary>Drops the oldest empty pulls that <see cref="Limits.MaxRecentEmptyPulls"/> no longer protects.</summary>
+    public void TrimEmpty(long nowMs)
+    {
+        int excess = Math.Min(Empty.Count - Limits.MaxEmptyPulls, Limits.MaxJobsPerCommand);
+        for (; excess > 0 && Empty.TryNext(0, out _, out int slot)
+            && Records[slot].TimeMs < nowMs - Limits.MinPulledRetentionMs; excess--)
+        {
+            Remove(slot);
+        }
     }
 
     /// <summary>Sets a lease's expiry.</summary>
@@ -213,6 +225,29 @@ internal sealed class Pulls
         {
             Renew(Records.Find(key), expiryMs + jumpMs);
         }
+    }
+
+    /// <summary>
+    /// A key that is reused leaves a chain of ended leases (<see cref="PullRecord.NextKey"/>). Returns the last of those that
+    /// follow this one, in amortized constant time.
+    /// </summary>
+    private PullRecord SkipEndedLeases(in PullRecord first)
+    {
+        // Tombstones are dropped oldest first, so a shortcut over newer ones stays valid for as long as its start exists.
+        PullRecord last = _shortcuts.TryGetValue(first.Key, out UInt128 known) ? Records[Records.Find(known)] : first;
+        while (Records.Find(last.NextKey) is >= 0 and int slot
+            && Records[slot] is { Kind: PullKind.Ended } next && next.Sequence > last.Sequence)
+        {
+            ChainSteps++;
+            last = next;
+        }
+
+        if (last.Key != first.Key)
+        {
+            _shortcuts[first.Key] = last.Key;
+        }
+
+        return last;
     }
 
     private SequenceQueue QueueOf(in PullRecord pull) => pull.JobCount == 0 ? Empty : NonEmpty;

@@ -1,4 +1,5 @@
 // Needed for data of versions up to 0.11, and while such a voter is in the cluster.
+using System.Globalization;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -31,7 +32,31 @@ internal sealed class ClientBuckets
     /// <summary>Returns the names seen in a bucket, most recent first.</summary>
     public IReadOnlyList<string> Of(int bucket) => _names[bucket] ?? [];
 
-    public void Add(int bucket, string name)
+    /// <summary>Stands for a bucket where a name is needed.</summary>
+    public static string KeyOf(uint bucket) => bucket.ToString(CultureInfo.InvariantCulture);
+
+    /// <summary>Records the name that a new job comes with, and returns the <see cref="KeyOf"/> its bucket.</summary>
+    public string Identify(Job command)
+    {
+        Add((int)command.Client, command.ClientName);
+        return KeyOf(command.Client);
+    }
+
+    /// <summary>The command carries the leader's names, because they were not part of the digest and so might differ.</summary>
+    public Command ToCommand() => new()
+    {
+        NameClients = new NameClients
+        {
+            Names = { All.Select(known => new ClientName(known) { Name = Client.Normalize(known.Name) }) },
+        },
+    };
+
+    /// <summary>Returns the names in a bucket joined with "or"; empty if none are known.</summary>
+    public string Describe(int bucket) => string.Join(" or ", Of(bucket));
+
+    public int[] Find(string name) => [.. Enumerable.Range(0, Count).Where(bucket => Of(bucket).Contains(name))];
+
+    private void Add(int bucket, string name)
     {
         Invariant.That(bucket is >= 0 and < Count, "the client is within bounds");
         IReadOnlyList<string> existing = Of(bucket);
@@ -40,9 +65,4 @@ internal sealed class ClientBuckets
             _names[bucket] = [name, .. existing.Take(MaxNamesPerBucket - 1)];
         }
     }
-
-    /// <summary>Returns the names in a bucket joined with "or"; empty if none are known.</summary>
-    public string Describe(int bucket) => string.Join(" or ", Of(bucket));
-
-    public int[] Find(string name) => [.. Enumerable.Range(0, Count).Where(bucket => Of(bucket).Contains(name))];
 }

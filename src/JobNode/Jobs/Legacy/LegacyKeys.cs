@@ -1,5 +1,4 @@
 // Needed for jobs and pulls stored by versions 0.1 to 0.5.
-using JobNode.Jobs.Delivery;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Legacy;
@@ -19,12 +18,12 @@ internal static class LegacyKeys
     {
         if (JobOf(command) is { } job)
         {
-            job.Key = job.OldKeys.FirstOrDefault(key => tables.Keys.Find(key.ToUInt128()) >= 0, job.Key);
+            job.Key = job.OldKeys.FirstOrDefault(key => tables.Jobs.Keys.Find(key.ToUInt128()) >= 0, job.Key);
             job.OldKeys.Clear();
         }
         else if ((command.Pull ?? command.Lease?.Pull) is { } pull)
         {
-            pull.Key = pull.OldKeys.FirstOrDefault(key => tables.Pulls.Records.Find(key.ToUInt128()) >= 0, pull.Key);
+            pull.Key = pull.OldKeys.FirstOrDefault(key => tables.Deliveries.Pulls.Records.Find(key.ToUInt128()) >= 0, pull.Key);
             pull.OldKeys.Clear();
         }
     }
@@ -52,7 +51,7 @@ internal static class LegacyKeys
         {
             // Drain the results stored under a legacy key first.
             pull.BatchKey = pull.OldBatchKeys.FirstOrDefault(
-                batch => ResultFilter.Of(tables, batch.ToUInt128(), pull.Owner).HasResults(tables), pull.BatchKey);
+                batch => tables.Queues.HasResults(tables.FilterOf(batch.ToUInt128(), pull.Owner)), pull.BatchKey);
             pull.OldBatchKeys.Clear();
         }
     }

@@ -5,41 +5,52 @@ using JobNode.Protocol;
 namespace JobNode.Jobs.Queries;
 
 /// <summary>Paginated job listings. The work per page is bounded, so that a listing cannot starve other requests.</summary>
-internal static class JobPages
+/// <param name="tables">The state.</param>
+/// <param name="filter">Which jobs to list.</param>
+/// <param name="ids">The only jobs to consider, or null. The cursor is then an index into them.</param>
+internal sealed class JobPages(JobTables tables, JobFilter filter, JobId[]? ids = null)
 {
     /// <summary>The maximum number of jobs examined per page, about a millisecond of work.</summary>
     public const int MaxScanned = 10_000;
+
+    /// <summary>The slot of the last label that was read, as a hint for the next lookup.</summary>
+    private int _labelSlot = -1;
 
     /// <summary>
     /// Reads a page of jobs. The default order is pending (by client, then priority), completed, pulled, cancelled, with each
     /// queue scanned oldest or newest first. Batch and chronological listings use enqueue order instead. A job that changes state
     /// between pages may be repeated or missed. A short or empty page does not imply the end of the listing.
     /// </summary>
-    public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
-        this JobTables tables, JobFilter filter, int limit, PageCursor from)
+    public (List<JobRecord> Jobs, PageCursor? Next) Read(int limit, PageCursor from)
     {
         var slots = new List<int>();
-        PageCursor? next = tables.FindPage(filter, limit, from, slots);
+        PageCursor? next = Find(limit, from, slots);
         return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
     }
 
     /// <summary>Fills an empty list with the slots of a page, without copying the jobs. Returns the next cursor.</summary>
-    public static PageCursor? FindPage(this JobTables tables, JobFilter filter, int limit, PageCursor from, List<int> slots)
+    public PageCursor? Find(int limit, PageCursor from, List<int> slots)
     {
-        if (filter.Clients is [] || (filter.IsPausedOnly && tables.Pending.PausedCount == 0))
+        if (ids is not null)
+        {
+            return FindAmong(ids, limit, from, slots);
+        }
+
+        if (filter.Clients is [] || (filter.IsPausedOnly && tables.Queues.Pending.PausedCount == 0))
         {
             return null;
         }
 
-        if (tables.FindSmallClient(filter) is { } small)
+        if (SmallClientPages.TrySort(tables, filter, from) is { } sorted)
         {
-            return tables.FindInOrder(tables.SortJobsOf(small, filter, from), filter, limit, slots);
+            return FindInOrder(sorted, limit, slots);
         }
 
         if (filter.IsChronological && filter.Batches is null)
         {
-            IEnumerable<int> all = tables.ByEnqueueTime.Scan(new EnqueueTime(from.Position, from.Job), filter.IsNewestFirst);
-            return tables.FindInOrder(all.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), filter, limit, slots);
+            var start = new EnqueueTime(from.Position, from.Job);
+            IEnumerable<int> all = tables.Jobs.ByEnqueueTime.Scan(start, filter.IsNewestFirst);
+            return FindInOrder(all.Select(slot => (slot, filter.CursorByTime(tables.Jobs[slot]))), limit, slots);
         }
 
         int stateQueue = PendingQueue.QueueCount + (int)filter.State - (int)JobState.Completed;
@@ -47,18 +58,17 @@ internal static class JobPages
         (int first, int last) = filter.State switch
         {
             _ when batches is not null => (0, batches.Length - 1),
-            JobState.None => (0, JobTables.JobQueueCount - 1),
+            JobState.None => (0, QueueIndex.JobQueueCount - 1),
             JobState.Pending => (0, PendingQueue.QueueCount - 1),
             _ => (stateQueue, stateQueue),
         };
         int budget = MaxScanned;
-        int labelSlot = -1;
         ulong position = from.Queue < first ? filter.Start.Position : from.Position;
         for (int ordinal = Math.Max(first, from.Queue); ordinal <= last; ordinal++, position = filter.Start.Position)
         {
             if (batches is null && ordinal < PendingQueue.QueueCount)
             {
-                if (tables.SkipOtherClients(filter, ordinal) is var next && next > ordinal)
+                if (SkipOtherClients(ordinal) is var next && next > ordinal)
                 {
                     ordinal = next - 1;
                     continue;
@@ -81,7 +91,7 @@ internal static class JobPages
             JobState state = batches is not null ? filter.State
                 : filter.IsPausedOnly && ordinal < PendingQueue.QueueCount ? SequenceQueue.Hidden
                 : JobState.None;
-            position = own?.Seek(tables.Jobs, position) ?? position;
+            position = own?.Seek(tables.Jobs.Records, position) ?? position;
             while (queue is not null && queue.TryStep(filter.IsNewestFirst, ref position, out int slot, state))
             {
                 if (slots.Count == limit || budget-- == 0)
@@ -94,7 +104,7 @@ internal static class JobPages
                 }
 
                 ref readonly JobRecord job = ref tables.Jobs[slot];
-                if (tables.Matches(job, filter, ref labelSlot))
+                if (Matches(job))
                 {
                     slots.Add(slot);
                 }
@@ -104,32 +114,21 @@ internal static class JobPages
         return null;
     }
 
-    /// <summary>Reads a page of the given jobs that match the filter. The cursor is an index into the IDs.</summary>
-    public static (List<JobRecord> Jobs, PageCursor? Next) ReadPage(
-        this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from)
+    private PageCursor? FindAmong(JobId[] candidates, int limit, PageCursor from, List<int> slots)
     {
-        var slots = new List<int>();
-        PageCursor? next = tables.FindPage(ids, filter, limit, from, slots);
-        return (slots.ConvertAll(slot => tables.Jobs[slot]), next);
-    }
-
-    public static PageCursor? FindPage(
-        this JobTables tables, JobId[] ids, JobFilter filter, int limit, PageCursor from, List<int> slots)
-    {
-        int first = (int)Math.Min(from.Position, (ulong)ids.Length);
-        int labelSlot = -1;
-        for (int position = first; position < ids.Length; position++)
+        int first = (int)Math.Min(from.Position, (ulong)candidates.Length);
+        for (int position = first; position < candidates.Length; position++)
         {
             if (slots.Count == limit || position == first + MaxScanned)
             {
                 return new PageCursor(0, (ulong)position);
             }
 
-            if (tables.Jobs.Find(ids[position].Value) is >= 0 and int slot
+            if (tables.Jobs.Records.Find(candidates[position].Value) is >= 0 and int slot
                 && tables.Jobs[slot] is var job
                 && filter.MatchesState(job.State)
                 && filter.Batches?.Contains(tables.Labels.BatchOf(job.Id)) != false
-                && tables.Matches(job, filter, ref labelSlot))
+                && Matches(job))
             {
                 slots.Add(slot);
             }
@@ -139,7 +138,7 @@ internal static class JobPages
     }
 
     /// <summary>Returns the index of the first queue from this pending one on that may have a matching job.</summary>
-    private static int SkipOtherClients(this JobTables tables, JobFilter filter, int queue)
+    private int SkipOtherClients(int queue)
     {
         int client = filter.Clients is null ? 0 : Limits.MaxClients;
         foreach (int number in filter.Clients ?? [])
@@ -147,19 +146,13 @@ internal static class JobPages
             client = number >= PendingQueue.ClientOf(queue) ? Math.Min(client, number) : client;
         }
 
-        return queue >= tables.Pending.IndexLimit || tables.Pending.Count == 0 ? PendingQueue.QueueCount
+        return queue >= tables.Queues.Pending.IndexLimit || tables.Queues.Pending.Count == 0 ? PendingQueue.QueueCount
             : Math.Max(queue, PendingQueue.IndexOf(client, Limits.MaxPriority));
     }
 
-    private static PageCursor? FindInOrder(
-        this JobTables tables,
-        IEnumerable<(int Slot, PageCursor Cursor)> candidates,
-        JobFilter filter,
-        int limit,
-        List<int> slots)
+    private PageCursor? FindInOrder(IEnumerable<(int Slot, PageCursor Cursor)> candidates, int limit, List<int> slots)
     {
         int budget = MaxScanned;
-        int labelSlot = -1;
         foreach ((int slot, PageCursor cursor) in candidates)
         {
             ref readonly JobRecord job = ref tables.Jobs[slot];
@@ -168,7 +161,7 @@ internal static class JobPages
                 return cursor;
             }
 
-            if (filter.MatchesState(job.State) && tables.Matches(job, filter, ref labelSlot))
+            if (filter.MatchesState(job.State) && Matches(job))
             {
                 slots.Add(slot);
             }
@@ -177,11 +170,8 @@ internal static class JobPages
         return null;
     }
 
-    /// <summary>
-    /// Applies the filter's client, paused and text criteria. <paramref name="labelSlot"/> carries the slot of the last label
-    /// read (-1 for none) between calls, as a lookup hint.
-    /// </summary>
-    private static bool Matches(this JobTables tables, in JobRecord job, in JobFilter filter, ref int labelSlot)
+    /// <summary>Applies the filter's client, paused and text criteria.</summary>
+    private bool Matches(in JobRecord job)
     {
         if (!filter.MatchesClient(job.Client) || (filter.IsPausedOnly && !job.IsPaused))
         {
@@ -193,9 +183,9 @@ internal static class JobPages
             return true;
         }
 
-        labelSlot = tables.Labels.Records.FindAdjacent(labelSlot, filter.IsNewestFirst ? -1 : 1, job.Id);
-        return labelSlot >= 0
-            && filter.Search.MatchesName(tables.Labels.ReadName(labelSlot, stackalloc char[Limits.MaxNameBytes]));
+        _labelSlot = tables.Labels.Records.FindAdjacent(_labelSlot, filter.IsNewestFirst ? -1 : 1, job.Id);
+        return _labelSlot >= 0
+            && filter.Search.MatchesName(tables.Labels.ReadName(_labelSlot, stackalloc char[Limits.MaxNameBytes]));
     }
 }
 
@@ -241,16 +231,16 @@ internal readonly record struct PageCursor(int Queue, ulong Position, UInt128 Jo
         if (parts.Length is not (2 or 3)
             || !int.TryParse(parts[0], out int queue)
             || !ulong.TryParse(parts[1], out ulong position)
-            || queue is < 0 or >= JobTables.TotalQueueCount
-            || JobTables.IndexOfQueue(queue) >= JobTables.JobQueueCount
+            || queue is < 0 or >= QueueIndex.Count
+            || QueueIndex.FromNumber(queue) >= QueueIndex.JobQueueCount
             || (parts.Length == 3 && !UInt128.TryParse(parts[2], out job)))
         {
             return false;
         }
 
-        cursor = new PageCursor(JobTables.IndexOfQueue(queue), position, job);
+        cursor = new PageCursor(QueueIndex.FromNumber(queue), position, job);
         return true;
     }
 
-    public override string ToString() => $"{JobTables.NumberOfQueue(Queue)}-{Position}{(Job == default ? "" : $"-{Job}")}";
+    public override string ToString() => $"{QueueIndex.ToNumber(Queue)}-{Position}{(Job == default ? "" : $"-{Job}")}";
 }

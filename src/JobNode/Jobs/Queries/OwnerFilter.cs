@@ -1,4 +1,4 @@
-using JobNode.Jobs.Sharing;
+using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Queries;
@@ -10,20 +10,20 @@ internal static class OwnerFilter
     /// Returns the owner's name, or null for all clients. A preference lapses if the caller has no jobs to prefer, which is the
     /// case for operators and consumers.
     /// </summary>
-    /// <param name="tables">The current state.</param>
     /// <param name="owner">What the request asks for, or null.</param>
     /// <param name="batches">The keys of the selected batch, or a single zero.</param>
-    /// <param name="isPull">A pull is resolved in the log, where older voters know neither senders nor, at first, names.</param>
-    public static string? ResolveOwner(this JobTables tables, Owner? owner, ReadOnlySpan<UInt128> batches, bool isPull)
+    /// <param name="labels">Says who has jobs.</param>
+    /// <param name="senders">Says who is about to have some. Null for a pull, whose rule in the log ignores them.</param>
+    public static string? Resolve(Owner? owner, ReadOnlySpan<UInt128> batches, Labels labels, Senders? senders)
     {
-        if (owner is null || (isPull && !tables.Clients.AreNamed))
+        if (owner is null)
         {
             return null;
         }
 
         foreach (UInt128 batch in batches)
         {
-            if (!owner.IsPreference || tables.HasJobsOf(owner.Name, batch) || (!isPull && tables.Senders.Has(owner.Name, batch)))
+            if (!owner.IsPreference || labels.HasJobsOf(owner.Name, batch) || senders?.Has(owner.Name, batch) == true)
             {
                 return owner.Name;
             }

@@ -14,8 +14,11 @@ internal static class SmallClientPages
     /// <summary>About as much work as a scan of <see cref="JobPages.MaxScanned"/> jobs.</summary>
     private const int MaxJobs = 2_000;
 
-    /// <summary>Returns the client that a listing is restricted to, if sorting its jobs is the cheaper way.</summary>
-    public static Client? FindSmallClient(this JobTables tables, JobFilter filter)
+    /// <summary>
+    /// Sorts a client's jobs from a cursor on, each with the cursor of a page that would begin with it. Returns null unless the
+    /// listing is restricted to one client and this is the cheaper way.
+    /// </summary>
+    public static IEnumerable<(int Slot, PageCursor Cursor)>? TrySort(JobTables tables, JobFilter filter, PageCursor from)
     {
         if (filter.Clients is not [int number] || tables.Clients.Find(number) is not { Jobs: <= MaxJobs } client)
         {
@@ -24,13 +27,11 @@ internal static class SmallClientPages
 
         int scanned = filter.Batches?.Sum(key => tables.Labels.FindBatch(key)?.Jobs.Count ?? 0)
             ?? (filter.IsChronological ? tables.Jobs.Count : 0);
-        return scanned > 2 * client.Jobs ? client : null;
-    }
+        if (scanned <= 2 * client.Jobs)
+        {
+            return null;
+        }
 
-    /// <summary>Sorts a client's jobs from a cursor on, each with the cursor of a page that would begin with it.</summary>
-    public static IEnumerable<(int Slot, PageCursor Cursor)> SortJobsOf(
-        this JobTables tables, Client client, JobFilter filter, PageCursor from)
-    {
         var order = Comparer<PageCursor>.Create((a, b) => a.Queue != b.Queue ? a.Queue.CompareTo(b.Queue)
             : (filter.IsNewestFirst ? -1 : 1) * new EnqueueTime(a.Position, a.Job).CompareTo(new EnqueueTime(b.Position, b.Job)));
         return SlotsOf(tables, client)
@@ -57,7 +58,7 @@ internal static class SmallClientPages
         SequenceQueue?[] queues =
         [
             .. Enumerable.Range(0, PendingQueue.QueuesPerClient)
-                .Select(priority => tables.Pending[PendingQueue.IndexOf(client.Number, priority)]),
+                .Select(priority => tables.Queues.Pending[PendingQueue.IndexOf(client.Number, priority)]),
             client.Results[JobState.Completed].Queue,
             client.Results[JobState.Pulled].Queue,
             client.Results[JobState.Cancelled].Queue,

@@ -1,27 +1,32 @@
-using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 
 namespace JobNode.Jobs.Sharing;
 
 /// <summary>
 /// How the job capacity is shared. A client's quota counts only unfinished and unpulled jobs, so its batches and pulled jobs
-/// could still fill the cluster. Under <see cref="JobTables.HasFairLimits"/>, the last tenth is therefore reserved for clients
-/// that hold at most half.
+/// could still fill the cluster. A part is therefore reserved for clients that use at most half.
 /// </summary>
-internal static class Capacity
+internal sealed class Capacity(JobTables tables)
 {
+    public CapacityPolicy Policy { get; set; } = CapacityPolicy.Fair;
+
     /// <summary>The capacity in use, in jobs.</summary>
-    public static long Load(this JobTables tables) => tables.Weight + tables.WeightOfBatches(tables.Labels.PartCount);
+    public long Load => tables.Jobs.Weight + ((long)tables.Labels.PartCount * Policy.BatchWeight);
+
+    public bool RefusesNewBatches => tables.Labels.Batches.Count >= Policy.MaxBatches;
+
+    private bool CanEvictEarly => tables.Queues.Cancelled.Count > 0 || tables.HasExpired(EarlyExpiry);
+
+    private Expire EarlyExpiry => new() { FinishedBeforeMs = tables.LastTimeMs - Limits.MinPulledRetentionMs, Max = 100 };
 
     /// <summary>Evicts finished jobs early until a new one fits. The work is proportional to its weight.</summary>
-    public static bool TryMakeRoom(this JobTables tables, Job command, int weight, int maxJobs)
+    public bool TryMakeRoom(Job command, int weight, int maxJobs)
     {
         // A job that evicts as much as it adds always fits, however far the load is above its client's limit.
-        long before = tables.HasFairLimits ? tables.Load() : 0;
-        while (tables.Weight + weight > maxJobs || (tables.HasFairLimits && IsOverLimit()))
+        long before = Load;
+        while (tables.Jobs.Weight + weight > maxJobs || IsOverLimit())
         {
-            if (!tables.TryEvictEarly())
+            if (!TryEvictEarly())
             {
                 return false;
             }
@@ -31,37 +36,55 @@ internal static class Capacity
 
         bool IsOverLimit()
         {
-            long after = tables.Load() + weight;
-            if (after + Limits.BatchWeight <= Unreserved(maxJobs))
+            long after = Load + weight;
+            if (after + Policy.BatchWeight <= Unreserved(maxJobs))
             {
                 return false;
             }
 
             Client? client = tables.Clients.Find(command);
             UInt128 batch = command.BatchKey.ToUInt128();
-            bool addsPart = batch != UInt128.Zero && !tables.HasJobsOf(Clients.NameOf(command), batch);
-            bool isLarge = client is not null && tables.IsLarge(client, command.ClientJobsMax, maxJobs);
-            return after + (addsPart ? Limits.BatchWeight : 0) > Math.Max(isLarge ? Unreserved(maxJobs) : maxJobs, before);
+            bool addsPart = batch != UInt128.Zero && !tables.Labels.HasJobsOf(Clients.NameOf(command), batch);
+            bool isLarge = client is not null && IsLarge(client, command.ClientJobsMax, maxJobs);
+            return after + (addsPart ? Policy.BatchWeight : 0) > Math.Max(isLarge ? Unreserved(maxJobs) : maxJobs, before);
         }
     }
 
     /// <summary>Whether the queue refuses some job of any client.</summary>
-    public static bool IsFull(this JobTables tables, int maxJobs) =>
-        tables.Load() + HeaviestJob(maxJobs) > maxJobs && !tables.CanEvictEarly();
+    public bool IsFull(int maxJobs) => Load + HeaviestJob(maxJobs) > maxJobs && !CanEvictEarly;
 
     /// <summary>Whether the queue refuses some job of a client that may not use the reserve.</summary>
-    public static bool IsFullForLargeClient(this JobTables tables, uint quota, int maxJobs) =>
-        tables.HasFairLimits && tables.Load() + HeaviestJob(maxJobs) > Unreserved(maxJobs) && !tables.CanEvictEarly()
-        && tables.Clients.All.Any(client => tables.IsLarge(client, quota, maxJobs));
-
-    private static int Unreserved(int maxJobs) => maxJobs - (maxJobs / 10);
+    public bool IsFullForLargeClient(uint quota, int maxJobs) => Load + HeaviestJob(maxJobs) > Unreserved(maxJobs)
+        && !CanEvictEarly && tables.Clients.All.Any(client => IsLarge(client, quota, maxJobs));
 
     private static int HeaviestJob(int maxJobs) => Math.Min(1 + Limits.MaxProofPoints + Limits.BatchWeight, maxJobs / 20);
 
-    /// <summary>A quota above half of the capacity lets a client use that much, reserve included.</summary>
-    private static bool IsLarge(this JobTables tables, Client client, uint quota, int maxJobs) => quota > 0
-        && client.Weight + tables.WeightOfBatches(tables.Labels.CountParts(client.Number)) > Math.Max(maxJobs / 2, quota);
+    private long Unreserved(int maxJobs) => maxJobs - ((long)maxJobs * Policy.ReservePercent / 100);
 
-    private static long WeightOfBatches(this JobTables tables, int parts) =>
-        tables.HasFairLimits ? (long)parts * Limits.BatchWeight : 0;
+    /// <summary>A quota above half of the capacity lets a client use that much, reserve included.</summary>
+    private bool IsLarge(Client client, uint quota, int maxJobs) => quota > 0
+        && client.Weight + ((long)tables.Labels.CountParts(client.Number) * Policy.BatchWeight) > Math.Max(maxJobs / 2, quota);
+
+    /// <summary>Frees capacity before retention ends by evicting a cancelled job or, failing that, some pulled jobs.</summary>
+    /// <returns>False if nothing could be evicted.</returns>
+    private bool TryEvictEarly()
+    {
+        if (tables.Queues.Cancelled.TryNext(0, out _, out int cancelled))
+        {
+            tables.Jobs.Evict(cancelled);
+            return true;
+        }
+
+        int before = tables.Jobs.Count;
+        tables.Expire(EarlyExpiry);
+        return tables.Jobs.Count < before;
+    }
+}
+
+/// <param name="BatchWeight">What a client's part of a batch costs, in jobs.</param>
+/// <param name="ReservePercent">The part of the capacity that large clients cannot use.</param>
+/// <param name="MaxBatches">The number of batches, whatever they cost.</param>
+internal readonly record struct CapacityPolicy(int BatchWeight, int ReservePercent, int MaxBatches)
+{
+    public static CapacityPolicy Fair => new(Limits.BatchWeight, ReservePercent: 10, MaxBatches: int.MaxValue);
 }

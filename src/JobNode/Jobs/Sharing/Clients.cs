@@ -16,11 +16,8 @@ internal sealed class Clients
     /// <summary>The unused numbers below the length of <see cref="_byNumber"/>.</summary>
     private readonly SortedSet<int> _free = [];
 
-    /// <summary>Null once the NameClients command has been applied.</summary>
-    public ClientBuckets? Buckets { get; set; } = new();
-
-    /// <summary>Whether the rules of protocol 6 are in force. Until then, its fields are ignored, as older voters do.</summary>
-    public bool AreNamed => Buckets is null;
+    /// <summary>Says what the numbers stand for while older rules are in force; otherwise null.</summary>
+    public ClientBuckets? Buckets { get; set; }
 
     public int Count => _byNumber.Count - _free.Count;
 
@@ -32,17 +29,18 @@ internal sealed class Clients
     /// <summary>The sum of the named clients' hashes.</summary>
     public UInt128 Digest { get; private set; }
 
-    /// <summary>The owner of an existing job, or any bucket: a snapshot has the names of those without jobs too.</summary>
-    public Client this[int number] => AreNamed ? _byNumber[number]! : GetOrCreate(number);
+    /// <summary>The client with a number that is in use.</summary>
+    public Client this[int number] =>
+        Find(number) ?? (Buckets is null ? throw new InvariantException("a job has no client") : GetOrCreate(number));
 
-    public Client? Find(int number) => _byNumber.ElementAtOrDefault(number);
+    public Client? Find(int number) => (uint)number < _byNumber.Count ? _byNumber[number] : null;
 
     public Client? Find(string name) => _byName.GetValueOrDefault(name);
 
     /// <summary>Returns the client that a new job would belong to, or null if that has no jobs yet.</summary>
-    public Client? Find(Job command) => AreNamed ? Find(NameOf(command)) : _byNumber.ElementAtOrDefault((int)command.Client);
+    public Client? Find(Job command) => Buckets is null ? Find(NameOf(command)) : Find((int)command.Client);
 
-    /// <summary>Returns the numbers of the clients with this name. Only buckets can yield more than one.</summary>
+    /// <summary>Returns the numbers of the clients with this name. Only <see cref="Buckets"/> yield more than one.</summary>
     public int[] NumbersOf(string name) => Buckets?.Find(name) ?? (Find(name) is { } client ? [client.Number] : []);
 
     /// <summary>Returns the display name for a job's client, or null if it is unknown.</summary>
@@ -50,11 +48,17 @@ internal sealed class Clients
 
     public static string NameOf(Job command) => command.ClientName.Length > 0 ? command.ClientName : "unknown";
 
+    /// <summary>Returns the name by which pause rules know a new job's client.</summary>
+    public string Identify(Job command) => Buckets?.Identify(command) ?? NameOf(command);
+
+    /// <summary>Whether a job is known to belong to another client.</summary>
+    public bool IsForeign(in JobRecord job, string name) => Buckets is null && NameOf(job.Client) != name;
+
     /// <summary>Returns the number for a new job's client, and registers its name if it is new.</summary>
-    public int Register(Job command) => !AreNamed ? (int)command.Client
+    public int Register(Job command) => Buckets is not null ? (int)command.Client
         : (Find(command) ?? Add(_free.Count > 0 ? _free.Min : _byNumber.Count, NameOf(command))).Number;
 
-    /// <summary>Adds a client, or names a bucket.</summary>
+    /// <summary>Adds a client, or names one that has only a number.</summary>
     public Client Add(int number, string name)
     {
         Client client = GetOrCreate(number);
@@ -64,10 +68,19 @@ internal sealed class Clients
         return client;
     }
 
-    /// <summary>Counts a job for its client.</summary>
-    public void AddJob(int number) =>
-        (AreNamed ? _byNumber.ElementAtOrDefault(number) ?? throw new InvariantException("a job has no client")
-            : GetOrCreate(number)).Jobs++;
+    /// <summary>Subtracts an evicted job.</summary>
+    /// <returns>True if its client is now forgotten.</returns>
+    public bool RemoveJob(int number)
+    {
+        Client client = this[number];
+        bool isForgotten = --client.Jobs == 0 && Buckets is null;
+        if (isForgotten)
+        {
+            Remove(client);
+        }
+
+        return isForgotten;
+    }
 
     public void Remove(Client client)
     {

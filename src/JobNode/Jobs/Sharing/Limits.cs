@@ -29,9 +29,6 @@ internal static class Limits
     /// <summary>What a client's part of a batch costs against <see cref="MaxJobs"/>: it takes about as much memory.</summary>
     public const int BatchWeight = 16;
 
-    /// <summary>The number of batches until limits are fair.</summary>
-    public const int MaxLegacyBatches = 10_000;
-
     /// <summary>The number of unfinished <see cref="Senders"/>, alive or not.</summary>
     public const int MaxSenders = 20_000;
 
@@ -53,8 +50,8 @@ internal static class Limits
     public const int MaxEmptyPulls = 65_536;
 
     /// <summary>
-    /// Under fair limits, this many are remembered for <see cref="MinPulledRetentionMs"/>, so that one busy poller does not push
-    /// out the fences of others within seconds.
+    /// This many are remembered for <see cref="MinPulledRetentionMs"/>, so that one busy poller does not push out the
+    /// fences of others within seconds.
     /// </summary>
     public const int MaxRecentEmptyPulls = 1 << 20;
 
@@ -63,9 +60,6 @@ internal static class Limits
 
     /// <summary>The number of pause rules of one kind: by clients or by operators, and with or without a batch.</summary>
     public const int MaxPausesPerKind = MaxClients;
-
-    /// <summary>The number of pause rules before clients are named.</summary>
-    public const int MaxPausesOfBuckets = 100;
 
     /// <summary>The maximum number of quarantined nodes. Beyond this, the oldest entry is dropped.</summary>
     public const int MaxQuarantined = 1000;

@@ -15,8 +15,8 @@ internal sealed class Pauses
     private readonly Dictionary<Pool, int> _counts = [];
     private int _fullPools;
 
-    /// <summary>Which limits apply. It follows the switches of <see cref="JobTables"/>.</summary>
-    public PauseLimit Limit { get; set; }
+    /// <summary>A limit on all rules together, besides those of each <see cref="Pool"/>.</summary>
+    public int MaxRules { get; set; } = int.MaxValue;
 
     public IReadOnlyCollection<Pause> All => _rules;
 
@@ -24,54 +24,35 @@ internal sealed class Pauses
     public UInt128 Digest { get; private set; }
 
     /// <summary>Whether some new rule would be refused.</summary>
-    public bool IsFull => Limit switch
-    {
-        PauseLimit.Buckets => _rules.Count >= Limits.MaxPausesOfBuckets,
-        PauseLimit.Shared => _rules.Count >= Limits.MaxPausesPerClient,
-        _ => _fullPools > 0,
-    };
+    public bool IsFull => _rules.Count >= MaxRules || _fullPools > 0;
 
-    /// <summary>A command names its client both ways. This keeps only the fields that the rules in force know.</summary>
-    public static Pause Normalize(Pause rule, bool areClientsNamed)
+    public static StateHash Hash(StateHash hash, Pause rule)
     {
-        var normalized = new Pause { BatchKey = rule.BatchKey, Name = rule.Name };
-        if (areClientsNamed)
-        {
-            (normalized.ClientName, normalized.ByOperator) = (rule.ClientName, rule.ByOperator);
-        }
-        else if (rule.HasClient)
-        {
-            normalized.Client = rule.Client;
-        }
-
-        return normalized;
+        hash = hash.Add(rule.HasClient ? rule.Client + 1UL : 0).Add(rule.BatchKey.ToUInt128());
+        hash = hash.AddText(rule.Name).AddText(rule.ClientName);
+        return rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
     }
 
     /// <summary>Returns the highest level at which a rule pauses a new job.</summary>
-    /// <param name="job">The enqueue command.</param>
-    /// <param name="areClientsNamed">See <see cref="Clients.AreNamed"/>.</param>
-    public PauseLevel LevelFor(Job job, bool areClientsNamed)
+    public PauseLevel LevelFor(string client, UInt128 batch)
     {
-        if (_rules.Count == 0)
-        {
-            return PauseLevel.None;
-        }
-
-        UInt128 batch = job.BatchKey.ToUInt128();
-        Target client = areClientsNamed ? new(null, Clients.NameOf(job), 0) : new(job.Client, "", 0);
         PauseLevel level = PauseLevel.None;
-        foreach (Target target in (ReadOnlySpan<Target>)
-            [client, client with { Batch = batch }, new(null, "", batch), new(null, "", 0)])
+        if (_rules.Count > 0)
         {
-            level = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && LevelOf(rule) > level ? LevelOf(rule) : level;
+            foreach (Target target in (ReadOnlySpan<Target>)[new(client, 0), new(client, batch), new("", batch), new("", 0)])
+            {
+                level = _byTarget.GetValueOrDefault(target).Node?.Value is { } rule && LevelOf(rule) > level
+                    ? LevelOf(rule)
+                    : level;
+            }
         }
 
         return level;
     }
 
     /// <summary>Whether a rule for all clients names this batch or, if its key is zero, whether there is any such rule.</summary>
-    public bool HasRuleForAllClients(UInt128 batch) => batch != 0 ? _byTarget.ContainsKey(new Target(null, "", batch))
-        : Limit == PauseLimit.Buckets ? _rules.Any(rule => !rule.HasClient)
+    public bool HasRuleForAllClients(UInt128 batch) => batch != 0
+        ? _byTarget.ContainsKey(new Target("", batch))
         : Pool.Kinds.Any(kind => _counts.ContainsKey(kind with { Client = "" }));
 
     /// <summary>Adds a rule. An operator's rule replaces a client's own for the same target, whatever the limits.</summary>
@@ -86,7 +67,7 @@ internal sealed class Pauses
 
             Unlink(existing);
         }
-        else if (Limit == PauseLimit.Fair ? Pool.Of(rule).Any(pool => _counts.GetValueOrDefault(pool) >= pool.Size) : IsFull)
+        else if (_rules.Count >= MaxRules || Pool.Of(rule).Any(pool => _counts.GetValueOrDefault(pool) >= pool.Size))
         {
             return Code.TooManyPauses;
         }
@@ -95,9 +76,10 @@ internal sealed class Pauses
         return Code.Ok;
     }
 
-    /// <summary>Adds a rule regardless of the limits.</summary>
+    /// <summary>Adds a rule regardless of the limits. Of its fields, keeps only those that matter.</summary>
     public void Restore(Pause rule)
     {
+        rule = new() { BatchKey = rule.BatchKey, Name = rule.Name, ClientName = rule.ClientName, ByOperator = rule.ByOperator };
         var target = Target.Of(rule);
         UInt128 hash = Hash(new StateHash(StateHash.ItemKind.Pause), rule).Finish();
         Invariant.That(_byTarget.TryAdd(target, (_rules.AddLast(rule), hash)), "a target has one rule");
@@ -114,7 +96,7 @@ internal sealed class Pauses
     public Code Remove(Pause rule)
     {
         var outer = Target.Of(rule);
-        bool isEverything = outer == new Target(null, "", 0);
+        bool isEverything = outer == new Target("", 0);
         int before = _rules.Count;
         if (isEverything && rule.ByOperator)
         {
@@ -131,16 +113,6 @@ internal sealed class Pauses
         }
 
         return _rules.Count < before ? Code.Ok : Code.Duplicate;
-    }
-
-    /// <summary>Before fair limits, the rules are hashed one after the other, so the digest has to visit them all.</summary>
-    public StateHash AddToHash(StateHash hash) => Limit == PauseLimit.Fair ? hash.Add(Digest) : _rules.Aggregate(hash, Hash);
-
-    private static StateHash Hash(StateHash hash, Pause rule)
-    {
-        hash = hash.Add(rule.HasClient ? rule.Client + 1UL : 0).Add(rule.BatchKey.ToUInt128());
-        hash = hash.AddText(rule.Name).AddText(rule.ClientName);
-        return rule.ByOperator ? hash.Add(ulong.MaxValue) : hash;
     }
 
     private void Clear()
@@ -184,15 +156,13 @@ internal sealed class Pauses
 
     private static PauseLevel LevelOf(Pause rule) => rule.ByOperator ? PauseLevel.Operator : PauseLevel.Owner;
 
-    /// <summary>What a rule applies to. Null, empty and zero mean any.</summary>
-    private readonly record struct Target(uint? Bucket, string Client, UInt128 Batch)
+    /// <summary>What a rule applies to. Empty and zero mean any.</summary>
+    private readonly record struct Target(string Client, UInt128 Batch)
     {
-        public static Target Of(Pause rule) =>
-            new(rule.HasClient ? rule.Client : null, rule.ClientName, rule.BatchKey.ToUInt128());
+        public static Target Of(Pause rule) => new(rule.ClientName, rule.BatchKey.ToUInt128());
 
         /// <summary>If this is a client's part of a batch: the client, and the batch.</summary>
-        public Target[] Wider =>
-            Batch != 0 && (Bucket is not null || Client.Length > 0) ? [this with { Batch = 0 }, new(null, "", Batch)] : [];
+        public Target[] Wider => Batch != 0 && Client.Length > 0 ? [new(Client, 0), new("", Batch)] : [];
     }
 
     /// <summary>
@@ -213,17 +183,6 @@ internal sealed class Pauses
         public static Pool[] Of(Pause rule) =>
             [new(LevelOf(rule), !rule.BatchKey.IsEmpty, null), new(LevelOf(rule), !rule.BatchKey.IsEmpty, rule.ClientName)];
     }
-}
-
-internal enum PauseLimit
-{
-    /// <summary>Until clients are named.</summary>
-    Buckets,
-
-    /// <summary>Until limits are fair, all share what one client may have.</summary>
-    Shared,
-
-    Fair,
 }
 
 /// <summary>Who has paused a job. Resuming it needs at least the same level.</summary>

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using JobNode.Jobs.Batches;
 using JobNode.Jobs.Collections;
 using JobNode.Jobs.Delivery;
-using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
@@ -23,45 +22,41 @@ internal sealed class JobSnapshot : IDisposable
 
     public JobSnapshot(JobTables tables)
     {
-        tables.CheckCounts();
+        tables.Jobs.CheckCounts();
         _header = new SnapshotHeader
         {
             LastTimeMs = tables.LastTimeMs,
             DifferentResults = tables.DifferentResults,
-            HasOldKeys = tables.HasLegacyKeys,
             Digest = tables.Digest.ToBytes(),
             Jobs = (uint)tables.Jobs.Count,
-            Pulls = (uint)tables.Pulls.Records.Count,
+            Pulls = (uint)tables.Deliveries.Pulls.Records.Count,
             Batches = (uint)tables.Labels.Batches.Count,
             Labels = (uint)tables.Labels.Records.Count,
-            Leases = (uint)tables.Leases.Records.Count,
-            ProofPoints = (uint)tables.Proofs.Points.Count,
-            HasNamedClients = tables.Clients.AreNamed,
-            HasFairLimits = tables.HasFairLimits,
-            FirstPendingSequence = tables.Pending.FirstSequence,
+            Leases = (uint)tables.Deliveries.Leases.Records.Count,
+            ProofPoints = (uint)tables.Jobs.Proofs.Points.Count,
+            FirstPendingSequence = tables.Queues.Pending.FirstSequence,
         };
-        _header.Quarantined.Add(tables.Quarantined);
+        _header.Quarantined.Add(tables.Quarantines.All);
         _header.Queues.Add(tables.UsedQueues.Select(index => new QueueRange
         {
-            Number = (uint)JobTables.NumberOfQueue(index),
+            Number = (uint)QueueIndex.ToNumber(index),
             First = tables.QueueAt(index)!.First,
             Next = tables.QueueAt(index)!.Next,
         }));
         _header.Pauses.Add(tables.Pauses.All);
         _header.Senders.Add(tables.Senders.All);
-        _header.Clients.Add(tables.Clients.Buckets?.All
-            ?? tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
-        _header.Cancellations.Add(tables.Cancellations.All);
+        _header.Clients.Add(
+            tables.Clients.All.Select(client => new ClientName { Client = (uint)client.Number, Name = client.Name }));
+        _header.Cancellations.Add(tables.Queues.Cancellations.All);
+        _header.Consumers.Add(tables.Deliveries.Pulls.Consumers.All);
+        tables.LegacyRules.WriteTo(_header);
 
-        // Older versions reject higher numbers.
-        int maxConsumers = tables.Clients.AreNamed ? Limits.MaxClients : ClientBuckets.Count;
-        _header.Consumers.Add(tables.Pulls.Consumers.All.Where(consumer => consumer.Client < maxConsumers));
-
-        FrozenChunks<KeyRecord> keys = Freeze(tables.Keys);
+        int maxConsumers = tables.LegacyRules.MaxClients;
+        FrozenChunks<KeyRecord> keys = Freeze(tables.Jobs.Keys);
         FrozenChunks<LongName> longNames = Freeze(tables.Labels.LongNames);
         _sections =
         [
-            ToMessages(Freeze(tables.Jobs), record =>
+            ToMessages(Freeze(tables.Jobs.Records), record =>
             {
                 Job job = record.ToJob();
                 job.Sequence = record.Sequence;
@@ -74,7 +69,7 @@ internal sealed class JobSnapshot : IDisposable
 
                 return job;
             }),
-            ToMessages(Freeze(tables.Pulls.Records), pull => new SnapshotPull
+            ToMessages(Freeze(tables.Deliveries.Pulls.Records), pull => new SnapshotPull
             {
                 Key = pull.Key.ToBytes(),
                 TimeMs = pull.TimeMs,
@@ -92,13 +87,13 @@ internal sealed class JobSnapshot : IDisposable
                 BatchKey = label.Batch.ToBytes(),
                 Sequence = label.Sequence,
             }),
-            ToMessages(Freeze(tables.Leases.Records), lease => new SnapshotLease
+            ToMessages(Freeze(tables.Deliveries.Leases.Records), lease => new SnapshotLease
             {
                 Job = lease.Job.ToBytes(),
                 LeaseSequence = lease.Sequence,
                 Deliveries = lease.Deliveries,
             }),
-            ToMessages(Freeze(tables.Proofs.Points), point => new SnapshotProofPoint
+            ToMessages(Freeze(tables.Jobs.Proofs.Points), point => new SnapshotProofPoint
             {
                 Job = point.Job.ToBytes(),
                 Position = point.Position,
@@ -189,12 +184,11 @@ internal sealed class JobSnapshot : IDisposable
         Require(header.Jobs <= Limits.MaxJobs, "too many jobs");
         tables.LastTimeMs = RequireTime(header.LastTimeMs);
         tables.DifferentResults = header.DifferentResults;
-        tables.HasLegacyKeys = header.HasOldKeys;
-        tables.Quarantined.AddRange(header.Quarantined);
+        tables.LegacyRules.RestoreFrom(header);
+        tables.Quarantines.Restore(header.Quarantined);
         foreach (Pause pause in header.Pauses)
         {
-            // Versions up to 0.11 store the fields of a newer leader's command, although they neither hash nor obey them.
-            tables.Pauses.Restore(Pauses.Normalize(pause, header.HasNamedClients));
+            tables.Pauses.Restore(pause);
         }
 
         foreach (Sender sender in header.Senders)
@@ -205,35 +199,33 @@ internal sealed class JobSnapshot : IDisposable
         RestoreClients(tables, header);
         foreach (QueueRange range in header.Queues)
         {
-            Require(range.Number < JobTables.TotalQueueCount, "a queue number is out of bounds");
-            int index = JobTables.IndexOfQueue((int)range.Number);
-            (tables.QueueAt(index) ?? tables.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
+            Require(range.Number < QueueIndex.Count, "a queue number is out of bounds");
+            int index = QueueIndex.FromNumber((int)range.Number);
+            (tables.QueueAt(index) ?? tables.Queues.Pending.GetOrCreate(index)).BeginRestore(range.First, range.Next);
         }
 
-        tables.Pending.FirstSequence = header.FirstPendingSequence;
+        tables.Queues.Pending.FirstSequence = header.FirstPendingSequence;
         for (uint remaining = header.Jobs; remaining > 0; remaining--)
         {
             RestoreJob(tables, input);
         }
 
-        tables.IndexRestoredJobs();
+        tables.Jobs.IndexRestored();
 
-        // Up to 0.11, several consumers could share a number.
-        Dictionary<uint, string> consumers = header.Consumers.GroupBy(consumer => consumer.Client + 1).ToDictionary(
-            names => names.Key, names => string.Join(" or ", names.Reverse().Select(consumer => consumer.Name)));
+        Dictionary<uint, string> consumers = header.Consumers.ToDictionary(known => known.Client + 1, known => known.Name);
         for (uint remaining = header.Pulls; remaining > 0; remaining--)
         {
             SnapshotPull pull = input.ReadMessage(SnapshotPull.Parser);
             Require(pull.Kind is >= PullKind.Taken and <= PullKind.Ended, "the kind of a pull is unknown");
-            ushort consumer = tables.Pulls.Consumers.Acquire(consumers.GetValueOrDefault(pull.Client));
+            ushort consumer = tables.Deliveries.Pulls.Consumers.Acquire(consumers.GetValueOrDefault(pull.Client));
 
             // The time is not range-checked: a clock correction shifts a lease's expiry by an arbitrary amount.
             var record = new PullRecord(
                 pull.Key.ToUInt128(), pull.TimeMs, pull.Sequence, pull.FirstSequence, pull.Jobs, pull.Kind, consumer);
-            Require(tables.Pulls.Restore(record), "a pull has an invalid sequence number");
+            Require(tables.Deliveries.Pulls.Restore(record), "a pull has an invalid sequence number");
         }
 
-        tables.Pulls.Records.BuildIndex();
+        tables.Deliveries.Pulls.Records.BuildIndex();
 
         for (uint remaining = header.Batches; remaining > 0; remaining--)
         {
@@ -252,7 +244,7 @@ internal sealed class JobSnapshot : IDisposable
                 Batch = input.Bytes(SnapshotLabel.BatchKeyFieldNumber).ToUInt128(),
                 Sequence = input.Varint(SnapshotLabel.SequenceFieldNumber),
             };
-            jobSlot = tables.Jobs.FindAdjacent(jobSlot, 1, record.Job);
+            jobSlot = tables.Jobs.Records.FindAdjacent(jobSlot, 1, record.Job);
             Require(
                 jobSlot >= 0
                     && tables.Labels.Restore(record, input.Bytes(SnapshotLabel.NameFieldNumber), jobSlot, tables.Jobs[jobSlot]),
@@ -261,23 +253,23 @@ internal sealed class JobSnapshot : IDisposable
 
         tables.Labels.Records.BuildIndex();
         tables.Labels.LongNames.BuildIndex();
-        tables.IndexRestoredClients();
+        tables.Queues.IndexRestored();
         for (uint remaining = header.Leases; remaining > 0; remaining--)
         {
             SnapshotLease lease = input.ReadMessage(SnapshotLease.Parser);
             var record = new LeaseRecord(lease.Job.ToUInt128(), lease.LeaseSequence, lease.Deliveries);
-            Require(tables.RestoreLease(record), "a lease has no result, or an invalid sequence number");
+            Require(tables.Deliveries.RestoreLease(record), "a lease has no result, or an invalid sequence number");
         }
 
         for (uint remaining = header.ProofPoints; remaining > 0; remaining--)
         {
             SnapshotProofPoint point = input.ReadMessage(SnapshotProofPoint.Parser);
             var digest = Digest512.From(point.Digest.Span);
-            tables.Proofs.Points.Restore(
+            tables.Jobs.Proofs.Points.Restore(
                 new ProofPoint(point.Job.ToUInt128(), point.Position, point.Previous, digest, (int)point.Count));
         }
 
-        tables.Proofs.Points.BuildIndex();
+        tables.Jobs.Proofs.Points.BuildIndex();
         Require(
             tables.Labels.BatchesByKey.Values.All(batch => batch.Parts.Values.All(part => part.Retained > 0)),
             "an owner of a batch has no jobs in it");
@@ -287,17 +279,14 @@ internal sealed class JobSnapshot : IDisposable
 
     private static void RestoreClients(JobTables tables, SnapshotHeader header)
     {
-        tables.Clients.Buckets = header.HasNamedClients ? null : new ClientBuckets(header.Clients);
-        tables.Pauses.Limit = header.HasNamedClients ? PauseLimit.Shared : PauseLimit.Buckets;
-        Require(!header.HasFairLimits || tables.UseFairLimits() == Code.Ok, "limits are fair although clients have no names");
-        foreach (ClientName client in header.HasNamedClients ? header.Clients : [])
+        foreach (ClientName client in header.Clients)
         {
             tables.Clients.Add((int)client.Client, client.Name);
         }
 
         foreach (CancelledRun run in header.Cancellations)
         {
-            tables.Cancellations.Add(run.First, run.Caller);
+            tables.Queues.Cancellations.Add(run.First, run.Caller);
         }
     }
 
@@ -313,7 +302,7 @@ internal sealed class JobSnapshot : IDisposable
         Require(state is >= JobState.Pending and <= JobState.Cancelled, "a job's state is invalid");
         Require(Enum.IsDefined(function), "a job's function is unknown");
         Require(priority <= Limits.MaxPriority, "a priority is out of bounds");
-        Require(client < (tables.Clients.AreNamed ? Limits.MaxClients : (uint)ClientBuckets.Count), "a client is out of bounds");
+        Require(client < (uint)tables.LegacyRules.MaxClients, "a client is out of bounds");
         Require(done >= 1 && done <= iterations, "a job's progress is out of bounds");
         var record = new JobRecord
         {
@@ -336,7 +325,7 @@ internal sealed class JobSnapshot : IDisposable
         };
         UInt128 key = input.Bytes(Job.KeyFieldNumber).ToUInt128();
         UInt128 fingerprint = input.Bytes(Job.FingerprintFieldNumber).ToUInt128();
-        Require(tables.Restore(record, key, fingerprint), "a job has an invalid sequence number");
+        Require(tables.Jobs.Restore(record, key, fingerprint), "a job has an invalid sequence number");
     }
 
     private static void Require(bool condition, string reason)

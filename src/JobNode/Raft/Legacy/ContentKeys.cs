@@ -2,7 +2,7 @@
 using System.Text;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
+using JobNode.Jobs.Batches;
 using JobNode.Protocol;
 using JobNode.Settings;
 
@@ -62,17 +62,17 @@ internal static class ContentKeys
         tables.Clients.Find(file) is { } client
         && (file.BatchKey.IsEmpty
             || tables.Labels.FindBatch(file.BatchKey.ToUInt128())?.Parts.GetValueOrDefault(client.Number) is { Source: 0 })
-        && tables.Keys.Find(file.Key.ToUInt128()) < 0;
+        && tables.Jobs.Keys.Find(file.Key.ToUInt128()) < 0;
 
     private static UInt128? FindKey(JobTables tables, Job file)
     {
         foreach (string first in Of(file))
         {
             UInt128? found = null;
-            for (string text = first; TextKey.Of($"enqueue\0{text}") is var key && tables.FindByKey(key) is { } job;)
+            for (string text = first; TextKey.Of($"enqueue\0{text}") is var key && tables.Jobs.FindByKey(key) is { } job;)
             {
-                JobLabel label = tables.FindLabel(job.Id);
-                found = BelongsTo(file, tables.ClientNameOf(job), label.Batch, label.Name) ? key : found;
+                JobLabel label = tables.Labels.Of(job.Id);
+                found = BelongsTo(file, tables.Clients.NameOf(job.Client), label.Batch, label.Name) ? key : found;
                 if (job.State != JobState.Cancelled)
                 {
                     break;

@@ -12,10 +12,10 @@ internal sealed class Migrations(VoterSet voters, NodeOptions options)
     {
         if (tables.Clients.Buckets is { } buckets && IsSupported(LogProtocol.NamedClients))
         {
-            entry.Commands.Add(new UnnamedTokens(ReadTokens).NameClients(buckets, tables.Pauses.All));
+            entry.Commands.Add(new UnnamedTokens(ReadTokens).NameClients(buckets, tables.LegacyRules.PausesOfBuckets));
         }
 
-        if (!tables.HasFairLimits && IsSupported(LogProtocol.FairLimits))
+        if (!tables.LegacyRules.HasFairLimits && IsSupported(LogProtocol.FairLimits))
         {
             entry.Commands.Add(new Command { UseFairLimits = true });
             entry.Commands.Add(new UnnamedTokens(ReadTokens).RepairPauses(tables));

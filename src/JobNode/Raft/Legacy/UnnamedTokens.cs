@@ -1,7 +1,6 @@
 // Needed for data of versions up to 0.11, even if 0.12 or 0.13 has migrated it.
 using JobNode.Jobs;
 using JobNode.Jobs.Legacy;
-using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
 using JobNode.Settings.Legacy;
@@ -23,7 +22,7 @@ internal sealed class UnnamedTokens(Func<IEnumerable<TokenFile.Token>> readToken
     /// <summary>Returns the NameClients command, followed by the commands that rewrite the tokens' pauses.</summary>
     public List<Command> NameClients(ClientBuckets buckets, IEnumerable<Pause> rules)
     {
-        Command naming = ClientNaming.CreateCommand(buckets);
+        Command naming = buckets.ToCommand();
         foreach (ClientName known in naming.NameClients.Names)
         {
             known.Name = Find(known.Name, (int)known.Client) is [var only] ? only : known.Name;

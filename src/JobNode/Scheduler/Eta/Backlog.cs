@@ -41,19 +41,19 @@ internal sealed class Backlog(IReadOnlyDictionary<JobId, StartedJob> startedJobs
         int left = JobsPerRead;
         for (; !_isListed && left > 0; left--)
         {
-            if (tables.Pending[_listed] is { Count: > 0 })
+            if (tables.Queues.Pending[_listed] is { Count: > 0 })
             {
                 _queues.Add(_listed);
             }
 
-            _isListed = ++_listed >= tables.Pending.IndexLimit;
+            _isListed = ++_listed >= tables.Queues.Pending.IndexLimit;
         }
 
-        _jobsPerGroup = Math.Max(_jobsPerGroup, 1 + (tables.Pending.Count / MaxGroups));
+        _jobsPerGroup = Math.Max(_jobsPerGroup, 1 + (tables.Queues.Pending.Count / MaxGroups));
         for (; left > 0 && _queueIndex < _queues.Count; left--)
         {
             // Skip paused jobs: they occupy no lane and have no ETA. The queue may have been removed since the last read.
-            if (tables.Pending[_queues[_queueIndex]] is { } queue
+            if (tables.Queues.Pending[_queues[_queueIndex]] is { } queue
                 && queue.TryNext(_sequence, out ulong sequence, out int slot, skipHidden: true))
             {
                 _sequence = sequence + 1;

@@ -61,7 +61,7 @@ internal sealed partial class EtaService(
     /// <returns>The time spent computing, excluding delays.</returns>
     private async Task<TimeSpan> RefreshAsync(CancellationToken leading)
     {
-        if (jobs.Read(tables => tables.Pending.Count) == 0
+        if (jobs.Read(tables => tables.Queues.Pending.Count) == 0
             || await scheduler.QueryAsync(DispatcherSnapshot.Of, leading) is not { } state)
         {
             scheduler.Eta = null;
@@ -70,7 +70,7 @@ internal sealed partial class EtaService(
 
         EtaSnapshot? last = scheduler.Eta;
         TimeSpan now = Now;
-        ulong finished = jobs.Read(tables => tables.Completed.Next);
+        ulong finished = jobs.Read(tables => tables.Queues.Completed.Next);
         TimeSpan work = TimeSpan.Zero;
         var backlog = new Backlog(state.LongJobs);
         while (Measure(() => jobs.Read(backlog.Read)))

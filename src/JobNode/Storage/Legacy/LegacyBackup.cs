@@ -106,7 +106,7 @@ internal sealed class LegacyBackup
 
     private JobTables ReadState()
     {
-        var tables = new JobTables { HasLegacyKeys = true };
+        var tables = new JobTables { LegacyRules = { HasOldKeys = true } };
         if (!ReadBlock())
         {
             // A new cluster has no state yet.
@@ -125,7 +125,7 @@ internal sealed class LegacyBackup
             (ulong first, ulong next) = (NextUInt64(), NextUInt64());
             if (next > 0)
             {
-                (tables.QueueAt(queue) ?? tables.Pending.GetOrCreate(queue)).BeginRestore(first, next);
+                (tables.QueueAt(queue) ?? tables.Queues.Pending.GetOrCreate(queue)).BeginRestore(first, next);
             }
         }
 
@@ -135,7 +135,7 @@ internal sealed class LegacyBackup
             ReadJob(tables);
         }
 
-        tables.IndexRestoredJobs();
+        tables.Jobs.IndexRestored();
         for (; pulls > 0; pulls--)
         {
             var pull = new PullRecord
@@ -146,10 +146,10 @@ internal sealed class LegacyBackup
                 FirstJob = NextUInt64(),
                 JobCount = NextUInt32(),
             };
-            Invariant.That(tables.Pulls.Restore(pull), "a pull fits the restored state");
+            Invariant.That(tables.Deliveries.Pulls.Restore(pull), "a pull fits the restored state");
         }
 
-        tables.Pulls.Records.BuildIndex();
+        tables.Deliveries.Pulls.Records.BuildIndex();
 
         // Skip the quarantined nodes that follow: their IDs are no longer valid.
         do
@@ -176,7 +176,7 @@ internal sealed class LegacyBackup
             Sequence = NextUInt64(),
         };
         (UInt128 key, UInt128 fingerprint) = (state & HasKey) == 0 ? default : (NextId(), NextId());
-        Invariant.That(tables.Restore(job, key, fingerprint), "a job fits the restored state");
+        Invariant.That(tables.Jobs.Restore(job, key, fingerprint), "a job fits the restored state");
     }
 
     private uint NextUInt32() => BinaryPrimitives.ReadUInt32LittleEndian(Next(4));

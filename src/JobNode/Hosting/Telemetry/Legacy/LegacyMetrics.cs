@@ -26,7 +26,7 @@ internal static class LegacyMetrics
         meter.CreateObservableCounter("jobnode.verify_differed", () =>
         {
             int before = quarantined;
-            quarantined = jobs.Read(tables => tables.Quarantined.Count);
+            quarantined = jobs.Read(tables => tables.Quarantines.All.Count);
             return differed += Math.Max(0, quarantined - before);
         });
 

@@ -1,0 +1,57 @@
+using JobNode.Jobs.Legacy;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs.Delivery;
+
+/// <summary>What a pull would find if it were logged now. The leader asks, so that polling clients do not fill the log.</summary>
+internal readonly struct PullPreview(JobTables tables, long nowMs)
+{
+    /// <summary>
+    /// Whether a pull from these batches might find results. An expired lease counts, since the pull would requeue its results.
+    /// </summary>
+    public bool HasResults(UInt128[] batches, Owner? owner)
+    {
+        bool hasResults = tables.Deliveries.Pulls.NextExpiry?.ExpiryMs <= nowMs;
+        foreach (UInt128 batch in batches)
+        {
+            hasResults = hasResults || tables.Queues.HasResults(tables.FilterOf(batch, owner));
+        }
+
+        return hasResults;
+    }
+
+    /// <summary>
+    /// Resolves the idempotency key of a command that is about to be proposed. Returns the outcome of a pull that would change
+    /// nothing and so need not be logged; otherwise null.
+    /// </summary>
+    public Outcome? ShortCircuit(Command command)
+    {
+        if (LegacyKeys.HasAny(command))
+        {
+            LegacyKeys.ResolveKey(tables, command);
+        }
+
+        if ((command.Pull ?? command.Lease?.Pull) is not { } pull)
+        {
+            return null;
+        }
+
+        PullRecord? existing = tables.Deliveries.Pulls.ResolveKey(pull, nowMs);
+        if (existing is { } record && (record.Kind == PullKind.Ended || !PullAge.TryPassFence(command, record, nowMs)))
+        {
+            return new Outcome { IsOver = true };
+        }
+
+        if (existing is { EmptyPullId: 0 })
+        {
+            // A retry of a pull that returned results.
+            return null;
+        }
+
+        ulong emptyPull = existing?.EmptyPullId ?? 0;
+        bool isFenced = existing is not null && emptyPull != pull.Fence && (command.Lease is null || pull.IsOnce);
+        return isFenced || (pull.MayForget && !HasResults(LegacyKeys.BatchKeysOf(pull), pull.Owner))
+            ? new Outcome { EmptyPull = emptyPull }
+            : null;
+    }
+}

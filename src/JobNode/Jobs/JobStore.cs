@@ -1,0 +1,213 @@
+using JobNode.Jobs.Batches;
+using JobNode.Jobs.Collections;
+using JobNode.Jobs.Queries;
+using JobNode.Jobs.Sharing;
+using JobNode.Protocol;
+
+namespace JobNode.Jobs;
+
+/// <summary>
+/// The job records, with their idempotency keys and proofs. A job changes only through this class, which keeps its queue, its
+/// label and its client in step.
+/// </summary>
+internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clients clients, Labels labels)
+{
+    private int _jobsOfOtherFunctions;
+
+    public Table<JobRecord> Records => records;
+
+    public Table<KeyRecord> Keys { get; } = new();
+
+    public Proofs Proofs { get; } = new();
+
+    public EnqueueTimeIndex ByEnqueueTime { get; } = new(records);
+
+    public int Count => records.Count;
+
+    /// <summary>The sum of <see cref="JobRecord.Weight"/> over all jobs.</summary>
+    public long Weight { get; private set; }
+
+    /// <summary>Whether the state requires a node that supports other functions than SHA-512.</summary>
+    public bool UsesOtherFunctions => _jobsOfOtherFunctions > 0;
+
+    public UInt128 Digest => records.Digest + Keys.Digest + Proofs.Points.Digest;
+
+    public long FreeBytes => records.FreeBytes + Keys.FreeBytes + Proofs.Points.FreeBytes;
+
+    public ref readonly JobRecord this[int slot] => ref records[slot];
+
+    public UInt128 RecomputeDigest() => records.RecomputeDigest() + Keys.RecomputeDigest() + Proofs.Points.RecomputeDigest();
+
+    /// <summary>Returns null if the job never existed or has been evicted.</summary>
+    public JobRecord? Find(JobId id) => records.Find(id.Value) is >= 0 and int slot ? records[slot] : null;
+
+    public JobRecord? FindByKey(UInt128 key) => Keys.Find(key) is >= 0 and int slot ? Find(new JobId(Keys[slot].Job)) : null;
+
+    /// <summary>Returns -1 if the job does not exist, or if the request is confined to another client.</summary>
+    public int FindSlot(UInt128 id, Command request) =>
+        records.Find(id) is >= 0 and int slot && !(request.IsConfined && clients.IsForeign(records[slot], request.Caller))
+            ? slot
+            : -1;
+
+    /// <summary>Returns the name of the client that enqueued a batch's last job, or null if unknown.</summary>
+    public string? LastClientOf(Batch batch) =>
+        batch.Jobs.TryPrevious(ulong.MaxValue, out _, out int slot) ? clients.NameOf(records[slot].Client) : null;
+
+    /// <summary>Groups by batch the iterations that running jobs have computed since their last checkpoint.</summary>
+    public ILookup<UInt128, (int Client, double Iterations)> GroupByBatch(IEnumerable<(JobId Id, double Iterations)> running) =>
+        running.Where(job => Find(job.Id) is { State: JobState.Pending })
+            .ToLookup(job => labels.BatchOf(job.Id.Value), job => ((int)Find(job.Id)!.Value.Client, job.Iterations));
+
+    /// <summary>Adds a new job, which is pending or already completed.</summary>
+    public void Add(JobRecord job, UInt128 key, string name = "", string batch = "", UInt128 batchKey = default, ulong source = 0)
+    {
+        if (key != UInt128.Zero)
+        {
+            job = job with { KeySlot = Keys.Add(new KeyRecord(key, KeyRecord.FingerprintOf(job), job.Id)) + 1 };
+        }
+
+        job = job with { Sequence = queues.QueueOf(job).Next };
+        int slot = records.Add(job);
+        Index(slot, job);
+        if (job.HasProof)
+        {
+            Proofs.Add(job, previous: 0);
+        }
+
+        labels.Add(slot, job, name, batchKey, batch, source);
+        queues.Append(slot, job);
+    }
+
+    /// <summary>Stores a job with a new state and moves it to that state's queue.</summary>
+    public void Transition(int slot, JobRecord job)
+    {
+        JobRecord before = records[slot];
+        Invariant.That(
+            (before.State, job.State) is (JobState.Pending, JobState.Completed)
+                or (JobState.Pending, JobState.Cancelled)
+                or (JobState.Completed, JobState.Pulled),
+            "the state transition is valid");
+        if (job.HasProof && job.Done > before.Done)
+        {
+            Proofs.Add(job, before.Done);
+        }
+
+        Move(slot, job with { PauseLevel = PauseLevel.None });
+    }
+
+    public void SetProgress(int slot, Digest512 digest, ulong done)
+    {
+        JobRecord job = records[slot];
+        Invariant.That(job.State == JobState.Pending, "only a pending job makes progress");
+        Invariant.That(done >= 1 && done < job.Iterations, "a checkpoint is before the end");
+        Update(slot, job with { Digest = digest, Done = done });
+        if (job.HasProof)
+        {
+            Proofs.Add(records[slot], job.Done);
+        }
+    }
+
+    /// <summary>Pauses or resumes a pending job without changing its queue position.</summary>
+    public void SetPauseLevel(int slot, PauseLevel level) => Update(slot, records[slot] with { PauseLevel = level });
+
+    /// <summary>Moves a pending job to the back of the queue for its new priority.</summary>
+    public void SetPriority(int slot, int priority, bool isGlobal) =>
+        Move(slot, records[slot] with { Priority = priority, IsGlobalPriority = isGlobal });
+
+    /// <summary>Removes a finished job with its idempotency key, label and proof, and a client with its last job.</summary>
+    public void Evict(int slot, bool isReplaced = false)
+    {
+        JobRecord job = records[slot];
+        Invariant.That(job.State != JobState.Pending, "a pending job is never evicted");
+        queues.Remove(slot, job);
+        AddToTotals(job, -1);
+        if (job.HasProof)
+        {
+            Proofs.Remove(job);
+        }
+
+        if (job.KeySlot != 0)
+        {
+            Keys.Remove(job.KeySlot - 1);
+        }
+
+        labels.Remove(slot, job, isReplaced);
+        ByEnqueueTime.Remove(slot);
+        records.Remove(slot);
+        if (clients.RemoveJob(job.Client))
+        {
+            queues.Pending.RemoveClient(job.Client);
+        }
+    }
+
+    /// <summary>Clamps the times of all jobs.</summary>
+    public void RewindClock(long timeMs)
+    {
+        for (int slot = 0; slot < records.SlotCount; slot++)
+        {
+            JobRecord job = records[slot];
+            if (job.EnqueuedMs > timeMs)
+            {
+                ByEnqueueTime.Remove(slot);
+                records.Replace(slot, job with { EnqueuedMs = timeMs, FinishedMs = Math.Min(job.FinishedMs, timeMs) });
+                ByEnqueueTime.Add(slot);
+            }
+            else if (job.FinishedMs > timeMs)
+            {
+                records.Replace(slot, job with { FinishedMs = timeMs });
+            }
+        }
+    }
+
+    /// <summary>Restores a job from a snapshot. Returns false if its sequence number is invalid.</summary>
+    public bool Restore(JobRecord job, UInt128 key, UInt128 fingerprint)
+    {
+        if (key != UInt128.Zero)
+        {
+            job = job with { KeySlot = Keys.Restore(new KeyRecord(key, fingerprint, job.Id)) + 1 };
+        }
+
+        int slot = records.Restore(job);
+        Index(slot, job);
+        return queues.Restore(slot, job);
+    }
+
+    /// <summary>Builds the indexes once all jobs have been restored.</summary>
+    public void IndexRestored()
+    {
+        records.BuildIndex();
+        Keys.BuildIndex();
+    }
+
+    public void CheckCounts() => Invariant.That(
+        Count == queues.Pending.Count + queues.Completed.Count + queues.Pulled.Count + queues.Cancelled.Count
+            && Keys.Count <= Count,
+        "every job is in exactly one queue");
+
+    private void Index(int slot, in JobRecord job)
+    {
+        ByEnqueueTime.Add(slot);
+        clients[job.Client].Jobs++;
+        AddToTotals(job, 1);
+    }
+
+    private void AddToTotals(in JobRecord job, int delta)
+    {
+        Weight += delta * job.Weight;
+        _jobsOfOtherFunctions += job.Function == HashKind.Sha512 ? 0 : delta;
+    }
+
+    /// <summary>Stores a job at the back of its queue, which may be another one.</summary>
+    private void Move(int slot, in JobRecord job)
+    {
+        queues.Remove(slot, records[slot]);
+        records.Replace(slot, job with { Sequence = queues.Append(slot, job) });
+    }
+
+    /// <summary>Stores a pending job that keeps its position.</summary>
+    private void Update(int slot, in JobRecord job)
+    {
+        queues.Update(records[slot], job);
+        records.Replace(slot, job);
+    }
+}
