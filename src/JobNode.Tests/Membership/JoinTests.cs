@@ -38,6 +38,21 @@ public sealed class JoinTests
     }
 
     [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task A_new_cluster_applies_no_command_under_the_rules_of_older_versions(int nodes)
+    {
+        await using var cluster = new ClusterUnderTest(nodes);
+        await cluster.StartAsync();
+        await cluster.EnqueueAsync(0);
+
+        RaftLog log = cluster.Get<RaftLog>(await cluster.WaitForLeaderAsync());
+        Assert.Equal(
+            [Command.KindOneofCase.NameClients, Command.KindOneofCase.UseFairLimits],
+            log.Read(1, log.LastIndex)!.SelectMany(entry => entry.Commands.Commands).Take(2).Select(command => command.KindCase));
+    }
+
+    [Theory]
     [InlineData(0, 0, "b")]
     [InlineData(2, 0, "b")]
     [InlineData(3, 0, "c")]

@@ -128,6 +128,7 @@ internal sealed partial class ClusterJoiner(
             Leader = leader == request.Address ? "" : leader ?? "",
             NotReadyReason = NotReadyReason ?? "",
             Duplicate = duplicate ?? "",
+            Protocol = LogProtocol.Current,
         };
     }
 
@@ -264,6 +265,7 @@ internal sealed partial class ClusterJoiner(
             GreetReply?[] replies = await GreetAsync(others, token);
             if (replies.FirstOrDefault(reply => reply?.BootstrapIds.Contains(directory.NodeId) == true) is { } member)
             {
+                NegotiateProtocol(member.BootstrapIds, replies);
                 await BootstrapAsync(member.BootstrapIds, token);
                 return;
             }
@@ -290,10 +292,27 @@ internal sealed partial class ClusterJoiner(
             NotReadyReason = await bootstrap.FindBlockerAsync(others, replies, token);
             if (NotReadyReason is null)
             {
-                await BootstrapAsync(bootstrap.IdsOf(replies), token);
+                IReadOnlyList<string> ids = bootstrap.IdsOf(replies);
+                NegotiateProtocol(ids, replies);
+                await BootstrapAsync(ids, token);
                 return;
             }
         }
+    }
+
+    /// <summary>
+    /// Takes the protocols of a new cluster's voters from their greetings. Its leader would otherwise learn them only after its
+    /// first entries, and log those under the rules of the oldest version.
+    /// </summary>
+    private void NegotiateProtocol(IReadOnlyList<string> ids, GreetReply?[] replies)
+    {
+        addresses.LearnProtocols(ids.Select(id => new Member
+        {
+            VoterName = VoterName.Of(id).ToString(),
+            Protocol = id == directory.NodeId ? LogProtocol.Current
+                : Array.Find(replies, peer => peer?.Node == id)?.Protocol ?? 0,
+        }));
+        voters.SetProtocol(ids.Min(id => addresses.ProtocolOf(VoterName.Of(id).Authority)));
     }
 
     /// <summary>Bootstraps a cluster from these node IDs. The first one becomes the cluster ID.</summary>
