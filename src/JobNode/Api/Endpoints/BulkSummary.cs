@@ -41,8 +41,8 @@ internal sealed class BulkSummary(Selection selection, Change change, bool hasRu
     /// <exception cref="ProblemException">The only jobs to resume were paused by an operator.</exception>
     public string Describe(ReplicatedJobs jobs, long changed, bool isDryRun)
     {
-        string refusal =
-            $"An operator paused {HumanFormat.Count(_pausedByOperator, "job")}: resuming that needs a token with the admin scope.";
+        string refusal = $"An operator paused {HumanFormat.Count(_pausedByOperator, "job")}: "
+            + "resuming that needs a token with the admin scope.";
         if (changed == 0 && _pausedByOperator > 0)
         {
             throw new ProblemException(Problems.Forbidden(refusal));
