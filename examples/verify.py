@@ -42,8 +42,8 @@ def read(path: str) -> tuple[str, list[tuple[int, bytes]]]:
     return function, found
 
 
-def compute(segment: tuple[str, bytes, int]) -> bytes:
-    function, digest, iterations = segment
+def compute(piece: tuple[str, bytes, int]) -> bytes:
+    function, digest, iterations = piece
     new = getattr(hashlib, function)
     for _ in range(iterations):
         digest = new(digest).digest()
@@ -61,12 +61,12 @@ def main(path: str, iterations: int, proof: str) -> None:
     if found[-1][0] != iterations:
         reject(len(found) + 1, f"proves {found[-1][0]} iterations, not {iterations}")
 
-    segments = [(function, digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
+    pieces = [(function, digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
     with Pool() as cores:
-        for number, digest in enumerate(cores.imap(compute, segments), 1):
+        for number, digest in enumerate(cores.imap(compute, pieces), 1):
             if digest != found[number][1]:
                 reject(number + 2, "wrong digest, or the one before it")
-            print(f"\r{number} of {len(segments)} segments are right", end="", file=sys.stderr)
+            print(f"\r{number} of {len(pieces)} pieces are right", end="", file=sys.stderr)
     print(file=sys.stderr)
     print(found[-1][1].hex())
 

@@ -19,10 +19,10 @@ public sealed class LocalHasherTests
     public async Task Parts_of_any_number_and_length_are_each_computed_once(int count, int maxSteps)
     {
         var random = new Random(count);
-        ulong[] steps = [.. Enumerable.Range(0, count).Select(part => part % 10 == 9 ? 0 : (ulong)random.Next(maxSteps))];
-        ChainPart[] parts = [.. steps.Select((left, part) => new ChainPart(StartOf(part), 7, 7 + left))];
-        Digest512[] ends = await _hasher.ComputeAsync(parts, () => { }, default);
-        Assert.Equal(steps.Select((left, part) => Advance(StartOf(part), left)), ends);
+        ulong[] steps = [.. Enumerable.Range(0, count).Select(piece => piece % 10 == 9 ? 0 : (ulong)random.Next(maxSteps))];
+        ChainPiece[] pieces = [.. steps.Select((left, piece) => PieceOf(piece, 7, 7 + left))];
+        Digest512[] ends = await _hasher.ComputeAsync(pieces, () => { }, default);
+        Assert.Equal(steps.Select((left, piece) => Advance(StartOf(piece), left)), ends);
         Assert.Equal(steps.Sum(left => (long)left), (long)_hasher.Iterations);
     }
 
@@ -30,23 +30,23 @@ public sealed class LocalHasherTests
     public async Task Endless_parts_take_turns_and_keep_all_their_progress_after_a_cancellation()
     {
         using var stop = new CancellationTokenSource();
-        ChainPart[] parts =
-            [.. Enumerable.Range(0, _hasher.TotalLanes + 1).Select(part => new ChainPart(StartOf(part), 0, ulong.MaxValue))];
+        ChainPiece[] pieces =
+            [.. Enumerable.Range(0, _hasher.TotalLanes + 1).Select(piece => PieceOf(piece, 0, ulong.MaxValue))];
         void StopOnceAllHaveRun()
         {
-            if (parts.All(part => part.Done > 0))
+            if (pieces.All(piece => piece.Done > 0))
             {
                 stop.Cancel();
             }
         }
 
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => _hasher.ComputeAsync(parts, StopOnceAllHaveRun, stop.Token));
-        Assert.Equal(parts.Sum(part => (long)part.Done), (long)_hasher.Iterations);
-        Assert.Equal(Advance(StartOf(0), parts[0].Done), parts[0].Digest);
+            () => _hasher.ComputeAsync(pieces, StopOnceAllHaveRun, stop.Token));
+        Assert.Equal(pieces.Sum(piece => (long)piece.Done), (long)_hasher.Iterations);
+        Assert.Equal(Advance(StartOf(0), pieces[0].Done), pieces[0].Digest);
     }
 
-    private static Digest512 StartOf(int part) => Digest512.From(SHA512.HashData(BitConverter.GetBytes(part)));
+    private static Digest512 StartOf(int piece) => Digest512.From(SHA512.HashData(BitConverter.GetBytes(piece)));
 
     private static Digest512 Advance(Digest512 start, ulong steps)
     {
@@ -58,4 +58,7 @@ public sealed class LocalHasherTests
 
         return Digest512.From(digest);
     }
+
+    private static ChainPiece PieceOf(int index, ulong done, ulong iterations) =>
+        new(StartOf(index), done, iterations, HashFunction.Sha512.Kind);
 }

@@ -70,9 +70,9 @@ public sealed class LockVerbTests : IDisposable
         // A lock that takes years, with one iteration left in each chain.
         const ulong Years = 1_000_000_000_000_000;
         var builder = new LockBuilder([BurnIn.SeedOf(1), BurnIn.SeedOf(2)], Years, copies: 2);
-        foreach (ref ChainPart part in builder.Parts.AsSpan())
+        foreach (ref ChainPiece piece in builder.Pieces.AsSpan())
         {
-            part = part with { Done = Years - 1 };
+            piece = piece with { Done = Years - 1 };
         }
 
         await File.WriteAllTextAsync(Checkpoint, $"{builder}");
@@ -156,7 +156,7 @@ public sealed class LockVerbTests : IDisposable
     {
         // This lock would take years, but only five iterations are left.
         const ulong Years = 1_000_000_000_000_000;
-        var rest = new ChainPart(BurnIn.SeedOf(0), Years - 5, Years);
+        var rest = TimeLock.CreatePiece(BurnIn.SeedOf(0), Years - 5, Years);
         TimeLock locked = TimeLock.Create("secret"u8, [BurnIn.SeedOf(1)], [Vectors.Compute(rest)], Years);
         await File.WriteAllTextAsync(Locked, locked.ToJson());
         await File.WriteAllTextAsync(Checkpoint, $"{new UnlockState(locked) { Remaining = rest }}");

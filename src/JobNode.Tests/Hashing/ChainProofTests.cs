@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
@@ -13,7 +14,7 @@ public sealed class ChainProofTests
         foreach (JsonNode chain in Vectors.ReadList("chain.json", "chains"))
         {
             Digest512 first = BodyHasher.Hash(Convert.FromHexString(chain.Get<string>("data")));
-            Digest512 end = Vectors.Compute(new ChainPart(first, 1, chain.Get<ulong>("iterations")));
+            Digest512 end = Vectors.Compute(new(first, 1, chain.Get<ulong>("iterations"), HashFunction.Sha512.Kind));
             Assert.Equal(chain.Get<string>("result"), $"{end}");
         }
     }
@@ -46,8 +47,8 @@ public sealed class ChainProofTests
     {
         var proof = ChainProof.Parse(Vectors.Read("proofs/good.txt"));
         Digest512 first = BodyHasher.Hash("a chain for everybody to check\n"u8);
-        Assert.Equal(7, proof.GetParts(first, 50_000, proof.Result).Length);
-        ProofException error = Assert.Throws<ProofException>(() => proof.GetParts(first, 50_000, first));
+        Assert.Equal(7, proof.GetPieces(first, 50_000, proof.Result).Length);
+        ProofException error = Assert.Throws<ProofException>(() => proof.GetPieces(first, 50_000, first));
         Assert.Equal("line 9 of the proof: not the expected result", error.Message);
     }
 
@@ -57,7 +58,7 @@ public sealed class ChainProofTests
         try
         {
             var proof = ChainProof.Parse(text);
-            proof.Verify([.. proof.GetParts(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
+            proof.Verify([.. proof.GetPieces(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
             return null;
         }
         catch (ProofException error)

@@ -85,11 +85,11 @@ public sealed class TimeLockTests
         var state = new UnlockState(TimeLock.Parse(Good));
         Assert.Null(state.CompleteChain([Ends[0]]));
         Assert.Null(state.CompleteChain([Starts[5]]));
-        Assert.Equal((true, new ChainPart(Starts[1], 0, 3000)), (state.IsRetrying, state.Remaining));
+        Assert.Equal((true, TimeLock.CreatePiece(Starts[1], 0, 3000)), (state.IsRetrying, state.Remaining));
 
         // One core still returns a wrong result.
         Assert.Null(state.CompleteChain([Starts[5], Ends[1]]));
-        Assert.Equal((false, new ChainPart(Starts[2], 0, 3000)), (state.IsRetrying, state.Remaining));
+        Assert.Equal((false, TimeLock.CreatePiece(Starts[2], 0, 3000)), (state.IsRetrying, state.Remaining));
         Assert.Equal(Secret, Open(state));
     }
 

@@ -35,13 +35,13 @@ internal static class Vectors
         return lanes.Function.Format(digest);
     }
 
-    /// <summary>Computes the final digest of a segment.</summary>
-    public static Digest512 Compute(ChainPart part)
+    /// <summary>Computes the final digest of a piece.</summary>
+    public static Digest512 Compute(ChainPiece piece)
     {
-        ChainLanes lanes = Kernel.CreateLanes();
-        Digest512 digest = part.Digest;
+        ChainLanes lanes = Kernel.CreateLanes(HashFunction.Of(piece.Hash));
+        Digest512 digest = piece.Digest;
         lanes.Load(0, digest.Bytes);
-        lanes.Advance(1, part.Iterations - part.Done);
+        lanes.Advance(1, piece.Left);
         lanes.Store(0, digest.Bytes);
         return digest;
     }

@@ -38,7 +38,7 @@ public sealed class ProofTests
     }
 
     [Fact]
-    public void A_proof_has_at_most_1024_points_with_segments_of_similar_length()
+    public void A_proof_has_at_most_1024_points_with_pieces_of_similar_length()
     {
         Enqueue();
         for (ulong done = 2; done <= 10_000; done++)

@@ -40,7 +40,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
     }
 
     /// <param name="node">The node that joins or rejoins.</param>
-    /// <param name="wrongEvery">The node corrupts about one in this many segments; 0 for none.</param>
+    /// <param name="wrongEvery">The node corrupts about one in this many pieces; 0 for none.</param>
     public void Join(string node, int wrongEvery = 0)
     {
         Disconnect(node);
@@ -205,11 +205,11 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
 
     private static bool IsWrong(Digest512 digest) => digest.Bytes[^1] != 0;
 
-    /// <summary>Returns the end digest that a correct worker would compute for the segment.</summary>
-    private static Digest512 Recompute(ChainSegment segment)
+    /// <summary>Returns the end digest that a correct worker would compute for the piece.</summary>
+    private static Digest512 Recompute(ComputedPiece piece)
     {
-        Digest512 digest = segment.Start;
-        BitConverter.TryWriteBytes(digest.Bytes[8..], segment.EndDone);
+        Digest512 digest = piece.Start;
+        BitConverter.TryWriteBytes(digest.Bytes[8..], piece.EndDone);
         return digest;
     }
 
@@ -235,7 +235,7 @@ internal sealed class WorkModel(int seed, double verifyShare = 0)
         }
 
         Propose(decisions.Commands);
-        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Segment)));
+        decisions.Disputes.ForEach(dispute => _dispatcher.Arbitrate(dispute, Recompute(dispute.Piece)));
         decisions.Results.ForEach(result => _log.Enqueue((new Command { Complete = result.Message }, result.By)));
         SendOutboxes();
         DispatchedJob[] assigned = [.. _dispatcher.Workers.SelectMany(worker => worker.Jobs)];

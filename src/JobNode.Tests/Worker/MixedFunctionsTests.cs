@@ -65,5 +65,5 @@ public sealed class MixedFunctionsTests
 
     private void Add(LocalRunQueue queue, HashFunction function, int jobs) =>
         queue.Add(Enumerable.Range(0, jobs)
-            .Select(_ => new ChainPart(default, 1, 1UL << 50, function.Kind).ToJob(new((UInt128)(++_lastId)))));
+            .Select(_ => new ChainPiece(default, 1, 1UL << 50, function.Kind).ToJob(new((UInt128)(++_lastId)))));
 }

@@ -23,7 +23,7 @@ internal readonly record struct ProofPoint(UInt128 Job, ulong Position, ulong Pr
 }
 
 /// <summary>
-/// Checkpoints retained for jobs that request a proof. Anyone can verify the segments between them in parallel.
+/// Checkpoints retained for jobs that request a proof. Anyone can verify the pieces between them in parallel.
 /// </summary>
 internal sealed class Proofs
 {
@@ -34,7 +34,7 @@ internal sealed class Proofs
 
     /// <summary>
     /// Records a job's current position. After a recall, first drops the points at or beyond it. Also drops the previous point if
-    /// it is too close to its own predecessor, which keeps the segments of a long chain similar in length.
+    /// it is too close to its own predecessor, which keeps the pieces of a long chain similar in length.
     /// </summary>
     /// <param name="job">The job, with its updated progress.</param>
     /// <param name="previous">The position of its latest point, or 0 for a new job.</param>

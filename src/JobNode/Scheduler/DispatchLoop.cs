@@ -222,10 +222,10 @@ internal sealed partial class DispatchLoop(
         }
     }
 
-    /// <summary>Recomputes the segment on a dedicated thread, because that can take a second.</summary>
+    /// <summary>Recomputes the piece on a dedicated thread, because that can take a second.</summary>
     private async Task ArbitrateAsync(Dispute dispute)
     {
-        Digest512 expected = await DedicatedThread.RunAsync(dispute.Segment.Recompute);
+        Digest512 expected = await DedicatedThread.RunAsync(dispute.Piece.Recompute);
         Post(dispatcher => dispatcher.Arbitrate(dispute, expected));
     }
 

@@ -44,7 +44,7 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     /// <summary>Iterations done since the last checkpoint.</summary>
     public double SinceCheckpoint => (double)(IsFinished ? Iterations : Done) - Checkpointed;
 
-    /// <summary>Maximum iterations between checkpoints, so that a proof has enough segments to fill all lanes.</summary>
+    /// <summary>Maximum iterations between checkpoints, so that a proof has enough pieces to fill all lanes.</summary>
     public ulong CheckpointInterval { get; } = job.HasProof ? job.Iterations / (ulong)job.MaxProofPoints : ulong.MaxValue;
 
     /// <summary>The assigned worker, or null.</summary>
@@ -61,11 +61,11 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
 
     public bool IsFinished => Result is not null;
 
-    /// <summary>The segment that must pass a spot check before the result is proposed, or null.</summary>
-    public ChainSegment? Segment { get; set; }
+    /// <summary>The piece that must pass a spot check before the result is proposed, or null.</summary>
+    public ComputedPiece? Piece { get; set; }
 
-    /// <summary>The number of segments that <see cref="Segment"/> was sampled from.</summary>
-    public int Segments { get; set; }
+    /// <summary>The number of pieces that <see cref="Piece"/> was sampled from.</summary>
+    public int Pieces { get; set; }
 
     public bool IsShort => client.IsShort;
 
@@ -169,8 +169,8 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
         (Digest, Done) = _origin;
         Checkpointed = Done;
         Result = null;
-        Segment = null;
-        Segments = 0;
+        Piece = null;
+        Pieces = 0;
         _computedBy = [];
     }
 
@@ -182,5 +182,5 @@ internal sealed class DispatchedJob(JobRecord job, ClientQueues client)
     }
 
     /// <summary>Returns the current progress as a message, under either <see cref="Id"/> or <see cref="ChainId"/>.</summary>
-    public Job ToJob(JobId id) => new ChainPart(Digest, Done, Iterations, Function.Kind).ToJob(id);
+    public Job ToJob(JobId id) => new ChainPiece(Digest, Done, Iterations, Function.Kind).ToJob(id);
 }

@@ -170,7 +170,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
                     _decisions.Commands.Add(job.Checkpoint());
                 }
 
-                SampleSegment(new ChainSegment(job, start, startDone, job.Digest, job.Done, worker));
+                SamplePiece(new ComputedPiece(job, start, startDone, job.Digest, job.Done, worker));
             }
 
             if (isFinal && job.RevokedFrom == worker)
@@ -187,16 +187,16 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             JobId id = JobId.From(message.Id);
             Digest512 result = Digest512.From(message.Digest.Span);
             DispatchedJob? job = Jobs.Find(id);
-            if (worker.SpotChecks.Remove(id, out ChainSegment? segment))
+            if (worker.SpotChecks.Remove(id, out ComputedPiece? piece))
             {
                 worker.Outbox.Acked.Add(message.Id);
-                if (result == segment.End)
+                if (result == piece.End)
                 {
-                    Accept(segment);
+                    Accept(piece);
                 }
                 else
                 {
-                    _decisions.Disputes.Add(new Dispute(segment, worker, result));
+                    _decisions.Disputes.Add(new Dispute(piece, worker, result));
                 }
             }
             else if (worker.IsQuarantined || (job is not null && job.ChainId != id))
@@ -218,7 +218,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
             else
             {
                 _unsaved.Add(job);
-                SampleSegment(new ChainSegment(job, job.Digest, job.Done, result, job.Iterations, worker));
+                SamplePiece(new ComputedPiece(job, job.Digest, job.Done, result, job.Iterations, worker));
                 if (job.Worker == worker)
                 {
                     worker.Remove(job);
@@ -293,24 +293,24 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     /// </summary>
     public void Arbitrate(Dispute dispute, Digest512 expected)
     {
-        (ChainSegment segment, WorkerState other, Digest512 otherEnd) = dispute;
-        bool isRight = expected == segment.End;
+        (ComputedPiece piece, WorkerState other, Digest512 otherEnd) = dispute;
+        bool isRight = expected == piece.End;
         if (isRight)
         {
-            Accept(segment);
+            Accept(piece);
         }
-        else if (segment.IsCurrent)
+        else if (piece.IsCurrent)
         {
-            Restart(segment.Job);
+            Restart(piece.Job);
         }
 
         if (isRight || expected == otherEnd)
         {
-            (WorkerState wrong, WorkerState right) = isRight ? (other, segment.By) : (segment.By, other);
+            (WorkerState wrong, WorkerState right) = isRight ? (other, piece.By) : (piece.By, other);
             Quarantine(wrong);
             _decisions.Faulty.Add((
                 wrong,
-                $"Its result for job {segment.Job.Id} was wrong: {right.Member.ApiAddress} and the leader agree on another."));
+                $"Its result for job {piece.Job.Id} was wrong: {right.Member.ApiAddress} and the leader agree on another."));
         }
     }
 
@@ -393,7 +393,7 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
         _unsaved.Remove(job);
         job.Worker?.Revoke(job);
         job.Withdraw();
-        job.Segment = null;
+        job.Piece = null;
     }
 
     private void Restart(DispatchedJob job)
@@ -406,29 +406,29 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
     }
 
     /// <summary>
-    /// Picks the segment for a job's spot check, uniformly by reservoir sampling. For a fraction of jobs (<c>--verify</c>),
-    /// another node recomputes that segment before the result is proposed. On a mismatch, the leader recomputes it with the
+    /// Picks the piece for a job's spot check, uniformly by reservoir sampling. For a fraction of jobs (<c>--verify</c>),
+    /// another node recomputes that piece before the result is proposed. On a mismatch, the leader recomputes it with the
     /// reference implementation and quarantines the worker that was wrong.
     /// </summary>
-    private void SampleSegment(ChainSegment segment)
+    private void SamplePiece(ComputedPiece piece)
     {
-        DispatchedJob job = segment.Job;
-        if (job.Worker == segment.By || job.RevokedFrom == segment.By)
+        DispatchedJob job = piece.Job;
+        if (job.Worker == piece.By || job.RevokedFrom == piece.By)
         {
-            bool isChecked = job.Segments++ == 0 ? random.NextDouble() < verifyFraction : job.Segment is not null;
-            job.Segment = isChecked && random.Next(job.Segments) == 0 ? segment : job.Segment;
+            bool isChecked = job.Pieces++ == 0 ? random.NextDouble() < verifyFraction : job.Piece is not null;
+            job.Piece = isChecked && random.Next(job.Pieces) == 0 ? piece : job.Piece;
         }
     }
 
     /// <summary>Accepts a result, unless it needs a spot check and another worker is available to run it.</summary>
     private void AcceptOrCheck(DispatchedJob job)
     {
-        if (job.Segment is { } segment
-            && Workers.Where(worker => worker.CanWork && worker.Member.Id != segment.By.Member.Id)
+        if (job.Piece is { } piece
+            && Workers.Where(worker => worker.CanWork && worker.Member.Id != piece.By.Member.Id)
                 .Where(worker => worker.LanesOf(job.Function).Speed.Lanes > 0)
                 .MinBy(worker => (worker.IsStraggler, worker.Jobs.Count)) is { } other)
         {
-            other.Assign(segment);
+            other.Assign(piece);
         }
         else
         {
@@ -438,18 +438,18 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     private void ReassignChecks(WorkerState worker)
     {
-        foreach (ChainSegment segment in worker.TakeSpotChecks())
+        foreach (ComputedPiece piece in worker.TakeSpotChecks())
         {
-            AcceptOrCheck(segment.Job);
+            AcceptOrCheck(piece.Job);
         }
     }
 
     /// <summary>Accepts a result that has passed its spot check, unless the job was canceled or restarted meanwhile.</summary>
-    private void Accept(ChainSegment segment)
+    private void Accept(ComputedPiece piece)
     {
-        if (segment.IsCurrent)
+        if (piece.IsCurrent)
         {
-            _decisions.Results.Add(segment.Job.Result!.Value);
+            _decisions.Results.Add(piece.Job.Result!.Value);
         }
     }
 }

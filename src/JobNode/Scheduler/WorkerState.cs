@@ -30,8 +30,8 @@ internal sealed class WorkerState
     /// <summary>The number of its results that are proposed but not yet committed.</summary>
     public int Unacked { get; set; }
 
-    /// <summary>Spot checks of other workers' segments, each under an ID of its own.</summary>
-    public Dictionary<JobId, ChainSegment> SpotChecks { get; } = [];
+    /// <summary>Spot checks of other workers' pieces, each under an ID of its own.</summary>
+    public Dictionary<JobId, ComputedPiece> SpotChecks { get; } = [];
 
     /// <summary>Whether the worker is excluded from scheduling for computing a wrong result.</summary>
     public bool IsQuarantined { get; set; }
@@ -92,18 +92,18 @@ internal sealed class WorkerState
         return Drop(job.ChainId);
     }
 
-    /// <summary>Assigns a spot check of another worker's segment.</summary>
-    public void Assign(ChainSegment check)
+    /// <summary>Assigns a spot check of another worker's piece.</summary>
+    public void Assign(ComputedPiece check)
     {
         JobId id = JobId.Create(DateTimeOffset.UnixEpoch);
         SpotChecks.Add(id, check);
-        _unsent.Add(id, new ChainPart(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind).ToJob(id));
+        _unsent.Add(id, new ChainPiece(check.Start, check.StartDone, check.EndDone, check.Job.Function.Kind).ToJob(id));
     }
 
     /// <summary>Revokes all spot checks and returns those that are still needed.</summary>
-    public ChainSegment[] TakeSpotChecks()
+    public ComputedPiece[] TakeSpotChecks()
     {
-        ChainSegment[] wanted = [.. SpotChecks.Values.Where(check => check.IsCurrent)];
+        ComputedPiece[] wanted = [.. SpotChecks.Values.Where(check => check.IsCurrent)];
         foreach (JobId id in SpotChecks.Keys)
         {
             Drop(id);

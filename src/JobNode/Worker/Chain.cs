@@ -12,7 +12,7 @@ namespace JobNode.Worker;
 /// </summary>
 internal sealed class Chain(Job job, long order)
 {
-    private ChainPart _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations, job.Hash);
+    private ChainPiece _published = new(Digest512.From(job.Digest.Span), job.Done, job.Iterations, job.Hash);
     private ulong _sentDone = job.Done;
 
     public JobId Id { get; } = JobId.From(job.Id);

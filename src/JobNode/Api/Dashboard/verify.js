@@ -1,4 +1,4 @@
-// Verifies a result in the browser, without trusting the cluster. With a proof, the segments are checked on all cores.
+// Verifies a result in the browser, without trusting the cluster. With a proof, the pieces are checked on all cores.
 import { byId, hashOf, setText } from "./common.js";
 import { ApiError, request } from "./api.js";
 import { timeLeft } from "./estimate.js";

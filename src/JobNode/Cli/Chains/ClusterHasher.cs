@@ -34,23 +34,23 @@ internal sealed class ClusterHasher
     private readonly ParseResult _parsed;
     private readonly ApiClient _client;
     private readonly WaitRetries _retries;
-    private readonly ChainPart[] _parts;
+    private readonly ChainPiece[] _pieces;
     private readonly HashFunction _function;
     private readonly string _batch;
 
-    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPart[] parts, string caller)
+    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPiece[] pieces, string caller)
     {
-        (_parsed, _client, _parts, _function) = (parsed, client, parts, HashFunction.Of(parts[0].Hash));
+        (_parsed, _client, _pieces, _function) = (parsed, client, pieces, HashFunction.Of(pieces[0].Hash));
         _retries = new WaitRetries(parsed, client.Time, timeout: null);
-        string pieces = string.Join(' ', parts.Select(part => $"{_function.Format(part.Digest)} {part.Iterations - part.Done}"));
-        _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{pieces}"):x16}";
+        string chain = string.Join(' ', pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
+        _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}";
     }
 
-    /// <summary>Computes the final digest of each part, in order, and stops after the first that is not as expected.</summary>
+    /// <summary>Computes the final digest of each piece, in order, and stops after the first that is not as expected.</summary>
     public static async Task<Digest512[]> ComputeAsync(
         ParseResult parsed,
         ApiClient client,
-        ChainPart[] parts,
+        ChainPiece[] pieces,
         IReadOnlyList<Digest512> expected,
         ProgressTask bar,
         CancellationToken cancellation)
@@ -59,12 +59,12 @@ internal sealed class ClusterHasher
         await client.GetStatusAsync(cancellation);
         CallerView caller = await new WaitRetries(parsed, client.Time, timeout: null).RunAsync(
             () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
-        return await new ClusterHasher(parsed, client, parts, caller.Name).RunAsync(expected, bar, cancellation);
+        return await new ClusterHasher(parsed, client, pieces, caller.Name).RunAsync(expected, bar, cancellation);
     }
 
     private async Task<Digest512[]> RunAsync(IReadOnlyList<Digest512> expected, ProgressTask bar, CancellationToken cancellation)
     {
-        _parsed.WriteNotice($"checking {HumanFormat.Count(_parts.Length, "piece")} on the cluster, as the batch {_batch}.");
+        _parsed.WriteNotice($"checking {HumanFormat.Count(_pieces.Length, "piece")} on the cluster, as the batch {_batch}.");
         using var stopPulling = new CancellationTokenSource();
         Task pulling = PullContinuouslyAsync(stopPulling.Token);
         List<Digest512> ends = [];
@@ -75,7 +75,7 @@ internal sealed class ClusterHasher
             {
                 ends.Add(await WaitAsync(waiter, ends.Count, cancellation));
             }
-            while (ends.Count < _parts.Length && ends[^1] == expected[ends.Count - 1]);
+            while (ends.Count < _pieces.Length && ends[^1] == expected[ends.Count - 1]);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -89,46 +89,46 @@ internal sealed class ClusterHasher
             await pulling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        await CleanUpAsync(cancelsRest: ends.Count < _parts.Length, cancellation);
+        await CleanUpAsync(cancelsRest: ends.Count < _pieces.Length, cancellation);
         return [.. ends];
     }
 
     /// <returns>The job ID of each piece.</returns>
     private async Task<string[]> SubmitAsync(ProgressTask bar, CancellationToken cancellation)
     {
-        string[] ids = new string[_parts.Length];
+        string[] ids = new string[_pieces.Length];
         foreach (int[] chunk in Enumerable.Range(0, ids.Length).Chunk(ChunkJobs))
         {
             bar.Show($"Sending piece {chunk[0] + 1} of {ids.Length}", 0, etaSeconds: null);
 
             // A piece that was cancelled before this run is sent again, under a key that follows from the cancelled job.
-            for (int[] pieces = chunk; pieces.Length > 0;)
+            for (int[] unsent = chunk; unsent.Length > 0;)
             {
-                string[] sent = await _retries.RunAsync(() => EnqueueAsync(pieces, ids, cancellation), cancellation);
-                foreach ((int piece, string id) in pieces.Zip(sent))
+                string[] sent = await _retries.RunAsync(() => EnqueueAsync(unsent, ids, cancellation), cancellation);
+                foreach ((int index, string id) in unsent.Zip(sent))
                 {
-                    ids[piece] = id;
+                    ids[index] = id;
                 }
 
                 string path = $"/jobs?limit={ChunkJobs}&id={string.Join(',', sent)}";
                 JobPage page = await _retries.RunAsync(
                     () => _client.GetAsync(path, ApiJson.Default.JobPage, cancellation), cancellation);
                 HashSet<string> cancelled = [.. page.Jobs.Where(job => job.State == "cancelled").Select(job => job.Id)];
-                pieces = Array.FindAll(pieces, piece => cancelled.Contains(ids[piece]));
+                unsent = Array.FindAll(unsent, index => cancelled.Contains(ids[index]));
             }
         }
 
         return ids;
     }
 
-    private async Task<string[]> EnqueueAsync(int[] pieces, string?[] cancelledIds, CancellationToken cancellation)
+    private async Task<string[]> EnqueueAsync(int[] indexes, string?[] cancelledIds, CancellationToken cancellation)
     {
-        IEnumerable<string> lines = pieces.Select(piece => (Number: piece + 1, Part: _parts[piece], After: cancelledIds[piece]))
+        IEnumerable<string> lines = indexes.Select(i => (Number: i + 1, Piece: _pieces[i], After: cancelledIds[i]))
             .Select(job => $$"""
-                {"data":"{{Convert.ToBase64String(BodyOf(job.Part))}}","iterations":{{job.Part.Iterations - job.Part.Done}},
-                "name":"piece {{job.Number}} of {{_parts.Length}}","idempotencyKey":"{{_batch}}-{{job.Number}}-{{job.After}}"}
+                {"data":"{{Convert.ToBase64String(BodyOf(job.Piece))}}","iterations":{{job.Piece.Left}},
+                "name":"piece {{job.Number}} of {{_pieces.Length}}","idempotencyKey":"{{_batch}}-{{job.Number}}-{{job.After}}"}
                 """.ReplaceLineEndings(""));
-        var jobs = new EnqueuedJob?[pieces.Length];
+        var jobs = new EnqueuedJob?[indexes.Length];
         try
         {
             var options = new JobOptions { Function = _function, Batch = _batch };
@@ -148,25 +148,25 @@ internal sealed class ClusterHasher
         }
     }
 
-    private byte[] BodyOf(ChainPart part) => Convert.FromHexString(_function.Format(part.Digest));
+    private byte[] BodyOf(ChainPiece piece) => Convert.FromHexString(_function.Format(piece.Digest));
 
-    private async Task<Digest512> WaitAsync(JobPoller waiter, int piece, CancellationToken cancellation)
+    private async Task<Digest512> WaitAsync(JobPoller waiter, int index, CancellationToken cancellation)
     {
         ListedResult job;
         try
         {
-            job = await waiter.WaitAsync(piece, cancellation);
+            job = await waiter.WaitAsync(index, cancellation);
         }
         catch (CliException failure)
         {
             throw new CliException(
-                failure.Code, $"piece {piece + 1} was not checked: {failure.Message} Repeat the command to resume.");
+                failure.Code, $"piece {index + 1} was not checked: {failure.Message} Repeat the command to resume.");
         }
 
-        ChainPart part = _parts[piece];
-        return job.Iterations == part.Iterations - part.Done && _function.TryParse(job.Result, out Digest512 end)
+        ChainPiece piece = _pieces[index];
+        return job.Iterations == piece.Left && _function.TryParse(job.Result, out Digest512 end)
             ? end
-            : throw new CliException($"piece {piece + 1} was not checked: job {job.Id} has another function or length.");
+            : throw new CliException($"piece {index + 1} was not checked: job {job.Id} has another function or length.");
     }
 
     /// <summary>Ends when cancelled, or at once if the token may not pull.</summary>

@@ -41,13 +41,13 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
     public static KernelCatalog CreateKernel(string? isa = null) =>
         KernelCatalog.Create(isa, KernelFault.Parse(Environment.GetEnvironmentVariable(KernelFault.Variable)));
 
-    /// <summary>Computes the final digest of each part.</summary>
-    /// <param name="parts">Updated in place with the current progress before each report.</param>
+    /// <summary>Computes the final digest of each piece.</summary>
+    /// <param name="pieces">Updated in place with the current progress before each report.</param>
     /// <param name="report">Called about ten times per second and once at the end, even after cancellation.</param>
     /// <param name="cancellation">Stops the threads within a time slice.</param>
-    public async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Action report, CancellationToken cancellation)
+    public async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Action report, CancellationToken cancellation)
     {
-        var scheduler = new PartScheduler([.. parts]);
+        var scheduler = new PieceScheduler([.. pieces]);
         Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
             () => Compute(scheduler, cancellation),
             CancellationToken.None,
@@ -56,13 +56,13 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         for (bool isDone = false; !isDone;)
         {
             isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
-            scheduler.CopyTo(parts);
+            scheduler.CopyTo(pieces);
             report();
         }
 
         await threads;
         cancellation.ThrowIfCancellationRequested();
-        return [.. parts.Select(part => part.Digest)];
+        return [.. pieces.Select(piece => piece.Digest)];
     }
 
     /// <summary>
@@ -76,10 +76,10 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{label}, {HumanFormat.Duration(seconds)} left" : label);
     }
 
-    private void Compute(PartScheduler scheduler, CancellationToken cancellation)
+    private void Compute(PieceScheduler scheduler, CancellationToken cancellation)
     {
         ChainLanes lanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
-        List<(int Index, ChainPart Part)> running = [];
+        List<(int Index, ChainPiece Piece)> running = [];
         while (scheduler.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
         {
             if (running.Count == 0)
@@ -91,7 +91,7 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
             ulong steps = (ulong)Math.Ceiling(TimeSlice.TotalSeconds / lanes.ExpectedSeconds(running.Count, 1));
             for (int lane = 0; lane < running.Count; lane++)
             {
-                (Digest512 digest, ulong done, ulong iterations, _) = running[lane].Part;
+                (Digest512 digest, ulong done, ulong iterations, _) = running[lane].Piece;
                 lanes.Load(lane, digest.Bytes);
                 steps = Math.Min(steps, iterations - done);
             }
@@ -100,46 +100,46 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
             Interlocked.Add(ref _iterations, steps * (ulong)running.Count);
             for (int lane = 0; lane < running.Count; lane++)
             {
-                (int index, ChainPart part) = running[lane];
+                (int index, ChainPiece piece) = running[lane];
                 Digest512 digest = default;
                 lanes.Store(lane, digest.Bytes);
-                running[lane] = (index, part with { Digest = digest, Done = part.Done + steps });
+                running[lane] = (index, piece with { Digest = digest, Done = piece.Done + steps });
             }
         }
     }
 
     /// <summary>
-    /// Schedules parts round-robin, so that parts of equal length finish together and no lane idles early, even if some cores are
+    /// Schedules pieces round-robin, so that pieces of equal length finish together and no lane idles early, even if some cores are
     /// slower.
     /// </summary>
-    private sealed class PartScheduler
+    private sealed class PieceScheduler
     {
         /// <summary>Guards all fields. Nothing is called under it.</summary>
         private readonly Lock _lock = new();
-        private readonly ChainPart[] _parts;
+        private readonly ChainPiece[] _pieces;
         private readonly Queue<int> _runnable;
         private int _unfinished;
 
-        public PartScheduler(ChainPart[] parts)
+        public PieceScheduler(ChainPiece[] pieces)
         {
-            _parts = parts;
-            _runnable = new(Enumerable.Range(0, parts.Length).Where(index => parts[index].Done < parts[index].Iterations));
+            _pieces = pieces;
+            _runnable = new(Enumerable.Range(0, pieces.Length).Where(index => pieces[index].Done < pieces[index].Iterations));
             _unfinished = _runnable.Count;
             Threads = Math.Min(_unfinished, Environment.ProcessorCount);
         }
 
         public int Threads { get; }
 
-        /// <summary>Records the progress of a thread's parts and replaces them with its next ones, possibly none.</summary>
-        /// <returns>False once all parts are finished.</returns>
-        public bool Exchange(List<(int Index, ChainPart Part)> running, int lanes)
+        /// <summary>Records the progress of a thread's pieces and replaces them with its next ones, possibly none.</summary>
+        /// <returns>False once all pieces are finished.</returns>
+        public bool Exchange(List<(int Index, ChainPiece Piece)> running, int lanes)
         {
             lock (_lock)
             {
-                foreach ((int index, ChainPart part) in running)
+                foreach ((int index, ChainPiece piece) in running)
                 {
-                    _parts[index] = part;
-                    if (part.Done < part.Iterations)
+                    _pieces[index] = piece;
+                    if (piece.Done < piece.Iterations)
                     {
                         _runnable.Enqueue(index);
                     }
@@ -154,18 +154,18 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
                 running.Clear();
                 while (running.Count < share && _runnable.TryDequeue(out int next))
                 {
-                    running.Add((next, _parts[next]));
+                    running.Add((next, _pieces[next]));
                 }
 
                 return _unfinished > 0;
             }
         }
 
-        public void CopyTo(ChainPart[] parts)
+        public void CopyTo(ChainPiece[] pieces)
         {
             lock (_lock)
             {
-                _parts.CopyTo(parts, 0);
+                _pieces.CopyTo(pieces, 0);
             }
         }
     }

@@ -65,7 +65,7 @@ internal static class LockVerb
                 + "over.")
             : CreateState(duration, copies, hasher.TotalLanes);
         checkpoint?.SaveInitial($"{state}", "Choose another --checkpoint.");
-        double totalIterations = (double)state.Iterations * state.Parts.Length;
+        double totalIterations = (double)state.Iterations * state.Pieces.Length;
         double seconds = (totalIterations - state.Done) / hasher.FullIterationsPerSecond;
         await parsed.Error.WriteLineAsync(
             $"jobnode: creating this lock takes about {HumanFormat.Duration(seconds)}. Opening it takes "
@@ -98,7 +98,7 @@ internal static class LockVerb
         CancellationToken cancellation)
     {
         const string Label = "creating the lock";
-        double totalIterations = (double)state.Iterations * state.Parts.Length;
+        double totalIterations = (double)state.Iterations * state.Pieces.Length;
         try
         {
             return await parsed.WithProgressAsync(
@@ -106,17 +106,17 @@ internal static class LockVerb
                 totalIterations,
                 async progress =>
                 {
-                    Task<Digest512[]> RunAsync(ChainPart[] parts) => hasher.ComputeAsync(
-                        parts,
+                    Task<Digest512[]> RunAsync(ChainPiece[] pieces) => hasher.ComputeAsync(
+                        pieces,
                         () =>
                         {
                             hasher.UpdateProgress(progress, Label, state.Done);
                             checkpoint?.SaveIfDue(() => $"{state}");
                         },
                         cancellation);
-                    Digest512[] ends = await RunAsync(state.Parts);
+                    Digest512[] ends = await RunAsync(state.Pieces);
                     return copies == 1 ? ends : await ReconcileAsync(
-                        state.Starts, ends, starts => RunAsync([.. starts.Select(state.CreatePart)]));
+                        state.Starts, ends, starts => RunAsync([.. starts.Select(state.CreatePiece)]));
                 },
                 showEta: false);
         }
@@ -161,7 +161,7 @@ internal static class LockVerb
     /// <summary>Returns null if the checkpoint is corrupt or was made with different parameters.</summary>
     private static LockBuilder? TryResume(string saved, TimeSpan duration, int copies) =>
         LockBuilder.Parse(saved) is { } state
-        && state.Parts.Length == copies * state.Starts.Length
+        && state.Pieces.Length == copies * state.Starts.Length
         && state.Iterations == IterationsPerChain(duration, state.Starts.Length) ? state : null;
 
     private static ulong IterationsPerChain(TimeSpan duration, int chains) =>

@@ -56,7 +56,7 @@ internal static class UnlockVerb
         {
             while (true)
             {
-                ChainPart[] copies = [.. Enumerable.Repeat(state.Remaining, state.IsRetrying ? Environment.ProcessorCount : 1)];
+                ChainPiece[] copies = [.. Enumerable.Repeat(state.Remaining, state.IsRetrying ? Environment.ProcessorCount : 1)];
                 Digest512[] ends = await hasher.ComputeAsync(
                     copies,
                     () =>

@@ -157,7 +157,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         Digest512 end = await HashFileAsync(function, cancellation);
         if (function.TryParse(claim.Result, out Digest512 expected) && claim.Iterations > 1)
         {
-            end = (await ComputeAsync([new ChainPart(end, 1, claim.Iterations, function.Kind)], [expected], cancellation))[0];
+            end = (await ComputeAsync([new ChainPiece(end, 1, claim.Iterations, function.Kind)], [expected], cancellation))[0];
         }
 
         VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
@@ -180,11 +180,11 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 Hash = function.Name,
                 Iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position,
             };
-            ChainPart[] parts = proof.GetParts(
+            ChainPiece[] pieces = proof.GetPieces(
                 options.Step is null ? await HashFileAsync(function, cancellation) : null,
                 claim.Iterations,
                 function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
-            ends = await ComputeAsync(parts, [.. proof.Points.Skip(1).Select(point => point.Digest)], cancellation);
+            ends = await ComputeAsync(pieces, [.. proof.Points.Skip(1).Select(point => point.Digest)], cancellation);
             proof.Verify(ends);
             string result = function.Format(proof.Result);
             claim = claim with { Result = result, Computed = result, Equal = true };
@@ -193,9 +193,9 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
         catch (ProofException invalid)
         {
-            claim = claim with { Error = invalid.Message, Piece = invalid.Part + 1 };
-            string piece = invalid.Part is { } part ? VerifyReport.OfPiece(proof!, part, ends[part], options.UsesCluster) : "";
-            return (claim, $"WRONG: {invalid.Message}.{piece}{(options.Step is null ? VerifyReport.AdviceFor(claim) : "")}");
+            claim = claim with { Error = invalid.Message, Piece = invalid.Piece + 1 };
+            string details = invalid.Piece is { } i ? VerifyReport.OfPiece(proof!, i, ends[i], options.UsesCluster) : "";
+            return (claim, $"WRONG: {invalid.Message}.{details}{(options.Step is null ? VerifyReport.AdviceFor(claim) : "")}");
         }
     }
 
@@ -211,22 +211,22 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         return await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation, function).AsTask().WaitAsync(cancellation);
     }
 
-    /// <summary>Returns the final digest of each part, at least up to the first that is not as expected.</summary>
-    private async Task<Digest512[]> ComputeAsync(ChainPart[] parts, Digest512[] expected, CancellationToken cancellation) =>
-        parts.Length == 0 ? [] : await parsed.WithProgressAsync(
+    /// <summary>Returns the final digest of each piece, at least up to the first that is not as expected.</summary>
+    private async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Digest512[] expected, CancellationToken cancellation) =>
+        pieces.Length == 0 ? [] : await parsed.WithProgressAsync(
             options.File,
-            parts[^1].Iterations - parts[0].Done,
+            pieces[^1].Iterations - pieces[0].Done,
             bar =>
             {
                 if (options.UsesCluster)
                 {
-                    return ClusterHasher.ComputeAsync(parsed, client, parts, expected, bar, cancellation);
+                    return ClusterHasher.ComputeAsync(parsed, client, pieces, expected, bar, cancellation);
                 }
 
                 KernelCatalog kernel = LocalHasher.CreateKernel(options.Isa);
-                var hasher = new LocalHasher(kernel, parsed.Time, HashFunction.Of(parts[0].Hash));
+                var hasher = new LocalHasher(kernel, parsed.Time, HashFunction.Of(pieces[0].Hash));
                 return hasher.ComputeAsync(
-                    parts, () => hasher.UpdateProgress(bar, options.File, hasher.Iterations), cancellation);
+                    pieces, () => hasher.UpdateProgress(bar, options.File, hasher.Iterations), cancellation);
             },
             showEta: false);
 }

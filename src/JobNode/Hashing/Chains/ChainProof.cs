@@ -1,19 +1,7 @@
 using System.Globalization;
 using JobNode.Jobs;
-using JobNode.Protocol;
 
 namespace JobNode.Hashing.Chains;
-
-/// <summary>
-/// A chain segment: starts with <paramref name="Digest"/> at position <paramref name="Done"/> and ends at position
-/// <paramref name="Iterations"/>.
-/// </summary>
-internal readonly record struct ChainPart(Digest512 Digest, ulong Done, ulong Iterations, HashKind Hash = HashKind.Sha512)
-{
-    /// <summary>Converts the segment to the message that the leader and workers exchange.</summary>
-    public Job ToJob(JobId id) =>
-        new() { Id = id.ToBytes(), Digest = Digest.ToBytes(), Done = Done, Iterations = Iterations, Hash = Hash };
-}
 
 /// <summary>A proof is malformed or fails verification.</summary>
 /// <param name="line">The one-based line number, or 0 if the error concerns the whole proof.</param>
@@ -26,14 +14,14 @@ internal sealed class ProofException(int line, string reason, string noun = Chai
 
     public string Reason => reason;
 
-    /// <summary>The index of the first wrong segment, if that is the error.</summary>
-    public int? Part { get; init; }
+    /// <summary>The index of the first wrong piece, if that is the error.</summary>
+    public int? Piece { get; init; }
 }
 
 /// <summary>The digest of a chain after <c>Position</c> iterations. <c>Number</c> is the one-based line number.</summary>
 internal readonly record struct ProofLine(ulong Position, Digest512 Digest, int Number);
 
-/// <summary>A list of intermediate digests of a chain. The segments between them can be verified in parallel.</summary>
+/// <summary>A list of intermediate digests of a chain. The pieces between them can be verified in parallel.</summary>
 /// <param name="function">The chain's function.</param>
 /// <param name="points">At least one, at rising positions.</param>
 /// <param name="noun">What errors call the text that the points came from.</param>
@@ -95,12 +83,12 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
         return points.Count > 0 ? new ChainProof(function, points) : throw new ProofException(0, "no digests");
     }
 
-    /// <summary>Returns the segments that the caller must compute before calling <see cref="Verify"/>.</summary>
+    /// <summary>Returns the pieces that the caller must compute before calling <see cref="Verify"/>.</summary>
     /// <param name="first">The digest of the input data; null if the first point is itself the input.</param>
     /// <param name="iterations">The expected chain length. Like the data, it must come from the verifier, not the proof.</param>
     /// <param name="result">The expected result, if known.</param>
     /// <exception cref="ProofException">The proof is for a different chain.</exception>
-    public ChainPart[] GetParts(Digest512? first, ulong iterations, Digest512? result)
+    public ChainPiece[] GetPieces(Digest512? first, ulong iterations, Digest512? result)
     {
         if (first is { } digest ? (points[0].Position, points[0].Digest) != (1, digest) : points[0].Position != 0)
         {
@@ -118,10 +106,10 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
         }
 
         return
-            [.. points.Zip(points.Skip(1), (from, to) => new ChainPart(from.Digest, from.Position, to.Position, function.Kind))];
+            [.. points.Zip(points.Skip(1), (from, to) => new ChainPiece(from.Digest, from.Position, to.Position, function.Kind))];
     }
 
-    /// <param name="ends">The computed final digest of each segment. Those after a wrong one may be missing.</param>
+    /// <param name="ends">The computed final digest of each piece. Those after a wrong one may be missing.</param>
     /// <exception cref="ProofException">A digest does not match.</exception>
     public void Verify(IReadOnlyList<Digest512> ends)
     {
@@ -129,7 +117,7 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
         {
             if (ends[i] != points[i + 1].Digest)
             {
-                throw new ProofException(points[i + 1].Number, "wrong digest, or the one before it", noun) { Part = i };
+                throw new ProofException(points[i + 1].Number, "wrong digest, or the one before it", noun) { Piece = i };
             }
         }
     }

@@ -20,7 +20,7 @@ internal sealed class LockBuilder
     public LockBuilder(Digest512[] starts, ulong iterations, int copies)
     {
         (Starts, Iterations, _copies) = (starts, iterations, copies);
-        Parts = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePart)];
+        Pieces = [.. Enumerable.Repeat(starts, copies).SelectMany(all => all).Select(CreatePiece)];
     }
 
     public Digest512[] Starts { get; }
@@ -28,15 +28,15 @@ internal sealed class LockBuilder
     public ulong Iterations { get; }
 
     /// <summary>
-    /// The remaining segment of each chain: all first copies, then all second copies. The caller stores its progress here.
+    /// The remaining piece of each chain: all first copies, then all second copies. The caller stores its progress here.
     /// </summary>
-    public ChainPart[] Parts { get; }
+    public ChainPiece[] Pieces { get; }
 
     /// <summary>The total number of iterations computed so far.</summary>
-    public double Done => Parts.Sum(part => (double)part.Done);
+    public double Done => Pieces.Sum(piece => (double)piece.Done);
 
-    /// <summary>Returns a segment that covers an entire chain.</summary>
-    public ChainPart CreatePart(Digest512 start) => new(start, 0, Iterations);
+    /// <summary>Returns a piece that covers an entire chain.</summary>
+    public ChainPiece CreatePiece(Digest512 start) => TimeLock.CreatePiece(start, 0, Iterations);
 
     /// <summary>
     /// Returns null if the checksum does not match, since a corrupt digest would produce a lock that never opens.
@@ -55,7 +55,7 @@ internal sealed class LockBuilder
         var builder = new LockBuilder(starts, ToNumber(lines[0][^2]), copies);
         foreach ((int i, string[] line) in lines[1..].Index())
         {
-            builder.Parts[i] = builder.Parts[i] with { Done = ToNumber(line[1]), Digest = ToDigest(line[2]) };
+            builder.Pieces[i] = builder.Pieces[i] with { Done = ToNumber(line[1]), Digest = ToDigest(line[2]) };
         }
 
         return builder;
@@ -67,7 +67,7 @@ internal sealed class LockBuilder
     public override string ToString()
     {
         string text = $"{Header} {Iterations} {_copies}\n" + string.Concat(
-            Parts.Select((part, i) => $"{Starts[i % Starts.Length]} {part.Done} {part.Digest}\n"));
+            Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.Done} {piece.Digest}\n"));
         return $"{text}{ChecksumOf(text)}\n";
     }
 

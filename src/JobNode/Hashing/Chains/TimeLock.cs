@@ -39,15 +39,21 @@ internal sealed record TimeLock(
     public const int MaxSecretBytes = 4096;
 
     private const string FormatName = "jobnode-lock 1";
-    private const string FunctionName = "sha512";
     private const int CheckBytes = 16;
     private const int TagBytes = 32;
+
+    /// <summary>The format fixes the function of the chains.</summary>
+    public static HashFunction ChainFunction => HashFunction.Sha512;
 
     [JsonIgnore]
     public int Chains => Check.Length;
 
     [JsonIgnore]
     public Digest512 FirstStart => Digest512.From(Convert.FromHexString(Start));
+
+    /// <summary>Returns the rest of a lock's chain.</summary>
+    public static ChainPiece CreatePiece(Digest512 digest, ulong done, ulong iterations) =>
+        new(digest, done, iterations, ChainFunction.Kind);
 
     /// <param name="secret">The plaintext.</param>
     /// <param name="starts">The random start of each chain. All but the first must stay secret.</param>
@@ -57,7 +63,7 @@ internal sealed record TimeLock(
     {
         var empty = new TimeLock(
             FormatName,
-            FunctionName,
+            ChainFunction.Name,
             iterations,
             starts[0].ToString(),
             [.. starts.Skip(1).Select((start, i) => ToHex(Xor(start.Bytes, Derive(ends[i], "next", i + 1))))],
@@ -84,7 +90,7 @@ internal sealed record TimeLock(
             // Malformed or truncated JSON is reported below.
         }
 
-        return parsed is not { Format: FormatName, Function: FunctionName }
+        return parsed is not { Format: FormatName } || parsed.Function != ChainFunction.Name
             ? throw new InvalidDataException("this is not a lock file, or it is truncated, or it needs a newer jobnode.")
             : parsed.IsIntact() ? parsed
             : throw new InvalidDataException("this lock is corrupt: its checksum does not match. Use another copy.");

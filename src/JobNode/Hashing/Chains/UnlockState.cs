@@ -9,8 +9,8 @@ internal sealed class UnlockState(TimeLock timeLock)
     private int _chain = 1;
     private Digest512 _start = timeLock.FirstStart;
 
-    /// <summary>The remaining segment of the current chain. The caller may store its progress here.</summary>
-    public ChainPart Remaining { get; set; } = new(timeLock.FirstStart, 0, timeLock.Iterations);
+    /// <summary>The remaining piece of the current chain. The caller may store its progress here.</summary>
+    public ChainPiece Remaining { get; set; } = TimeLock.CreatePiece(timeLock.FirstStart, 0, timeLock.Iterations);
 
     /// <summary>Whether the current chain failed its check and is being recomputed.</summary>
     public bool IsRetrying { get; private set; }
@@ -32,7 +32,7 @@ internal sealed class UnlockState(TimeLock timeLock)
             {
                 _chain = chain,
                 _start = start,
-                Remaining = new ChainPart(digest, done, timeLock.Iterations),
+                Remaining = TimeLock.CreatePiece(digest, done, timeLock.Iterations),
             }
             : null;
 
@@ -65,7 +65,7 @@ internal sealed class UnlockState(TimeLock timeLock)
         }
 
         IsRetrying = !isValid;
-        Remaining = new ChainPart(_start, 0, timeLock.Iterations);
+        Remaining = TimeLock.CreatePiece(_start, 0, timeLock.Iterations);
         return null;
     }
 }

@@ -58,9 +58,9 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool,
     {
         if (bytes.Length < MinBytes)
         {
-            foreach (ReadOnlyMemory<byte> segment in bytes)
+            foreach (ReadOnlyMemory<byte> buffer in bytes)
             {
-                message.Append(segment.Span);
+                message.Append(buffer.Span);
             }
 
             return new(message);
@@ -182,9 +182,9 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool,
         {
             Chunk chunk = lanes[lane];
             chunk.Message.CopyStateTo(states.Slice(lane * DigestWords, DigestWords));
-            chunk.Pin = chunk.Segment.Pin();
+            chunk.Pin = chunk.Buffer.Pin();
             messages[lane] = (nint)chunk.Pin.Pointer;
-            blocks = Math.Min(blocks, chunk.Segment.Length / kernel.Function.BlockBytes);
+            blocks = Math.Min(blocks, chunk.Buffer.Length / kernel.Function.BlockBytes);
         }
 
         kernel.Absorb(states, messages, blocks);
@@ -193,7 +193,7 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool,
             Chunk chunk = lanes[lane];
             chunk.Pin.Dispose();
             chunk.Message.Resume(states.Slice(lane * DigestWords, DigestWords), blocks);
-            chunk.Segment = chunk.Segment[(blocks * kernel.Function.BlockBytes)..];
+            chunk.Buffer = chunk.Buffer[(blocks * kernel.Function.BlockBytes)..];
             if (!chunk.SeekNextBlock())
             {
                 chunk.SetResult(chunk.Message);
@@ -211,34 +211,34 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool,
 
         public MemoryHandle Pin;
 
-        private ReadOnlySequence<byte>.Enumerator _segments;
+        private ReadOnlySequence<byte>.Enumerator _buffers;
 
         public Chunk(BodyHasher message, in ReadOnlySequence<byte> bytes)
             : base(TaskCreationOptions.RunContinuationsAsynchronously) =>
-            (Message, _segments, Node) = (message, bytes.GetEnumerator(), new(this));
+            (Message, _buffers, Node) = (message, bytes.GetEnumerator(), new(this));
 
         public LinkedListNode<Chunk> Node { get; }
 
-        /// <summary>The unhashed remainder of the current segment.</summary>
-        public ReadOnlyMemory<byte> Segment { get; set; }
+        /// <summary>The unhashed remainder of the current buffer.</summary>
+        public ReadOnlyMemory<byte> Buffer { get; set; }
 
         /// <summary>
-        /// Advances until <see cref="Segment"/> starts with a full block, hashing inline any block that straddles segments.
+        /// Advances until <see cref="Buffer"/> starts with a full block, hashing inline any block that straddles buffers.
         /// </summary>
         /// <returns>False if the input is exhausted.</returns>
         public bool SeekNextBlock()
         {
-            while (Segment.Length < Message.Function.BlockBytes)
+            while (Buffer.Length < Message.Function.BlockBytes)
             {
-                Message.Append(Segment.Span);
-                if (!_segments.MoveNext())
+                Message.Append(Buffer.Span);
+                if (!_buffers.MoveNext())
                 {
                     return false;
                 }
 
-                int head = Math.Min(_segments.Current.Length, Message.BytesToBlockEnd);
-                Message.Append(_segments.Current.Span[..head]);
-                Segment = _segments.Current[head..];
+                int head = Math.Min(_buffers.Current.Length, Message.BytesToBlockEnd);
+                Message.Append(_buffers.Current.Span[..head]);
+                Buffer = _buffers.Current[head..];
             }
 
             return true;

@@ -2,12 +2,12 @@ using JobNode.Jobs;
 
 namespace JobNode.Scheduler;
 
-/// <summary>The part of a job's chain that one worker computed between two reports. The unit of spot checks.</summary>
-internal sealed record ChainSegment(
+/// <summary>The piece of a job's chain that one worker computed between two reports. The unit of spot checks.</summary>
+internal sealed record ComputedPiece(
     DispatchedJob Job, Digest512 Start, ulong StartDone, Digest512 End, ulong EndDone, WorkerState By)
 {
     /// <summary>False once the job has been canceled or restarted.</summary>
-    public bool IsCurrent => ReferenceEquals(Job.Segment, this);
+    public bool IsCurrent => ReferenceEquals(Job.Piece, this);
 
     /// <summary>Recomputes the end digest with the scalar reference implementation.</summary>
     public Digest512 Recompute()
@@ -22,5 +22,5 @@ internal sealed record ChainSegment(
     }
 }
 
-/// <summary>A failed spot check: a second worker recomputed the segment and got a different digest.</summary>
-internal sealed record Dispute(ChainSegment Segment, WorkerState Other, Digest512 OtherEnd);
+/// <summary>A failed spot check: a second worker recomputed the piece and got a different digest.</summary>
+internal sealed record Dispute(ComputedPiece Piece, WorkerState Other, Digest512 OtherEnd);
