@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using BenchmarkDotNet.Attributes;
+using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 
 namespace JobNode.Bench.Micro;
@@ -19,7 +20,7 @@ public class BodyHasherBenchmark
     [Benchmark]
     public void BodyHasher()
     {
-        var hasher = new BodyHasher();
+        var hasher = new BodyHasher(HashFunction.Sha512);
         hasher.Append(_body);
         hasher.Finish(_digest);
     }

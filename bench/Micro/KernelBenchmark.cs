@@ -21,7 +21,7 @@ public class KernelBenchmark
     public void Setup()
     {
         _kernel = KernelCatalog.Create(null).Paths.Single(path => NameOf(path) == Path).Kernels[^1];
-        _chains = new ulong[_kernel.Lanes * HashFunction.DigestWords];
+        _chains = new ulong[_kernel.Lanes * HashFunction.StateWords];
     }
 
     [Benchmark(OperationsPerInvoke = Hashes)]

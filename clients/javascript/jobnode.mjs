@@ -478,12 +478,18 @@ async function withBody(data, use, slots) {
 }
 
 /**
+ * Undefined for a function that is not computed here. Its data is uploaded, and the node validates the name. The digest then only
+ * identifies a file.
+ * @param {string} [hash]
+ */
+const bitsOf = hash => /^\s*sha-?(256|384|512)\s*$/i.exec(hash || "sha512")?.[1];
+
+/**
  * Hashes bytes, or a body from `withBody`. Returns undefined if only a node can: for a form, and in some browsers.
  * @param {string} hash @param {AbortSignal} [signal] @returns {Promise<string | undefined>}
  */
 async function digestOf(content, hash, signal) {
-  // The node validates the function's name.
-  const bits = `${hash}`.includes("256") ? 256 : 512;
+  const bits = bitsOf(hash) ?? 512;
   const isBytes = content instanceof Uint8Array;
   if (!isBytes && content.type.startsWith("multipart/")) return undefined;
   if (isNode) {
@@ -748,7 +754,7 @@ class Submission {
     const jobs = this.#chunk;
     [this.#chunk, this.#chunkBytes] = [[], 0];
     for (const run of runsOf(jobs, job => Boolean(job.digest))) {
-      if (run[0].digest && await this.#sendDigests(run)) continue;
+      if (run[0].digest && bitsOf(this.#settings.hash) && await this.#sendDigests(run)) continue;
       if (!run[0].digest && !isNode) this.#connection.warnOfUploads("this browser cannot hash all of the data");
       await this.#sendData(run);
     }

@@ -795,8 +795,10 @@ class _Submission:
         self._settings = settings
         self._keys = keys
         self._source = source
-        # The node validates the function's name.
-        self._new_hash = hashlib.sha256 if "256" in str(settings.get("hash")) else hashlib.sha512
+        # Data for any other function is uploaded, and the node validates the name. Its digest then only identifies a file.
+        known = re.fullmatch(r"\s*sha-?(256|384|512)\s*", str(settings.get("hash") or _DEFAULT_HASH), re.IGNORECASE)
+        self._new_hash: Callable[..., hashlib._Hash] = getattr(hashlib, f"sha{known[1]}") if known else hashlib.sha512
+        self._knows_function = bool(known)
         cores = os.cpu_count() or 1
         self._pool = futures.ThreadPoolExecutor(cores + 1, "jobnode hashing")
         self._max_hashing = 32 + 2 * cores
@@ -898,7 +900,7 @@ class _Submission:
 
     def _flush(self) -> None:
         jobs, self._chunk, self._chunk_bytes = self._chunk, [], 0
-        if jobs and not self._send_digests(jobs):
+        if jobs and not (self._knows_function and self._send_digests(jobs)):
             self._send_data(jobs)
         self._flush_at = time.monotonic() + 1
 

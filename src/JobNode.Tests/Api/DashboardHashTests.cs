@@ -1,31 +1,38 @@
+using JobNode.Hashing;
+using JobNode.Settings;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Hashing;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
 
-/// <summary>The dashboard with both hash functions.</summary>
+/// <summary>The dashboard with each hash function.</summary>
 public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
 {
-    [Fact]
-    public async Task A_job_of_SHA256_is_sent_shown_and_verified_with_its_proof()
+    public static TheoryData<string> OtherFunctions => [.. HashFunction.All.Except([HashSetting.Default]).Select(f => f.Name)];
+
+    [Theory]
+    [MemberData(nameof(OtherFunctions))]
+    public async Task A_job_of_another_function_is_sent_shown_and_verified_with_its_proof(string hash)
     {
+        string title = HashFunction.Find(hash)!.Title;
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { Threads = 1 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
         await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
         await open.Page.Locator("#open-send").ClickAsync();
         await open.Page.Locator("#text").FillAsync("abc");
-        await open.Page.GetByRole(AriaRole.Combobox, new() { Name = "Function" }).SelectOptionAsync("SHA-256");
+        await open.Page.GetByRole(AriaRole.Combobox, new() { Name = "Function" }).SelectOptionAsync(title);
         await open.Field("Record a proof for faster verification").CheckAsync();
         await open.Button("Send").ClickAsync();
-        await Expect(open.Work("abc")).ToContainTextAsync("SHA-256");
+        await Expect(open.Work("abc")).ToContainTextAsync(title);
 
         await open.Work("abc").GetByRole(AriaRole.Link).First.ClickAsync();
         ILocator facts = open.Page.Locator("#job-facts");
-        await Expect(facts).ToContainTextAsync(Convert.ToHexStringLower(TestChain.Iterate("sha256", "abc"u8.ToArray(), 1000)));
-        await Expect(facts).ToContainTextAsync("SHA-256");
+        await Expect(facts).ToContainTextAsync(Convert.ToHexStringLower(TestChain.Iterate(hash, "abc"u8.ToArray(), 1000)));
+        await Expect(facts).ToContainTextAsync(title);
         await open.Button("Verify result").ClickAsync();
         foreach ((string text, string verdict) in new[] { ("abc", "is correct"), ("abd", "does not match") })
         {
@@ -38,8 +45,7 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Theory]
-    [InlineData("sha512")]
-    [InlineData("sha256")]
+    [EachFunction]
     public async Task The_worker_pads_files_of_every_length(string hash)
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
@@ -61,6 +67,19 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
             Enumerable.Range(0, 260).Select(
                 length => Convert.ToHexStringLower(TestChain.Iterate(hash, [.. Enumerable.Repeat((byte)200, length)], 1))),
             digests);
+    }
+
+    [Fact]
+    public async Task A_function_that_only_a_newer_node_has_is_shown_but_not_verified()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.AddJob("completed", 3, 1, null, "aa");
+        node.Jobs[^1] = node.Jobs[^1] with { Hash = "future" };
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[^1].Id}");
+        await Expect(open.Page.Locator("#job-facts")).ToContainTextAsync("future");
+        await open.Button("Verify result").ClickAsync();
+        await open.Button("Verify").ClickAsync();
+        await Expect(open.Page.GetByText("This page cannot compute future.")).ToBeVisibleAsync();
     }
 
     [Fact]

@@ -1,7 +1,9 @@
 using System.Net.Http.Headers;
-using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
+using JobNode.Hashing;
+using JobNode.Settings;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api;
@@ -12,8 +14,8 @@ public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>
     private static readonly string Large = new('x', 2 << 20);
 
     [Theory]
-    [InlineData("iterations=1&hash=sha256", null, false)]
-    [InlineData("iterations=1&hash=SHA-256", null, true)]
+    [InlineData("iterations=1&hash=NAME", null, false)]
+    [InlineData("iterations=1&hash=TITLE", null, true)]
     [InlineData("", "hash iterations data", true)]
     [InlineData("", "data iterations hash", true)]
     [InlineData("iterations=1", "hash data", true)]
@@ -21,18 +23,22 @@ public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>
     public async Task The_function_comes_from_the_query_or_from_a_form(string query, string? order, bool isLarge)
     {
         string data = isLarge ? Large : "abc";
-        foreach ((string path, HttpContent body) in BodiesOf(data, order))
+        foreach (HashFunction function in HashFunction.All)
         {
-            string id = (await node.Http.PostAsync($"{path}?{query}", body)).Read(ApiJson.Default.EnqueuedJob).Id;
-            JobView job = await node.ReadAsync(id);
-            Assert.Equal(("sha256", Sha256(data, 1)), (job.Hash, job.Result));
+            string filled = query.Replace("NAME", function.Name).Replace("TITLE", function.Title);
+            foreach ((string path, HttpContent body) in BodiesOf(function.Name, data, order))
+            {
+                string id = (await node.Http.PostAsync($"{path}?{filled}", body)).Read(ApiJson.Default.EnqueuedJob).Id;
+                JobView job = await node.ReadAsync(id);
+                Assert.Equal((function.Name, Iterate(function.Name, data, 1)), (job.Hash, job.Result));
+            }
         }
     }
 
     [Fact]
     public async Task A_function_that_follows_a_large_file_and_its_iterations_is_refused()
     {
-        foreach ((string path, HttpContent body) in BodiesOf(Large, "iterations data hash"))
+        foreach ((string path, HttpContent body) in BodiesOf("sha256", Large, "iterations data hash"))
         {
             await OneNode.AssertProblemAsync(await node.Http.PostAsync(path, body), 400, "hash-invalid", "put it first");
         }
@@ -48,9 +54,9 @@ public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>
             """;
         using HttpResponseMessage response =
             await node.Http.PostAsync("/jobs?iterations=1&hash=sha256&batch=lines", new StringContent(Lines));
-        Assert.Contains("sha512 (the default) or sha256", await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        Assert.Contains(HashSetting.Choices, await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         Assert.Equal(
-            [("sha256", Sha256("a", 1)), ("sha512", Convert.ToHexStringLower(SHA512.HashData("a"u8)))],
+            [("sha256", Iterate("sha256", "a", 1)), ("sha512", Iterate("sha512", "a", 1))],
             (await node.Http.PostAsync("/pullCompleted?top=9&batch=lines", null)).Read(ApiJson.Default.ListPulledJob)
                 .Select(job => (job.Hash, job.Result)));
     }
@@ -64,36 +70,38 @@ public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>
     }
 
     [Fact]
-    public async Task Two_nodes_compute_spot_check_and_prove_chains_of_both_functions()
+    public async Task Two_nodes_compute_spot_check_and_prove_chains_of_all_functions()
     {
         await using var cluster = new ClusterUnderTest(2, adapt: (options, _) => options with { Threads = 1, VerifyShare = 1 });
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
         var ids = new List<string>();
+        string HashOf(int job) => HashFunction.All[job % HashFunction.Count].Name;
         for (int job = 0; job < 40; job++)
         {
-            string query = $"iterations={1_000 + job}&proof=true&hash={(job % 2 == 0 ? "sha256" : "sha512")}";
+            string query = $"iterations={1_000 + job}&proof=true&hash={HashOf(job)}";
             using HttpResponseMessage response =
                 await cluster.Http.PutAsync(cluster.Api(job % 2, $"/enqueue?{query}"), new StringContent($"{job}"));
             ids.Add(response.Read(ApiJson.Default.EnqueuedJob).Id);
         }
 
-        for (int job = 0; job < ids.Count; job += 2)
+        for (int job = 0; job < ids.Count; job++)
         {
+            (string hash, int iterations) = (HashOf(job), 1_000 + job);
             (await cluster.Http.GetAsync(cluster.Api(0, $"/jobs/{ids[job]}?wait=60s"))).Dispose();
             Assert.Equal(
-                $"jobnode-proof 1 sha256\n1 {Sha256($"{job}", 1)}\n{1_000 + job} {Sha256($"{job}", 1_000 + job)}\n",
+                $"jobnode-proof 1 {hash}\n1 {Iterate(hash, $"{job}", 1)}\n{iterations} {Iterate(hash, $"{job}", iterations)}\n",
                 await cluster.Http.GetStringAsync(cluster.Api(1, $"/jobs/{ids[job]}/proof")));
         }
 
         Assert.All((await cluster.StatusAsync(0)).Nodes, member => Assert.Null(member.Quarantine));
     }
 
-    private static string Sha256(string data, int iterations) => Convert.ToHexStringLower(
-        Enumerable.Range(0, iterations).Aggregate(Encoding.UTF8.GetBytes(data), (bytes, _) => SHA256.HashData(bytes)));
+    private static string Iterate(string hash, string data, int iterations) =>
+        Convert.ToHexStringLower(TestChain.Iterate(hash, Encoding.UTF8.GetBytes(data), iterations));
 
     /// <summary>Returns the raw data if there is no order, or else each kind of form with its fields in that order.</summary>
-    private static IEnumerable<(string Path, HttpContent Body)> BodiesOf(string data, string? order)
+    private static IEnumerable<(string Path, HttpContent Body)> BodiesOf(string hash, string data, string? order)
     {
         if (order is null)
         {
@@ -102,7 +110,7 @@ public sealed class HashFunctionTests(OneNode node) : IClassFixture<OneNode>
         }
 
         (string Name, string Value)[] fields =
-            [.. order.Split(' ').Select(name => (name, name == "data" ? data : name == "hash" ? "sha256" : "1"))];
+            [.. order.Split(' ').Select(name => (name, name == "data" ? data : name == "hash" ? hash : "1"))];
         yield return ("/enqueue", new StringContent(
             string.Join('&', fields.Select(field => $"{field.Name}={field.Value}")),
             new MediaTypeHeaderValue("application/x-www-form-urlencoded")));

@@ -1,23 +1,26 @@
+using JobNode.Hashing;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Hashing;
 
 namespace JobNode.Tests.Cli;
 
 public sealed class HashFlagTests(SharedNode node) : IClassFixture<SharedNode>
 {
-    [Fact]
-    public async Task Results_of_SHA256_are_printed_as_sha256sum_prints_them()
+    [Theory]
+    [EachFunction]
+    public async Task Results_are_printed_as_the_checksum_program_of_their_function_prints_them(string hash)
     {
-        string directory = node.MakeFiles(1);
-        string sums = await Shell.RunAsync($"sha256sum {directory}/0");
-        string enqueue = $"enqueue {directory} --iterations 1 --batch sums --hash SHA-256";
+        (string directory, string title) = (node.MakeFiles(1), HashFunction.Find(hash)!.Title);
+        string sums = await Shell.RunAsync($"{hash}sum {directory}/0");
+        string enqueue = $"enqueue {directory} --iterations 1 --batch {hash} --hash {title}";
         string id = (await node.RunAsync("ana", enqueue)).Output.Trim();
 
         Assert.Equal(sums.Trim(), (await node.RunAsync("ana", $"{enqueue} --wait")).Output.Trim());
         Assert.Equal(sums.Trim(), (await node.RunAsync("ana", $"wait {id} --sums")).Output.Trim());
-        Assert.Equal($"{sums[..64]}\n", (await node.RunAsync("ana", $"wait {id}")).Output);
-        Assert.Equal(sums.Trim(), (await node.RunAsync("ana", "pull --batch sums --all")).Output.Trim());
-        Assert.Contains("\nhash      sha256\n", (await node.RunAsync("ana", $"jobs {id}")).Output);
-        Assert.StartsWith("Right: SHA-256", (await node.RunAsync("ana", $"verify {directory}/0 {id}")).Output);
+        Assert.Equal($"{sums.Split(' ')[0]}\n", (await node.RunAsync("ana", $"wait {id}")).Output);
+        Assert.Equal(sums.Trim(), (await node.RunAsync("ana", $"pull --batch {hash} --all")).Output.Trim());
+        Assert.Contains($"\nhash      {hash}\n", (await node.RunAsync("ana", $"jobs {id}")).Output);
+        Assert.StartsWith($"Right: {title}", (await node.RunAsync("ana", $"verify {directory}/0 {id}")).Output);
     }
 
     [Fact]
@@ -44,10 +47,10 @@ public sealed class HashFlagTests(SharedNode node) : IClassFixture<SharedNode>
     }
 
     [Fact]
-    public async Task Another_function_is_rejected_with_the_names_of_the_two()
+    public async Task Another_function_is_rejected_with_the_names_of_all()
     {
         CliRun run = await CliRun.OfAsync("enqueue - --iterations 3 --hash md5");
         Assert.Equal(2, run.Code);
-        Assert.Contains("Invalid value 'md5' for --hash: expected sha512 or sha256.", run.Errors);
+        Assert.Matches($"Invalid value 'md5' for --hash: expected {string.Join("(,| or) ", HashFunction.All)}[.]", run.Errors);
     }
 }

@@ -9,14 +9,14 @@ namespace JobNode.Tests.Cli;
 
 public sealed class LocalHasherTests
 {
-    private readonly LocalHasher _hasher = new(KernelCatalog.Create(null), TimeProvider.System);
+    private readonly LocalHasher _hasher = new(KernelCatalog.Create(null), TimeProvider.System, HashFunction.Sha512);
 
     [Theory]
     [InlineData(0, 1)]
     [InlineData(1, 200_000)]
     [InlineData(3, 100_000)]
     [InlineData(150, 2_000)]
-    public async Task Parts_of_any_number_and_length_are_each_computed_once(int count, int maxSteps)
+    public async Task Pieces_of_any_number_and_length_are_each_computed_once(int count, int maxSteps)
     {
         var random = new Random(count);
         ulong[] steps = [.. Enumerable.Range(0, count).Select(piece => piece % 10 == 9 ? 0 : (ulong)random.Next(maxSteps))];

@@ -2,7 +2,6 @@ using JobNode.Cli.Chains;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Hashing.Diagnostics;
-using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Tests.Deploy;
 using JobNode.Tests.Hashing;
@@ -51,7 +50,7 @@ public sealed class LockVerbTests : IDisposable
     [Fact]
     public async Task A_mismatched_chain_is_recomputed_until_two_results_agree()
     {
-        Digest512[] starts = [.. Enumerable.Range(0, 3).Select(BurnIn.SeedOf)];
+        Digest512[] starts = [.. Enumerable.Range(0, 3).Select(SeedOf)];
         int calls = 0;
         Digest512[] ends = await LockVerb.ReconcileAsync(starts, [starts[0], default, starts[2], .. starts], some =>
         {
@@ -69,7 +68,7 @@ public sealed class LockVerbTests : IDisposable
     {
         // A lock that takes years, with one iteration left in each chain.
         const ulong Years = 1_000_000_000_000_000;
-        var builder = new LockBuilder([BurnIn.SeedOf(1), BurnIn.SeedOf(2)], Years, copies: 2);
+        var builder = new LockBuilder([SeedOf(1), SeedOf(2)], Years, copies: 2);
         foreach (ref ChainPiece piece in builder.Pieces.AsSpan())
         {
             piece = piece with { Done = Years - 1 };
@@ -80,8 +79,8 @@ public sealed class LockVerbTests : IDisposable
         CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt --for 100000000s --twice --checkpoint {Checkpoint}");
         Assert.Equal(0, run.Code);
         TimeLock made = TimeLock.Parse(run.Output);
-        Assert.Equal((2, BurnIn.SeedOf(1)), (made.Chains, made.FirstStart));
-        Assert.True(made.IsValidEnd(2, BodyHasher.Hash(BurnIn.SeedOf(2).Bytes)));
+        Assert.Equal((2, SeedOf(1)), (made.Chains, made.FirstStart));
+        Assert.True(made.IsValidEnd(2, HashFunction.Sha512.Hash(SeedOf(2).Bytes)));
         Assert.False(File.Exists(Checkpoint));
     }
 
@@ -121,7 +120,7 @@ public sealed class LockVerbTests : IDisposable
     [InlineData("--for 9d", "7")]
     public async Task A_foreign_or_corrupt_checkpoint_is_rejected(string flags, string corruption)
     {
-        var builder = new LockBuilder([BurnIn.SeedOf(1)], 9 * 86_400 * 20_000_000UL, copies: 1);
+        var builder = new LockBuilder([SeedOf(1)], 9 * 86_400 * 20_000_000UL, copies: 1);
         await File.WriteAllTextAsync(Checkpoint, $"{builder}{corruption}");
         await File.WriteAllTextAsync($"{_directory}/key.txt", Secret);
         CliRun run = await CliRun.OfAsync($"lock {_directory}/key.txt {flags} --checkpoint {Checkpoint}");
@@ -156,8 +155,8 @@ public sealed class LockVerbTests : IDisposable
     {
         // This lock would take years, but only five iterations are left.
         const ulong Years = 1_000_000_000_000_000;
-        var rest = TimeLock.CreatePiece(BurnIn.SeedOf(0), Years - 5, Years);
-        TimeLock locked = TimeLock.Create("secret"u8, [BurnIn.SeedOf(1)], [Vectors.Compute(rest)], Years);
+        ChainPiece rest = TimeLock.CreatePiece(SeedOf(0), Years - 5, Years);
+        TimeLock locked = TimeLock.Create("secret"u8, [SeedOf(1)], [Vectors.Compute(rest)], Years);
         await File.WriteAllTextAsync(Locked, locked.ToJson());
         await File.WriteAllTextAsync(Checkpoint, $"{new UnlockState(locked) { Remaining = rest }}");
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
@@ -195,4 +194,6 @@ public sealed class LockVerbTests : IDisposable
         Assert.Contains("Move it away", run.Errors, StringComparison.Ordinal);
         Assert.Equal("the work of months", await File.ReadAllTextAsync(Checkpoint));
     }
+
+    private static Digest512 SeedOf(int chain) => BurnIn.SeedOf(chain, TimeLock.ChainFunction);
 }

@@ -1,7 +1,7 @@
-using System.Security.Cryptography;
 using System.Text;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
+using JobNode.Tests.Cli;
 
 namespace JobNode.Tests.Hashing;
 
@@ -30,8 +30,7 @@ public sealed class BodyHasherTests
         Assert.Equal(digest, Convert.ToHexStringLower(Hash(HashFunction.Sha512, Encoding.ASCII.GetBytes(message), 1000)));
 
     [Theory]
-    [InlineData("SHA512")]
-    [InlineData("SHA256")]
+    [EachFunction]
     public void Every_length_and_chunking_matches_the_platform_digest(string name)
     {
         Random random = new(1);
@@ -40,12 +39,12 @@ public sealed class BodyHasherTests
         {
             byte[] body = new byte[length];
             random.NextBytes(body);
-            byte[] expected = CryptographicOperations.HashData(new(name), body);
+            byte[] expected = TestChain.Iterate(name, body, 1);
             Array.Resize(ref expected, 64);
-            foreach (int segment in new[] { 1, 63, 127, 128, 129, 1 + random.Next(1000), 65_536 })
+            foreach (int chunk in new[] { 1, 63, 127, 128, 129, 1 + random.Next(1000), 65_536 })
             {
-                byte[] actual = Hash(HashFunction.Find(name)!, body, segment);
-                Assert.True(expected.AsSpan().SequenceEqual(actual), $"{length} bytes by {segment}");
+                byte[] actual = Hash(HashFunction.Find(name)!, body, chunk);
+                Assert.True(expected.AsSpan().SequenceEqual(actual), $"{length} bytes by {chunk}");
             }
         }
     }
@@ -53,18 +52,18 @@ public sealed class BodyHasherTests
     [Fact]
     public void A_finished_hasher_accepts_no_more_data()
     {
-        BodyHasher hasher = new();
+        BodyHasher hasher = new(HashFunction.Sha512);
         hasher.Finish(new byte[64]);
         Assert.Throws<InvalidOperationException>(() => hasher.Append("late"u8));
         Assert.Throws<InvalidOperationException>(() => hasher.Finish(new byte[64]));
     }
 
-    private static byte[] Hash(HashFunction function, byte[] body, int segment)
+    private static byte[] Hash(HashFunction function, byte[] body, int chunk)
     {
         BodyHasher hasher = new(function);
-        for (int at = 0; at < body.Length; at += segment)
+        for (int at = 0; at < body.Length; at += chunk)
         {
-            hasher.Append(body.AsSpan(at, Math.Min(segment, body.Length - at)));
+            hasher.Append(body.AsSpan(at, Math.Min(chunk, body.Length - at)));
         }
 
         byte[] digest = new byte[64];

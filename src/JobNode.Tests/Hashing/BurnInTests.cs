@@ -12,15 +12,16 @@ public sealed class BurnInTests
     {
         foreach ((int lane, JsonNode known) in Vectors.ReadList("burnin.json", "lanes").Index())
         {
-            Assert.Equal(known.Get<string>("start"), $"{BurnIn.SeedOf(lane)}");
+            Assert.Equal(known.Get<string>("start"), $"{BurnIn.SeedOf(lane, HashFunction.Sha512)}");
             Assert.Equal(known.Get<string>("after 500000"), BurnIn.ExpectedOf(lane, HashFunction.Sha512));
         }
     }
 
-    [Fact]
-    public void The_known_answers_of_SHA256_match_the_kernels()
+    [Theory]
+    [EachFunction]
+    public void The_known_answers_match_the_kernels(string name)
     {
-        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes(HashFunction.Sha256);
+        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes(HashFunction.Find(name)!);
         foreach (int[] seeds in Enumerable.Range(0, BurnIn.Seeds + 1).Chunk(lanes.Lanes))
         {
             Array.ForEach(seeds, seed => lanes.Load(seed - seeds[0], BurnIn.SeedOf(seed, lanes.Function).Bytes));
@@ -34,7 +35,7 @@ public sealed class BurnInTests
     {
         TestedCore[] cores = await BurnIn.RunAsync(KernelCatalog.Create(null), TimeSpan.Zero, default);
         Assert.InRange(cores.DistinctBy(core => core.Core).Count(), Environment.ProcessorCount, cores.Length);
-        Assert.All(cores, core => Assert.True(core is { Chains: 2, Wrong: 0 }));
+        Assert.All(cores, core => Assert.Equal(((long)HashFunction.Count, 0L), (core.Chains, core.Wrong)));
     }
 
     [Fact]

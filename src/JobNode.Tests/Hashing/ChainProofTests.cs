@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
-using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 
 namespace JobNode.Tests.Hashing;
@@ -13,7 +12,7 @@ public sealed class ChainProofTests
     {
         foreach (JsonNode chain in Vectors.ReadList("chain.json", "chains"))
         {
-            Digest512 first = BodyHasher.Hash(Convert.FromHexString(chain.Get<string>("data")));
+            Digest512 first = HashFunction.Sha512.Hash(Convert.FromHexString(chain.Get<string>("data")));
             Digest512 end = Vectors.Compute(new(first, 1, chain.Get<ulong>("iterations"), HashFunction.Sha512.Kind));
             Assert.Equal(chain.Get<string>("result"), $"{end}");
         }
@@ -40,13 +39,13 @@ public sealed class ChainProofTests
     [InlineData("jobnode-proof 1 sha512\n1  {0}\n", "2: not a position and a digest")]
     [InlineData("jobnode-proof 1 sha512\n1 {0}\n", "2: proves 1 iterations, not 5")]
     public void Malformed_proofs_are_rejected(string text, string error) =>
-        Assert.Equal(error, FindError(text.Replace("{0}", $"{BodyHasher.Hash([])}", StringComparison.Ordinal), [], 5));
+        Assert.Equal(error, FindError(text.Replace("{0}", $"{HashFunction.Sha512.Hash([])}", StringComparison.Ordinal), [], 5));
 
     [Fact]
     public void A_proof_of_another_result_is_rejected_before_any_work()
     {
         var proof = ChainProof.Parse(Vectors.Read("proofs/good.txt"));
-        Digest512 first = BodyHasher.Hash("a chain for everybody to check\n"u8);
+        Digest512 first = HashFunction.Sha512.Hash("a chain for everybody to check\n"u8);
         Assert.Equal(7, proof.GetPieces(first, 50_000, proof.Result).Length);
         ProofException error = Assert.Throws<ProofException>(() => proof.GetPieces(first, 50_000, first));
         Assert.Equal("line 9 of the proof: not the expected result", error.Message);
@@ -58,7 +57,7 @@ public sealed class ChainProofTests
         try
         {
             var proof = ChainProof.Parse(text);
-            proof.Verify([.. proof.GetPieces(BodyHasher.Hash(data), iterations, null).Select(Vectors.Compute)]);
+            proof.Verify([.. proof.GetPieces(HashFunction.Sha512.Hash(data), iterations, null).Select(Vectors.Compute)]);
             return null;
         }
         catch (ProofException error)

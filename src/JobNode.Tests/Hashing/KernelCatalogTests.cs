@@ -31,8 +31,8 @@ public sealed unsafe partial class KernelCatalogTests
         KernelCatalog all = KernelCatalog.Create(null);
         Assert.Empty(all.Warnings);
         KernelCatalog kernel = path is null ? all : KernelCatalog.Create(path);
-        ChainLanes lanes = kernel.CreateLanes();
-        Assert.Equal(kernel.Best.Lanes, lanes.Lanes);
+        ChainLanes lanes = kernel.CreateLanes(HashFunction.Sha512);
+        Assert.Equal(kernel.Baseline.Lanes, lanes.Lanes);
         if (path is not null)
         {
             // Calibration drops the extra scalar lane if the kernel measured slower with it.
@@ -60,15 +60,15 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void The_scalar_Arm_kernels_are_correct_on_any_CPU()
     {
-        var kernel = new LaneKernel(1, 1, &ArmKernels.Advance1);
+        var kernel = new LaneKernel(HashFunction.Sha512, 1, 1, &ArmKernels.Advance1);
         ulong[] chain = [1, 2, 3, 4, 5, 6, 7, 8];
         ulong[] expected = [.. chain];
         kernel.Advance(chain, 17);
         HashFunction.Sha512.Advance(expected, 17);
         Assert.Equal(expected, chain);
-        Assert.Null(new MessageKernel(1, 1, &ArmMessageKernels.Absorb1).SelfTest());
-        Assert.Null(new LaneKernel(1, 1, &ScalarSha256Kernels.Advance1).SelfTest());
-        Assert.Null(new MessageKernel(1, 1, &ScalarSha256Kernels.Absorb1).SelfTest());
+        Assert.Null(new MessageKernel(HashFunction.Sha512, 1, 1, &ArmMessageKernels.Absorb1).SelfTest());
+        Assert.Null(new LaneKernel(HashFunction.Sha256, 1, 1, &ScalarSha256Kernels.Advance1).SelfTest());
+        Assert.Null(new MessageKernel(HashFunction.Sha256, 1, 1, &ScalarSha256Kernels.Absorb1).SelfTest());
     }
 
     [Avx2Fact]
@@ -76,10 +76,10 @@ public sealed unsafe partial class KernelCatalogTests
     {
         KernelPath[] found =
         [
-            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)),
-            new("avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4)),
-            new("avx2", new LaneKernel(8, 8, &Avx2Sha256Kernels.Advance8)),
-            new("shani", new LaneKernel(1, 1, &StreamSha256Kernels.Advance1)),
+            new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1)),
+            new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4)),
+            new("avx2", new LaneKernel(HashFunction.Sha256, 8, 8, &Avx2Sha256Kernels.Advance8)),
+            new("shani", new LaneKernel(HashFunction.Sha256, 1, 1, &StreamSha256Kernels.Advance1)),
         ];
         string[] Usable(string forced) =>
             [.. KernelCatalog.Create(forced, found, []).Paths.Select(path => $"{path.Function} {path.Name}")];
@@ -93,7 +93,7 @@ public sealed unsafe partial class KernelCatalogTests
     {
         const int Seed = 77;
         Random random = new(Seed);
-        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes();
+        ChainLanes lanes = KernelCatalog.Create(null).CreateLanes(HashFunction.Sha512);
         List<byte[]> chains = [];
         for (int turn = 0; turn < 400; turn++)
         {
@@ -129,7 +129,7 @@ public sealed unsafe partial class KernelCatalogTests
         int timer = CreateTimer(clock: 1, flags: 0);
         long* after = stackalloc long[4] { 0, 0, 240, 0 };
         Assert.Equal(0, SetTimer(timer, 0, after, null));
-        LaneKernel waiting = new(1, 1, &WaitForTimer);
+        LaneKernel waiting = new(HashFunction.Sha512, 1, 1, &WaitForTimer);
         Thread thread = new(() => waiting.Advance(new ulong[8], (ulong)timer));
         thread.Start();
         Assert.True(SpinWait.SpinUntil(() => s_isWaitingForTimer, TimeSpan.FromMinutes(2)), "the kernel has not started");
@@ -164,14 +164,14 @@ public sealed unsafe partial class KernelCatalogTests
     [Avx2Fact]
     public void A_kernel_with_wrong_results_is_disabled_and_reported()
     {
-        KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
-        KernelPath flipped = new("avx2", new LaneKernel(4, 4, &FlipBitOfLane2));
+        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
+        KernelPath flipped = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &FlipBitOfLane2));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, flipped], []);
         Assert.Equal("scalar", Assert.Single(kernel.Paths).Name);
         Assert.Equal(
             "hash kernel avx2 is disabled: lane 2 of 4 was wrong after 1 steps of SHA-512", Assert.Single(kernel.Warnings));
 
-        KernelPath swapped = new("avx2", new LaneKernel(4, 4, &SwapLanes0And1));
+        KernelPath swapped = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &SwapLanes0And1));
         var error = Assert.Throws<PlatformNotSupportedException>(() => KernelCatalog.Create("avx2", [swapped], []));
         Assert.Contains("lane 0 of 4 was wrong", error.Message, StringComparison.Ordinal);
     }
@@ -179,10 +179,10 @@ public sealed unsafe partial class KernelCatalogTests
     [Avx2Fact]
     public void A_path_whose_kernel_for_messages_is_wrong_is_disabled_and_logged()
     {
-        KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
-        KernelPath wrong = new("avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4))
+        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
+        KernelPath wrong = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4))
         {
-            MessageKernels = [new(4, 4, &AbsorbFirstMessageInLane3)],
+            MessageKernels = [new(HashFunction.Sha512, 4, 4, &AbsorbFirstMessageInLane3)],
         };
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, wrong], []);
         Assert.Equal(1, kernel.MessagePlanOf(HashFunction.Sha512).Lanes);
@@ -197,7 +197,7 @@ public sealed unsafe partial class KernelCatalogTests
     [Avx2Fact]
     public void A_wrong_kernel_for_single_messages_is_replaced_by_the_reference()
     {
-        var wrong = new MessageKernel(1, 1, &AbsorbAndFlipBit);
+        var wrong = new MessageKernel(HashFunction.Sha512, 1, 1, &AbsorbAndFlipBit);
         Assert.NotNull(wrong.SelfTest());
         Assert.Null(wrong.SelfTestOrFallback().SelfTest());
         Assert.Same(Sha512Paths.Stream, HashFunction.Sha512.Stream);
@@ -207,22 +207,24 @@ public sealed unsafe partial class KernelCatalogTests
     [Avx2Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
-        KernelPath scalar = new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1));
-        KernelPath slow = new("avx2", new LaneKernel(4, 4, &AdvanceSlowly));
+        KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
+        KernelPath slow = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &AdvanceSlowly));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, slow], []);
-        Assert.Equal(scalar.Name, kernel.Best.Name);
-        Assert.Equal(1, kernel.CreateLanes().Lanes);
+        Assert.Equal(scalar.Name, kernel.Baseline.Name);
+        Assert.Equal(1, kernel.CreateLanes(HashFunction.Sha512).Lanes);
     }
 
     [Avx2Fact]
     public void More_lanes_are_not_used_where_they_are_slower()
     {
         KernelPath path = new(
-            "avx2", new LaneKernel(4, 4, &Avx2Kernels.Advance4), new LaneKernel(5, 4, &AdvanceFiveSlowly));
+            "avx2",
+            new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4),
+            new LaneKernel(HashFunction.Sha512, 5, 4, &AdvanceFiveSlowly));
         KernelCatalog kernel = KernelCatalog.Create(null, [path], []);
         Assert.Empty(kernel.Warnings);
-        Assert.Equal(4, kernel.Best.Lanes);
-        Assert.Equal(4, kernel.CreateLanes().Lanes);
+        Assert.Equal(4, kernel.Baseline.Lanes);
+        Assert.Equal(4, kernel.CreateLanes(HashFunction.Sha512).Lanes);
     }
 
     [Avx2Theory]
@@ -230,11 +232,11 @@ public sealed unsafe partial class KernelCatalogTests
     [InlineData(true)]
     public void Of_kernels_with_the_same_lanes_only_the_fastest_is_used(bool isFirst)
     {
-        var fast = new LaneKernel(5, 4, &Avx2Kernels.Advance5Short);
-        var slow = new LaneKernel(5, 4, &AdvanceFiveSlowly);
+        var fast = new LaneKernel(HashFunction.Sha512, 5, 4, &Avx2Kernels.Advance5Short);
+        var slow = new LaneKernel(HashFunction.Sha512, 5, 4, &AdvanceFiveSlowly);
         KernelCatalog kernel = KernelCatalog.Create(null, [new("avx2", isFirst ? [fast, slow] : [slow, fast])], []);
         Assert.Empty(kernel.Warnings);
-        Assert.Same(fast, Assert.Single(kernel.Best.Kernels));
+        Assert.Same(fast, Assert.Single(kernel.Baseline.Kernels));
     }
 
     private static void WaitForTimer(ulong* state, ulong* scratch, ulong* constants, ulong timer)

@@ -15,7 +15,7 @@ public sealed class KernelFaultTests
     {
         KernelCatalog kernel = KernelCatalog.Create("scalar", KernelFault.Parse(text));
         Assert.Empty(kernel.Warnings);
-        ChainLanes lanes = kernel.CreateLanes(HashFunction.Find(function));
+        ChainLanes lanes = kernel.CreateLanes(HashFunction.Find(function)!);
         byte[] loaded = new byte[64];
         byte[] stored = new byte[64];
         int wrong = 0;

@@ -5,6 +5,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Kernels.Generated;
 using JobNode.Hashing.Messages;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;
@@ -15,7 +16,7 @@ public sealed unsafe class MessageLanesTests
     [ThreadStatic]
     private static long t_blocksInLanes;
 
-    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 12)];
+    public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 6 * HashFunction.All.Count)];
 
     [Theory]
     [MemberData(nameof(Seeds))]
@@ -24,8 +25,8 @@ public sealed unsafe class MessageLanesTests
         var random = new Random(seed);
         MessageKernel[] KernelsOf(HashFunction function) => [.. function.FindPaths([]).SelectMany(path => path.MessageKernels)];
         var pool = new ManualQueue(threads: random.Next(1, 4));
-        var lanes = MessageLanes.Create(function => new([KernelsOf(function)[seed % KernelsOf(function).Length]]), pool);
-        HashFunction function = HashFunction.All[seed / 6 % 2];
+        var lanes = new MessageLanes(function => new([KernelsOf(function)[seed % KernelsOf(function).Length]]), pool);
+        HashFunction function = HashFunction.All[(seed - 1) / 6];
         List<Upload> uploads = [.. Enumerable.Range(0, 40).Select(_ => new Upload(random, function))];
         int finished = 0;
         while (uploads.Count > 0)
@@ -38,7 +39,7 @@ public sealed unsafe class MessageLanesTests
             }
             else if (upload.Sent == upload.Bytes.Length)
             {
-                byte[] expected = function == HashFunction.Sha512 ? SHA512.HashData(upload.Bytes) : SHA256.HashData(upload.Bytes);
+                byte[] expected = TestChain.Iterate(function.Name, upload.Bytes, 1);
                 Assert.Equal(expected, upload.Finish()[..function.DigestBytes]);
                 uploads.Remove(upload);
                 finished++;
@@ -56,27 +57,13 @@ public sealed unsafe class MessageLanesTests
         Assert.InRange(finished, 20, 40);
     }
 
-    [Fact]
-    public void An_upload_of_another_function_does_not_enter_the_lanes()
-    {
-        var random = new Random(1);
-        byte[] bytes = new byte[100_001];
-        random.NextBytes(bytes);
-        MessageLanes lanes = CreateLanes(new ManualQueue(threads: 1));
-        BodyHasher hasher = Wait(lanes.AppendAsync(new(HashFunction.Sha256), Segments.Split(bytes, random), false).AsTask());
-        Assert.Equal([.. SHA256.HashData(bytes), .. new byte[32]], hasher.Finish().Bytes.ToArray());
-
-        // This class is unsafe code, which cannot await.
-        static BodyHasher Wait(Task<BodyHasher> task) => task.Result;
-    }
-
     [Avx2Fact]
     public void Concurrent_SHA256_uploads_share_their_own_lanes()
     {
         delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &CountSha256;
         MessageKernel eight = new(HashFunction.Sha256, 8, 8, (nint)counting);
         var pool = new ManualQueue(threads: 1);
-        var lanes = MessageLanes.Create(function => new([function == eight.Function ? eight : function.Stream]), pool);
+        var lanes = new MessageLanes(function => new([function == eight.Function ? eight : function.Stream]), pool);
         byte[] bytes = new byte[64_000];
         Task<BodyHasher>[] messages =
             [.. Enumerable.Range(0, 8).Select(_ => lanes.AppendAsync(new(eight.Function), new(bytes), false).AsTask())];
@@ -141,15 +128,15 @@ public sealed unsafe class MessageLanesTests
     }
 
     private static Task<BodyHasher> Append(MessageLanes lanes, byte[] bytes, bool mayBlock) =>
-        lanes.AppendAsync(new BodyHasher(), new(bytes), mayBlock).AsTask();
+        lanes.AppendAsync(new(HashFunction.Sha512), new(bytes), mayBlock).AsTask();
 
     private static MessageLanes CreateLanes(WorkQueue pool)
     {
         t_blocksInLanes = 0;
-        var one = new MessageKernel(1, 1, &StreamKernels.Absorb1) { SecondsPerStep = 1 };
+        var one = new MessageKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Absorb1) { SecondsPerStep = 1 };
         delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &AbsorbAndCount;
         var four = new MessageKernel(HashFunction.Sha512, 4, 4, (nint)counting) { SecondsPerStep = 1.5 };
-        return new MessageLanes(new([one, four]), pool);
+        return new MessageLanes(function => new(function == one.Function ? [one, four] : [function.Stream]), pool);
     }
 
     [UnmanagedCallersOnly]

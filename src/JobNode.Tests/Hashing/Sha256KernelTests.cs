@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 
@@ -27,42 +26,5 @@ public sealed class Sha256KernelTests
         lanes.Load(0, Function.Hash(Convert.FromHexString(data)).Bytes);
         lanes.Advance(1, (ulong)iterations - 1);
         Assert.Equal(result, lanes.Format(0));
-    }
-
-    [Fact]
-    public void Every_lane_of_every_path_matches_the_platform_and_idle_lanes_keep_their_chains()
-    {
-        var random = new Random(52);
-        foreach (KernelPath path in Function.FindPaths([]))
-        {
-            ChainLanes lanes = KernelCatalog.Create(path.Name).CreateLanes(Function);
-            byte[][] chains = [.. Enumerable.Range(0, lanes.Lanes).Select(lane => SHA256.HashData([(byte)lane]))];
-            for (int lane = 0; lane < lanes.Lanes; lane++)
-            {
-                lanes.Load(lane, [.. chains[lane], .. new byte[32]]);
-            }
-
-            for (int active = 0; active <= lanes.Lanes; active++)
-            {
-                int steps = random.Next(1, 100);
-                lanes.Advance(active, (ulong)steps);
-                for (int i = 0; i < steps * active; i++)
-                {
-                    chains[i % active] = SHA256.HashData(chains[i % active]);
-                }
-
-                Assert.All(chains, (chain, lane) => Assert.Equal(Convert.ToHexStringLower(chain), lanes.Format(lane)));
-            }
-        }
-    }
-
-    [Fact]
-    public void A_stored_digest_is_padded_with_zeros()
-    {
-        byte[] digest = [.. Enumerable.Repeat((byte)7, 64)];
-        ChainLanes lanes = KernelCatalog.Create("scalar").CreateLanes(Function);
-        lanes.Load(0, digest);
-        lanes.Store(0, digest);
-        Assert.Equal([.. Enumerable.Repeat((byte)7, 32), .. new byte[32]], digest);
     }
 }

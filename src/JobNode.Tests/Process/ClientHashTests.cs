@@ -1,3 +1,5 @@
+using JobNode.Hashing;
+using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
 using static JobNode.Tests.Processes.ClientProgram;
 
@@ -43,5 +45,45 @@ public sealed class ClientHashTests
             hash-invalid both
             """,
             (await RunAsync(program, node, code.Replace("NODE", node, StringComparison.Ordinal))).Trim());
+    }
+
+    [Theory]
+    [InlineData(Python, """
+        client = jobnode.Cluster("NODE")
+        for name in "NAMES".split():
+            print(client.wait(client.enqueue_many(["abc"], 1, hash=name)[0]).result)
+        """)]
+    [InlineData(JavaScript, """
+        const client = new Cluster("NODE");
+        for (const hash of "NAMES".split(" ")) {
+          console.log((await client.wait((await client.enqueueMany(["abc"], 1, { hash }))[0])).result);
+        }
+        """)]
+    public async Task The_digest_that_a_client_computes_is_that_of_the_function(string program, string code)
+    {
+        await using var cluster = new ClusterUnderTest(1);
+        await cluster.StartAsync();
+        string node = $"{cluster.OptionsOf(0).Listen}";
+        string names = string.Join(' ', HashFunction.All.Select(function => $"{function.Name} {function.Title}"));
+        Assert.Equal(
+            names.Split(' ').Select(name => HashFunction.Find(name)!).Select(function => function.Format(function.Hash("abc"u8))),
+            (await RunAsync(program, node, code.Replace("NODE", node).Replace("NAMES", names))).Trim().Split('\n'));
+    }
+
+    /// <summary>A newer node may have it, and would accept any digest of the right length.</summary>
+    [Theory]
+    [InlineData(Python, """jobnode.Cluster("NODE").enqueue_many(["abc"], 1, hash="sha3-256")""")]
+    [InlineData(JavaScript, """await new Cluster("NODE").enqueueMany(["abc"], 1, { hash: "sha3-256" });""")]
+    public async Task Data_is_uploaded_if_the_client_lacks_the_function(string program, string code)
+    {
+        string body = "";
+        await using FakeNode node = await FakeNode.StartAsync(http =>
+        {
+            body += new StreamReader(http.Request.Body).ReadToEndAsync().GetAwaiter().GetResult();
+            return "{\"id\":\"a\"}\n";
+        });
+        await RunAsync(program, node.Address, code.Replace("NODE", node.Address));
+        Assert.Contains("\"YWJj\"", body);
+        Assert.DoesNotContain("digest", body);
     }
 }

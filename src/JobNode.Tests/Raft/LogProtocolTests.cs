@@ -1,12 +1,16 @@
 using System.Globalization;
 using System.Net;
 using JobNode.Api.Endpoints;
+using JobNode.Hashing;
+using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Storage;
 using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Hashing;
 using JobNode.Transport;
+using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Raft;
 
@@ -112,6 +116,27 @@ public sealed class LogProtocolTests
         }
     }
 
+    /// <summary>A released protocol never gains a function: a voter that has it would halt at the first such job.</summary>
+    [Theory]
+    [InlineData(6, "sha512")]
+    [InlineData(7, "sha512 sha256")]
+    [InlineData(8, "sha512 sha256")]
+    public void A_new_function_needs_a_new_protocol(uint released, string functions) =>
+        Assert.Equal(functions, string.Join(' ', HashFunction.All.Where(function => function.Protocol <= released)));
+
+    [Theory]
+    [EachFunction]
+    public void A_job_and_a_state_that_holds_it_require_the_protocol_of_its_function(string name)
+    {
+        HashFunction function = HashFunction.Find(name)!;
+        var job = new Job { Id = Number(1), Digest = Digest(0), Iterations = 2, Hash = function.Kind };
+        var machine = new JobStateMachine();
+        machine.Apply(new Entry { TimeMs = 1, Commands = { new Command { EnqueueWithHash = job } } });
+        Assert.Equal(function.Protocol, LogProtocol.RequiredBy(job));
+        Assert.Equal(function.Protocol, LogProtocol.RequiredBy(machine.Tables));
+        Assert.InRange(function.Protocol, 0U, LogProtocol.Current);
+    }
+
     [Fact]
     public void The_outdated_node_is_named()
     {
@@ -123,14 +148,15 @@ public sealed class LogProtocolTests
     }
 
     [Fact]
-    public async Task Leases_and_proofs_are_rejected_until_all_voters_are_known_to_support_them()
+    public async Task Leases_proofs_and_functions_are_rejected_until_all_voters_are_known_to_support_them()
     {
         await using var cluster = new ClusterUnderTest(3);
         cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
         await cluster.StartAsync();
         HttpResponseMessage response = new();
         foreach ((HttpMethod method, string path) in (IEnumerable<(HttpMethod, string)>)[
-            (HttpMethod.Post, "/pullCompleted?top=1&lease=9s"), (HttpMethod.Put, "/enqueue?iterations=3&proof=true")])
+            (HttpMethod.Post, "/pullCompleted?top=1&lease=9s"), (HttpMethod.Put, "/enqueue?iterations=3&proof=true"),
+            (HttpMethod.Put, $"/enqueue?iterations=3&hash={HashFunction.All[^1]}")])
         {
             // With the job stream broken, only the leader knows the other nodes, and leadership may move.
             await ClusterUnderTest.UntilAsync(

@@ -7,7 +7,7 @@ using static JobNode.Tests.Jobs.RandomCommands;
 
 namespace JobNode.Tests.Scheduler;
 
-/// <summary>Scheduling and estimates with jobs of both functions. On these nodes, SHA-256 is five times as fast.</summary>
+/// <summary>Scheduling and estimates with several functions. On these nodes, SHA-512 takes five times as long.</summary>
 public sealed class FunctionTests
 {
     private readonly JobStateMachine _machine = new();
@@ -17,7 +17,7 @@ public sealed class FunctionTests
     [Fact]
     public void A_worker_gets_a_full_set_of_lanes_for_each_function_that_it_knows()
     {
-        (WorkerState old, WorkerState current) = (Join(knowsSha256: false), Join());
+        (WorkerState old, WorkerState current) = (Join(knowsOthers: false), Join());
         Enqueue(20, client: 1, HashKind.Sha512, 1e9);
         Enqueue(20, client: 1, HashKind.Sha256, 1e9);
         Dispatch();
@@ -32,7 +32,7 @@ public sealed class FunctionTests
     [Fact]
     public void A_worker_that_lacks_the_function_does_not_spot_check_it()
     {
-        (WorkerState old, WorkerState current) = (Join(knowsSha256: false), Join());
+        (WorkerState old, WorkerState current) = (Join(knowsOthers: false), Join());
         Enqueue(1, client: 1, HashKind.Sha256, 1e3);
         Dispatch();
         _dispatcher.Finish(current, current.TakeOutbox()!.Assigned);
@@ -54,7 +54,7 @@ public sealed class FunctionTests
 
         Enqueue(10, client: 9, HashKind.Sha256, 1e9, sha256Priority);
         Dispatch();
-        Assert.Equal([sha512Share, 1 - sha512Share], worker.TakeOutbox()!.FunctionShares);
+        Assert.Equal([sha512Share, 1 - sha512Share], worker.TakeOutbox()!.FunctionShares.Take(2));
     }
 
     /// <summary>Alone, the SHA-512 jobs take 400 s, and the SHA-256 jobs 160 s.</summary>
@@ -73,12 +73,30 @@ public sealed class FunctionTests
         Assert.Equal(560, eta.WorkWithin(TimeSpan.FromHours(1)) / 1e7, tolerance: 1.0);
     }
 
-    private WorkerState Join(bool knowsSha256 = true)
+    /// <summary>
+    /// Three equal shares end the first function after 30 s. Two then end the second after 30 + 2 * 20 s. The fourth has no jobs.
+    /// </summary>
+    [Fact]
+    public void Functions_compete_until_only_one_has_jobs()
+    {
+        double[] ends = [10, 30, 100, 0];
+        var sharing = new TimeSharing(ends, [1, 1, 1, 0], [0.25, 0.25, 0.25, 0.25]);
+        Assert.Equal([30.0, 70, 140, 0], ends.Select((end, function) => Math.Round(sharing.Stretch(function, end), 6)));
+    }
+
+    [Fact]
+    public void A_function_that_cannot_use_its_share_leaves_the_rest_to_the_others_by_their_shares()
+    {
+        var sharing = new TimeSharing([1e6, 1e6, 1e6], [1, 1, 0.1], [0.4, 0.2, 0.4]);
+        Assert.Equal([30.0, 60, 18], Enumerable.Range(0, 3).Select(function => Math.Round(sharing.Stretch(function, 18), 6)));
+    }
+
+    private WorkerState Join(bool knowsOthers = true)
     {
         var member = new Member { Id = $"{_dispatcher.Workers.Count}", Threads = 1, Lanes = 4, FullRate = 1e7, ChainRate = 5e6 };
-        if (knowsSha256)
+        foreach (HashFunction function in knowsOthers ? HashFunction.All.Except([HashFunction.Baseline]) : [])
         {
-            member.Speeds[HashFunction.Sha256.Index] = new Speed { Lanes = 8, FullRate = 5e7, ChainRate = 2e7 };
+            member.Speeds[function.Index] = new Speed { Lanes = 8, FullRate = 5e7, ChainRate = 2e7 };
         }
 
         var worker = new WorkerState(member);

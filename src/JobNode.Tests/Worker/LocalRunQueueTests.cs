@@ -79,7 +79,7 @@ public sealed class LocalRunQueueTests
     public async Task A_short_job_waits_at_most_one_time_slice_behind_endless_ones()
     {
         TestQueue queue = Create(threads: 1);
-        queue.Add(Enumerable.Range(1, Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        queue.Add(Enumerable.Range(1, Kernel.Baseline.Lanes).Select(id => NewJob(id, Endless)));
         RunTurns(queue, 8 * SliceTurns);
 
         queue.Add([NewJob(99, 20)]);
@@ -90,7 +90,7 @@ public sealed class LocalRunQueueTests
     [Fact]
     public async Task Short_jobs_that_need_several_slices_end_in_the_order_assigned()
     {
-        int lanes = Kernel.Best.Lanes;
+        int lanes = Kernel.Baseline.Lanes;
         TestQueue queue = Create(threads: 1);
         queue.Add(Enumerable.Range(1, 3 * lanes).Select(id => NewJob(id, (ulong)(3 * SliceTurns * QuantumSteps))));
         RunTurns(queue, (3 * SliceTurns) + 2);
@@ -101,7 +101,7 @@ public sealed class LocalRunQueueTests
     public void A_stream_of_short_jobs_does_not_starve_long_ones()
     {
         TestQueue queue = Create(threads: 1);
-        queue.Add(Enumerable.Range(1, 2 * Kernel.Best.Lanes).Select(id => NewJob(id, Endless)));
+        queue.Add(Enumerable.Range(1, 2 * Kernel.Baseline.Lanes).Select(id => NewJob(id, Endless)));
         RunTurns(queue, 4 * SliceTurns);
         Dictionary<int, ulong> before = queue.CreateHello().Assigned.ToDictionary(Number, job => job.Done);
         for (int turn = 0; turn < 10 * SliceTurns; turn++)
@@ -119,7 +119,7 @@ public sealed class LocalRunQueueTests
     [Fact]
     public async Task A_dropped_job_reports_its_progress_whether_running_waiting_or_about_to_be_preempted()
     {
-        int lanes = Kernel.Best.Lanes;
+        int lanes = Kernel.Baseline.Lanes;
         for (int turns = SliceTurns - 2; turns < SliceTurns + 3; turns++)
         {
             TestQueue queue = Create(threads: 1);
@@ -176,7 +176,7 @@ public sealed class LocalRunQueueTests
         queue.Add(Enumerable.Range(1, 1_000).Select(id => NewJob(id, Endless)));
         Assert.Empty(queue.TakeProgress());
         RunTurns(queue, 3);
-        Assert.Equal(Kernel.Best.Lanes, queue.TakeProgress().Count);
+        Assert.Equal(Kernel.Baseline.Lanes, queue.TakeProgress().Count);
         Assert.Empty(queue.TakeProgress());
     }
 
@@ -258,7 +258,7 @@ public sealed class LocalRunQueueTests
     {
         _threads = [.. Enumerable.Range(0, threads).Select(_ =>
         {
-            ChainLanes kernel = Kernel.CreateLanes();
+            ChainLanes kernel = Kernel.CreateLanes(HashFunction.Baseline);
             return (kernel, new Lanes(kernel));
         })];
         return new TestQueue(threads);

@@ -1,4 +1,5 @@
 using JobNode.Api.Endpoints;
+using JobNode.Settings;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 
@@ -21,7 +22,7 @@ internal static class ApiDescription
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
     {
         ["iterations"] = (JsonSchemaType.String, "! How many times to apply the function, such as 1000, 5M or 1e9."),
-        ["hash"] = (JsonSchemaType.String, "The function: sha512 (the default) or sha256."),
+        ["hash"] = (JsonSchemaType.String, $"The function: {HashSetting.Choices}."),
         ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher runs first."),
         ["name"] = (JsonSchemaType.String, "A name to find the job by."),
         ["batch"] = (JsonSchemaType.String, "The name of a batch."),

@@ -38,7 +38,7 @@ internal static class ApiServices
                 provider.GetRequiredService<TimeProvider>(),
                 provider.GetRequiredService<ILogger<ApiTokens>>()))
             .AddSingleton(provider =>
-                MessageLanes.Create(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
+                new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
             .AddSingleton<Enqueuer>()

@@ -12,12 +12,12 @@ internal sealed record EnqueuedJob(
 
 /// <summary>One result of a pull.</summary>
 /// <param name="Id">The job's UUID.</param>
-/// <param name="Result">Lowercase hex: 128 digits for SHA-512, 64 for SHA-256.</param>
+/// <param name="Result">The digest in lowercase hex.</param>
 /// <param name="Iterations">How many times the function was applied.</param>
 /// <param name="CompletedAt">ISO 8601, UTC, milliseconds.</param>
 /// <param name="Name">The job's name, or null.</param>
 /// <param name="Deliveries">How many times the result has been delivered. Present only with a lease.</param>
-/// <param name="Hash">The function: sha512 or sha256.</param>
+/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
 internal sealed record PulledJob(
     string Id,
     string Result,
@@ -88,7 +88,7 @@ internal sealed record ResultPage(
 /// <param name="State">pending, completed, pulled or cancelled.</param>
 /// <param name="Result">Lowercase hex once completed, else null.</param>
 /// <param name="Iterations">How many times to apply the function.</param>
-/// <param name="Hash">The function: sha512 or sha256.</param>
+/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
 internal sealed record ListedResult(
     string Id, string? Name, string State, string? Result, ulong Iterations, string Hash = "sha512");
 
@@ -117,7 +117,7 @@ internal sealed record ClientView(string? Name, int Pending, int Completed, doub
 /// <param name="Node">API address of the node that is computing it, or null.</param>
 /// <param name="Paused">Whether the job is paused.</param>
 /// <param name="StartsInSeconds">Estimated seconds until it starts running; null if unknown or if it is not waiting.</param>
-/// <param name="Hash">The function: sha512 or sha256.</param>
+/// <param name="Hash">The function, as in the parameter "hash". Versions before 0.13 omit it.</param>
 internal sealed record JobView(
     string Id,
     string State,
@@ -339,7 +339,7 @@ internal sealed record BatchLine
     /// <summary>Whether to keep the checkpoints as a proof.</summary>
     public bool? Proof { get; set; }
 
-    /// <summary>The function: sha512 (the default) or sha256.</summary>
+    /// <summary>The function, as in the parameter "hash".</summary>
     public string? Hash { get; set; }
 
     /// <summary>The hash of the body, in hex, which is the job's first iteration.</summary>

@@ -1,7 +1,7 @@
 using System.IO.Compression;
 using System.Text;
 using System.Text.RegularExpressions;
-using JobNode.Hashing.Messages;
+using JobNode.Hashing;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.Net.Http.Headers;
@@ -35,7 +35,10 @@ internal static partial class Dashboard
         var script = new StringBuilder("\n");
         AddModule("page", [], script);
         string style = ReadResource("page.css");
+        string functions = string.Concat(HashFunction.All.Select(function =>
+            $"<option value={function.Name}{(function == HashSetting.Default ? " selected" : "")}>{function.Title}</option>"));
         string page = ReadResource("page.html")
+            .Replace("<!-- functions -->", functions, StringComparison.Ordinal)
             .Replace("<link rel=\"stylesheet\" href=\"dashboard/page.css\">", $"<style>{style}</style>", StringComparison.Ordinal)
             .Replace(" src=\"dashboard/page.js\"></script>", $">{script}</script>", StringComparison.Ordinal);
         return new Asset("text/html", page, CspHash($"{script}"), CspHash(style));
@@ -62,7 +65,7 @@ internal static partial class Dashboard
 
     /// <summary>Returns the Content-Security-Policy hash source that allows an inline script or style.</summary>
     private static string CspHash(string text) =>
-        $"'sha512-{Convert.ToBase64String(BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes)}'";
+        $"'sha512-{Convert.ToBase64String(HashFunction.Sha512.Hash(Encoding.UTF8.GetBytes(text)).Bytes)}'";
 
     private static string ReadResource(string file)
     {
@@ -117,7 +120,7 @@ internal static partial class Dashboard
         }
 
         private static (byte[] Bytes, EntityTagHeaderValue Tag) Tag(byte[] bytes) =>
-            (bytes, new($"\"{BodyHasher.Hash(bytes).ToString()[..16]}\""));
+            (bytes, new($"\"{HashFunction.Sha512.Hash(bytes).ToString()[..16]}\""));
 
         private static byte[] Gzip(string text)
         {

@@ -5,6 +5,7 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Operations;
 using JobNode.Cli.Queues;
+using JobNode.Hashing;
 using JobNode.Settings;
 
 namespace JobNode.Cli;
@@ -16,7 +17,8 @@ internal static class CommandTree
     public static RootCommand Build(Func<NodeOptions, CancellationToken, Task<int>> serve)
     {
         var root = new RootCommand(
-            "Iterated SHA-512 and SHA-256 on a cluster: submit jobs to any node, pull results from any node.")
+            $"Iterated {HashFunction.List(function => function.Title, "and")} on a cluster: submit jobs to any node, pull "
+            + "results from any node.")
         {
             ServeVerb.Create(serve),
             StatusVerbs.CreateStatus(),

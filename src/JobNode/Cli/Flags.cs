@@ -97,7 +97,7 @@ internal static class Flags
                 hint = null;
                 return HashFunction.Find(text);
             },
-            string.Join(" or ", names));
+            HashFunction.List(function => function.Name));
         option.CompletionSources.Add(names);
         return option;
     }

@@ -9,7 +9,7 @@ namespace JobNode.Hashing;
 /// </summary>
 internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
 {
-    private readonly ulong[] _chains = new ulong[plan.Lanes * DigestWords];
+    private readonly ulong[] _chains = new ulong[plan.Lanes * StateWords];
 
     public HashFunction Function => plan.Function;
 
@@ -33,11 +33,12 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
         Function.ReadWords(digest64, words);
         if (fault?.NextBit(8 * Function.DigestBytes) is >= 0 and int bit)
         {
-            words[bit % DigestWords] ^= 1UL << (bit / DigestWords);
+            (int word, int shift) = Math.DivRem(bit, 8 * Function.WordBytes);
+            words[word] ^= 1UL << shift;
         }
     }
 
-    public void Store(int lane, Span<byte> digest64) => Function.WriteWords(Lane(lane), digest64);
+    public void Store(int lane, Span<byte> digest64) => Function.WriteDigest(Lane(lane), digest64);
 
     /// <summary>Copies one lane to another, to fill the gap left by a finished chain.</summary>
     public void Move(int from, int to) => Lane(from).CopyTo(Lane(to));
@@ -45,11 +46,11 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     /// <summary>Advances lanes [0, <paramref name="active"/>) and leaves the others unchanged.</summary>
     public void Advance(int active, ulong steps, IdleThread? idle = null)
     {
-        Span<ulong> chains = _chains.AsSpan(0, active * DigestWords);
+        Span<ulong> chains = _chains.AsSpan(0, active * StateWords);
         while (!chains.IsEmpty)
         {
-            LaneKernel kernel = plan.FirstKernel(chains.Length / DigestWords);
-            int words = Math.Min(kernel.Lanes * DigestWords, chains.Length);
+            LaneKernel kernel = plan.FirstKernel(chains.Length / StateWords);
+            int words = Math.Min(kernel.Lanes * StateWords, chains.Length);
             kernel.Advance(chains[..words], steps, idle);
             chains = chains[words..];
         }
@@ -58,5 +59,5 @@ internal sealed class ChainLanes(LanePlan<LaneKernel> plan, KernelFault? fault)
     /// <summary>The expected duration of <see cref="Advance"/>, based on the startup calibration.</summary>
     public double ExpectedSeconds(int active, ulong steps) => steps * plan.SecondsPerStep(active);
 
-    private Span<ulong> Lane(int lane) => _chains.AsSpan(lane * DigestWords, DigestWords);
+    private Span<ulong> Lane(int lane) => _chains.AsSpan(lane * StateWords, StateWords);
 }

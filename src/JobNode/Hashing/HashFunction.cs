@@ -7,72 +7,73 @@ using JobNode.Protocol;
 
 namespace JobNode.Hashing;
 
-/// <summary>A function that a chain iterates. Everything that differs between the functions is here, or in its kernels.</summary>
-internal sealed class HashFunction
+/// <summary>
+/// A function of the SHA-2 family that a chain iterates. Each is defined in a file of its own, such as
+/// <see cref="Hashing.Sha256"/>. Other code asks it for what differs, or goes through <see cref="All"/>.
+/// </summary>
+/// <param name="kind">The function's number in the protocol.</param>
+/// <param name="findStream">Returns the fastest kernel for a single message, not yet self-tested.</param>
+internal sealed class HashFunction(HashKind kind, Func<MessageKernel> findStream)
 {
-    /// <summary>Both functions have this many words in a digest. They differ in the size of a word.</summary>
-    public const int DigestWords = 8;
+    /// <summary>The length of <see cref="All"/>, for buffers that must not be allocated.</summary>
+    public const int Count = 2;
+
+    /// <summary>The words in a hash value. A digest is all of them, or the first ones.</summary>
+    public const int StateWords = 8;
     public const int BlockWords = 16;
 
-    private readonly Lazy<MessageKernel> _stream;
-
-    private HashFunction(HashKind kind, string name, string title, ulong iterationsPerUnit, Func<MessageKernel> findStream)
+    private static readonly HashFunction[] _all = Array.ConvertAll(Enum.GetValues<HashKind>(), kind => kind switch
     {
-        (Kind, Name, Title, IterationsPerUnit) = (kind, name, title, iterationsPerUnit);
-        _stream = new(() => findStream().SelfTestOrFallback());
-    }
+        HashKind.Sha512 => Hashing.Sha512.Define(),
+        HashKind.Sha256 => Hashing.Sha256.Define(),
+    });
 
-    /// <summary>The default.</summary>
-    public static HashFunction Sha512 { get; } =
-        new(HashKind.Sha512, "sha512", "SHA-512", iterationsPerUnit: 1, () => Sha512Paths.Stream)
-        {
-            InitialState = Hashing.Sha512.InitialState.ToArray(),
-            RoundConstants = MemoryMarshal.AsBytes(Hashing.Sha512.RoundConstants).ToArray(),
-            Compress = Hashing.Sha512.Compress,
-            FindPaths = Sha512Paths.Find,
-        };
-
-    public static HashFunction Sha256 { get; } =
-        new(HashKind.Sha256, "sha256", "SHA-256", iterationsPerUnit: 4, () => Sha256Paths.Stream)
-        {
-            InitialState = Hashing.Sha256.InitialState.ToArray(),
-            RoundConstants = MemoryMarshal.AsBytes(Hashing.Sha256.RoundConstants).ToArray(),
-            Compress = Hashing.Sha256.Compress,
-            FindPaths = Sha256Paths.Find,
-        };
+    private readonly Lazy<MessageKernel> _stream = new(() => findStream().SelfTestOrFallback());
 
     /// <summary>In the order of <see cref="Index"/>.</summary>
-    public static IReadOnlyList<HashFunction> All { get; } = [Sha512, Sha256];
+    public static IReadOnlyList<HashFunction> All => _all;
+
+    /// <summary>Also the hash in formats that fix one, such as stored keys and time locks.</summary>
+    public static HashFunction Sha512 => Of(HashKind.Sha512);
+
+    public static HashFunction Sha256 => Of(HashKind.Sha256);
+
+    /// <summary>
+    /// The function that every version has. One iteration of it is the unit of work, and it describes a node wherever there is
+    /// only one figure for its speed, lanes or kernel.
+    /// </summary>
+    public static HashFunction Baseline => Sha512;
 
     /// <summary>The titles of all functions, as alternatives in a sentence.</summary>
-    public static string Titles => string.Join(" or ", All.Select(function => function.Title));
+    public static string Titles => List(function => function.Title);
 
-    public HashKind Kind { get; }
+    public HashKind Kind => kind;
 
-    public int Index => (int)Kind;
+    public int Index => (int)kind;
 
     /// <summary>As in the API, on the command line and in proofs.</summary>
-    public string Name { get; }
+    public required string Name { get; init; }
 
     /// <summary>As in sentences.</summary>
-    public string Title { get; }
+    public required string Title { get; init; }
 
-    public int DigestBytes => Digest512.LengthOf(Kind);
+    /// <summary>The log protocol that all voters need for jobs of this function; 0 if any will do.</summary>
+    public required uint Protocol { get; init; }
 
-    public int WordBytes => DigestBytes / DigestWords;
+    /// <summary>A whole number of words.</summary>
+    public int DigestBytes { get; } = Digest512.LengthOf(kind);
+
+    public required int WordBytes { get; init; }
 
     public int BlockBytes => BlockWords * WordBytes;
 
     /// <summary>
-    /// The nominal cost: this many iterations are one unit of work, which is one iteration of SHA-512. The real ratio depends on
-    /// the CPU, so estimates use measured speeds instead.
+    /// The nominal cost: this many iterations are one unit of work (see <see cref="Baseline"/>). The real ratio depends on the
+    /// CPU, so estimates use measured speeds instead.
     /// </summary>
-    public ulong IterationsPerUnit { get; }
+    public required ulong IterationsPerUnit { get; init; }
 
     public required ReadOnlyMemory<ulong> InitialState { get; init; }
-
-    /// <summary>What follows a digest in its block: a one bit, zeros and the length in bits (FIPS 180-4, section 5.1).</summary>
-    public IReadOnlyList<ulong> Padding => [1UL << ((8 * WordBytes) - 1), 0, 0, 0, 0, 0, 0, 8 * (ulong)DigestBytes];
 
     /// <summary>As the kernels read them: native words of <see cref="WordBytes"/> each.</summary>
     public required ReadOnlyMemory<byte> RoundConstants { get; init; }
@@ -83,20 +84,32 @@ internal sealed class HashFunction
     /// <summary>Returns the untested kernels that this machine supports. Adds a warning for those that failed to load.</summary>
     public required Func<List<string>, List<KernelPath>> FindPaths { get; init; }
 
+    /// <summary>The hex digests that a burn-in expects for its seeds, from an independent implementation.</summary>
+    public required IReadOnlyList<string> KnownAnswers { get; init; }
+
     /// <summary>
     /// The kernel for a single message. It is self-tested on first use, because CLI commands use it without creating a
     /// <see cref="KernelCatalog"/>.
     /// </summary>
     public MessageKernel Stream => _stream.Value;
 
-    public static HashFunction Of(HashKind kind) => All[(int)kind];
+    private int DigestWords => DigestBytes / WordBytes;
+
+    public static HashFunction Of(HashKind kind) => _all[(int)kind];
+
+    /// <summary>Also names a function that only the voters have, so that an older worker can still deliver its results.</summary>
+    public static string NameOf(HashKind kind) => (uint)kind < _all.Length ? Of(kind).Name : "unknown";
+
+    /// <summary>Lists all functions in a sentence: "a, b or c".</summary>
+    public static string List(Func<HashFunction, string> describe, string conjunction = "or") =>
+        $"{string.Join(", ", _all[..^1].Select(describe))} {conjunction} {describe(_all[^1])}";
 
     /// <summary>Accepts spellings such as "SHA-256". Returns null for any other function.</summary>
     public static HashFunction? Find(string name) => All.FirstOrDefault(function =>
         function.Name.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase)
         || function.Title.Equals(name.Trim(), StringComparison.OrdinalIgnoreCase));
 
-    /// <summary>Returns the function whose digests look like this, or null.</summary>
+    /// <summary>Returns the first function whose digests look like this, or null.</summary>
     public static HashFunction? OfDigest(string hex) => All.FirstOrDefault(function => function.TryParse(hex, out _));
 
     public Digest512 Hash(ReadOnlySpan<byte> bytes)
@@ -106,13 +119,22 @@ internal sealed class HashFunction
         return hasher.Finish();
     }
 
+    /// <summary>Pads a hash value's digest with a one bit, zeros and its length in bits (FIPS 180-4, section 5.1).</summary>
+    public ulong[] ToBlock(ReadOnlySpan<ulong> state)
+    {
+        ulong[] block = new ulong[BlockWords];
+        state[..DigestWords].CopyTo(block);
+        (block[DigestWords], block[^1]) = (1UL << ((8 * WordBytes) - 1), 8 * (ulong)DigestBytes);
+        return block;
+    }
+
     /// <summary>The reference of a chain: repeatedly replaces a digest with its hash, which takes a single block.</summary>
     public void Advance(Span<ulong> chain, int steps)
     {
-        Span<ulong> block = [.. chain, .. Padding];
+        Span<ulong> block = ToBlock(chain);
         for (; steps > 0; steps--)
         {
-            chain.CopyTo(block);
+            chain[..DigestWords].CopyTo(block);
             InitialState.Span.CopyTo(chain);
             Compress(chain, block);
         }
@@ -145,6 +167,9 @@ internal sealed class HashFunction
             }
         }
     }
+
+    /// <summary>Writes the digest of a hash value. Clears the remaining bytes.</summary>
+    public void WriteDigest(ReadOnlySpan<ulong> state, Span<byte> digest64) => WriteWords(state[..DigestWords], digest64);
 
     /// <summary>Formats a digest as lowercase hex.</summary>
     public string Format(Digest512 digest) => Convert.ToHexStringLower(digest.Bytes[..DigestBytes]);

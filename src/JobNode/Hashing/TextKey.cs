@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Text;
-using JobNode.Hashing.Messages;
 
 namespace JobNode.Hashing;
 
@@ -8,5 +7,5 @@ namespace JobNode.Hashing;
 internal static class TextKey
 {
     public static UInt128 Of(string text) =>
-        BinaryPrimitives.ReadUInt128BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes);
+        BinaryPrimitives.ReadUInt128BigEndian(HashFunction.Sha512.Hash(Encoding.UTF8.GetBytes(text)).Bytes);
 }

@@ -32,7 +32,7 @@ internal static partial class Banner
 
               page and API  {scheme}://{self.Api}
               other nodes   {(others.Length == 0 ? "none" : string.Join(", ", others))}
-              hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Best.Name}
+              hashing       {HumanFormat.Count(threads, "thread")}, {kernel.Baseline.Name}
               data          {options.DataDirectory}
 
             """;

@@ -123,7 +123,7 @@ internal static partial class NodeHost
     {
         foreach (string warning in kernel.Warnings)
         {
-            LogKernelDisabled(logger, warning, kernel.Best.Name);
+            LogKernelDisabled(logger, warning, kernel.Baseline.Name);
         }
     }
 

@@ -14,8 +14,12 @@ internal record struct Digest512
 
     private ulong _w0, _w1, _w2, _w3, _w4, _w5, _w6, _w7;
 
-    /// <summary>The number of bytes that a function's digests use.</summary>
-    public static int LengthOf(HashKind hash) => hash == HashKind.Sha256 ? SizeBytes / 2 : SizeBytes;
+    /// <summary>The bytes that a function's digests use. It is here because the state machine's outcomes depend on it.</summary>
+    public static int LengthOf(HashKind hash) => hash switch
+    {
+        HashKind.Sha512 => 64,
+        HashKind.Sha256 => 32,
+    };
 
     public static Digest512 From(ReadOnlySpan<byte> bytes)
     {

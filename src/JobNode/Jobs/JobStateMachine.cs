@@ -34,8 +34,8 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
         return command.KindCase switch
         {
-            Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false),
-            Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true),
+            Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false, HashKind.Sha512),
+            Command.KindOneofCase.EnqueueWithProof => Enqueue(command.EnqueueWithProof, hasProof: true, HashKind.Sha512),
             Command.KindOneofCase.EnqueueWithHash =>
                 Enqueue(command.EnqueueWithHash, command.EnqueueWithHash.HasProof, command.EnqueueWithHash.Hash),
             Command.KindOneofCase.EnqueueFile => Enqueue(
@@ -71,7 +71,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     /// the body, iterations, priority, proof or function do not. A single-iteration job completes immediately, since its body has
     /// already been hashed. A job with a source is a file, and replaces its earlier job if that was cancelled.
     /// </summary>
-    private Outcome Enqueue(Job command, bool hasProof, HashKind function = HashKind.Sha512, ulong source = 0)
+    private Outcome Enqueue(Job command, bool hasProof, HashKind function, ulong source = 0)
     {
         Invariant.That(Enum.IsDefined(function), "the function is known");
         Invariant.That(command.Iterations is >= 1 and <= Limits.MaxIterations, "iterations are within bounds");

@@ -12,7 +12,7 @@ namespace JobNode.Jobs;
 /// </summary>
 internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clients clients, Labels labels)
 {
-    private int _jobsOfOtherFunctions;
+    private readonly int[] _jobsByFunction = new int[Enum.GetValues<HashKind>().Length];
 
     public Table<JobRecord> Records => records;
 
@@ -27,8 +27,8 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     /// <summary>The sum of <see cref="JobRecord.Weight"/> over all jobs.</summary>
     public long Weight { get; private set; }
 
-    /// <summary>Whether the state requires a node that supports other functions than SHA-512.</summary>
-    public bool UsesOtherFunctions => _jobsOfOtherFunctions > 0;
+    /// <summary>The functions of the jobs, which a node must support to hold this state.</summary>
+    public IEnumerable<HashKind> Functions => Enum.GetValues<HashKind>().Where(function => _jobsByFunction[(int)function] > 0);
 
     public UInt128 Digest => records.Digest + Keys.Digest + Proofs.Points.Digest;
 
@@ -194,7 +194,7 @@ internal sealed class JobStore(Table<JobRecord> records, JobQueues queues, Clien
     private void AddToTotals(in JobRecord job, int delta)
     {
         Weight += delta * job.Weight;
-        _jobsOfOtherFunctions += job.Function == HashKind.Sha512 ? 0 : delta;
+        _jobsByFunction[(int)job.Function] += delta;
     }
 
     /// <summary>Stores a job at the back of its queue, which may be another one.</summary>

@@ -1,3 +1,4 @@
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Storage;
@@ -32,7 +33,7 @@ internal static class LogProtocol
     /// <summary>The NameClients command, and all fields that it enables.</summary>
     public const uint NamedClients = 6;
 
-    /// <summary>Command.enqueue_with_hash.</summary>
+    /// <summary>Command.enqueue_with_hash. Each function has its own gate, <see cref="HashFunction.Protocol"/>.</summary>
     public const uint HashFunctions = 7;
 
     /// <summary>Command.enqueue_file, add_sender and remove_sender.</summary>
@@ -48,8 +49,8 @@ internal static class LogProtocol
     /// learner).</summary>
     /// <param name="report">The full report, with all nodes.</param>
     /// <param name="learner">The name of the node that is being promoted, or null.</param>
-    /// <param name="required">The protocol that the state already uses (<see cref="RequiredBy"/>), which all voters must
-    /// therefore support.</param>
+    /// <param name="required">The protocol that the state already uses (<see cref="RequiredBy(JobTables)"/>), which all
+    /// voters must therefore support.</param>
     public static void Negotiate(Report report, string? learner, uint required)
     {
         Member[] voters = [.. report.Members.Where(member => member.IsVoter || VoterName.Of(member) == learner)];
@@ -58,13 +59,17 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
-    public static uint RequiredBy(JobTables tables) => tables.LegacyRules.HasFairLimits ? FairLimits
-        : tables.Senders.Count > 0 ? Files
-        : tables.Jobs.UsesOtherFunctions ? HashFunctions
-        : tables.LegacyRules.HasNamedClients ? NamedClients
-        : tables.LegacyRules.UsesPauses ? BulkChanges
-        : tables.LegacyRules.UsesLeases ? LeasesAndProofs
-        : 0;
+    public static uint RequiredBy(JobTables tables) => tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol)
+        .Append(tables.LegacyRules.HasFairLimits ? FairLimits
+            : tables.Senders.Count > 0 ? Files
+            : tables.LegacyRules.HasNamedClients ? NamedClients
+            : tables.LegacyRules.UsesPauses ? BulkChanges
+            : tables.LegacyRules.UsesLeases ? LeasesAndProofs
+            : 0)
+        .Max();
+
+    /// <summary>The protocol that a new job's function and proof need; 0 if any will do.</summary>
+    public static uint RequiredBy(Job job) => Math.Max(HashFunction.Of(job.Hash).Protocol, job.HasProof ? LeasesAndProofs : 0);
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>

@@ -63,7 +63,7 @@ internal static class Assignment
     /// </summary>
     public static void AvoidStragglers(IReadOnlyCollection<WorkerState> workers, long tick)
     {
-        double fastest = FastestChainRate(workers, HashFunction.Sha512);
+        double fastest = FastestChainRate(workers, HashFunction.Baseline);
         foreach (WorkerState worker in workers)
         {
             double factor = worker.IsStraggler ? SchedulingPolicy.StragglerFactor / 2 : SchedulingPolicy.StragglerFactor;

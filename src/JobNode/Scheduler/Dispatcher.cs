@@ -316,8 +316,8 @@ internal sealed class Dispatcher(double verifyFraction, Random random)
 
     private void ShareCpuTime()
     {
-        // The loaded jobs are scanned only if the functions compete.
-        bool isMixed = HashFunction.All.All(function => Workers.Exists(worker => worker.LanesOf(function).HasJobs));
+        // The loaded jobs are scanned only if functions compete.
+        bool isMixed = HashFunction.All.Count(function => Workers.Exists(worker => worker.LanesOf(function).HasJobs)) > 1;
         double[] shares = !isMixed ? FunctionShares.Equal : FunctionShares.Of(Jobs.All
             .Where(job => !job.IsPaused && !job.IsFinished)
             .Select(job => (job.Client.Number, job.Rank, job.Priority, job.Function)));

@@ -18,7 +18,7 @@ internal readonly record struct NodeSpeed(
 
     public static NodeSpeed Of(Member node, HashFunction function)
     {
-        if (function == HashFunction.Sha512)
+        if (function == HashFunction.Baseline)
         {
             return new(node.Threads, node.Lanes, node.FullRate, node.ChainRate, node.LaneShares);
         }

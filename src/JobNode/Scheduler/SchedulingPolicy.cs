@@ -3,7 +3,7 @@ using JobNode.Protocol;
 
 namespace JobNode.Scheduler;
 
-/// <summary>The scheduler's tuning parameters. Iterations are those of SHA-512, the unit of work.</summary>
+/// <summary>The scheduler's tuning parameters. Iterations are those of <see cref="HashFunction.Baseline"/>.</summary>
 internal static class SchedulingPolicy
 {
     /// <summary>

@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using JobNode.Hashing.Messages;
+using JobNode.Hashing;
 using JobNode.Jobs;
 using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
@@ -106,7 +106,7 @@ internal sealed partial class TokenFile
     /// <summary>Looks up a token, or returns null if it is unknown. An empty string denotes an anonymous caller.</summary>
     public Token? Find(string presented) => presented.Length == 0 ? _anonymous : _tokens.GetValueOrDefault(Hash(presented));
 
-    private static Digest512 Hash(string secret) => BodyHasher.Hash(Encoding.UTF8.GetBytes(secret));
+    private static Digest512 Hash(string secret) => HashFunction.Sha512.Hash(Encoding.UTF8.GetBytes(secret));
 
     /// <summary>Warns of likely mistakes, and merges the entry with an earlier line for the same token.</summary>
     /// <param name="entry">The line's entry.</param>

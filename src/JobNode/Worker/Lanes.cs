@@ -12,7 +12,7 @@ internal sealed class Lanes(params ChainLanes[] kernels)
 
     private readonly Chain[] _chains = new Chain[kernels.Max(kernel => kernel.Lanes)];
 
-    public HashFunction Function { get; private set; } = HashFunction.Sha512;
+    public HashFunction Function { get; private set; } = HashFunction.Baseline;
 
     public ChainLanes Kernel => kernels[Function.Index];
 
@@ -27,8 +27,8 @@ internal sealed class Lanes(params ChainLanes[] kernels)
 
     public int Free => Kernel.Lanes - Active;
 
-    /// <summary><see cref="Active"/>, scaled to the lanes of SHA-512, which are the ones that a node reports.</summary>
-    public int Busy => ((Active * kernels[0].Lanes) + Kernel.Lanes - 1) / Kernel.Lanes;
+    /// <summary><see cref="Active"/>, scaled to the lanes of <see cref="HashFunction.Baseline"/>, which a node reports.</summary>
+    public int Busy => ((Active * kernels[HashFunction.Baseline.Index].Lanes) + Kernel.Lanes - 1) / Kernel.Lanes;
 
     public ReadOnlySpan<Chain> Chains => _chains.AsSpan(0, Active);
 

@@ -38,11 +38,11 @@ internal sealed partial class WorkerService(
 
     private readonly TaskCompletionSource _leaving = new();
     private readonly RateMeter _rates = CreateMeter(kernel, health.Threads);
-    private readonly float[] _laneShares = [.. kernel.CreateLanes().RelativeSpeeds];
+    private readonly float[] _laneShares = [.. kernel.CreateLanes(HashFunction.Baseline).RelativeSpeeds];
 
-    /// <summary>The kernels of the functions other than SHA-512.</summary>
+    /// <summary>The kernels of the functions other than <see cref="HashFunction.Baseline"/>.</summary>
     private readonly Dictionary<int, ChainLanes> _otherKernels =
-        HashFunction.All.Skip(1).ToDictionary(function => function.Index, function => kernel.CreateLanes(function));
+        HashFunction.All.Except([HashFunction.Baseline]).ToDictionary(function => function.Index, kernel.CreateLanes);
 
     private string? _lostLeader;
     private (string Reason, long At)? _failure;
@@ -92,7 +92,7 @@ internal sealed partial class WorkerService(
 
     private static RateMeter CreateMeter(KernelCatalog kernel, int threads)
     {
-        ChainLanes lanes = kernel.CreateLanes();
+        ChainLanes lanes = kernel.CreateLanes(HashFunction.Baseline);
         return new RateMeter(lanes.FullIterationsPerSecond * threads, lanes.ChainIterationsPerSecond, Math.Max(1, threads));
     }
 
@@ -240,8 +240,8 @@ internal sealed partial class WorkerService(
     {
         Member me = health.Describe();
         me.Protocol = LogProtocol.Current;
-        me.Isa = kernel.Best.Name;
-        me.Lanes = (uint)(kernel.Best.Lanes * health.Threads);
+        me.Isa = kernel.Baseline.Name;
+        me.Lanes = (uint)(kernel.Baseline.Lanes * health.Threads);
         me.LanesBusy = (uint)pool.LanesBusy;
         me.FullRate = _rates.FullRate;
         me.ChainRate = _rates.ChainRate;

@@ -129,6 +129,10 @@ const hashFile = async ({ initial, compress }, data) => {
 
 // A task either hashes a file or advances a chain by `steps` iterations.
 addEventListener("message", async ({ data: { hash, file, digest, steps } }) => {
+  if (!(hash in functions)) {
+    postMessage({ isUnknown: true });
+    return;
+  }
   if (file) {
     try {
       postMessage({ digest: await hashFile(functions[hash], file) });

@@ -8,7 +8,7 @@ import { isolate, withoutControls } from "./bidi.js";
  * @property {"pending" | "running" | "completed" | "pulled" | "cancelled"} state
  * @property {number} iterations
  * @property {number} iterationsDone
- * @property {string} [hash] see `hashOf`
+ * @property {string} [hash] see `hashOf` in functions.js
  * @property {number} progress 0 to 1
  * @property {number | null} etaSeconds estimated time to completion
  * @property {number | null} [startsInSeconds] older nodes omit this and `paused`
@@ -22,14 +22,6 @@ import { isolate, withoutControls } from "./bidi.js";
  * @property {string | null} client
  * @property {string | null} node
  */
-
-export const defaultHash = "sha512";
-
-/** A job's function. Nodes before 0.13 know only the default, and do not name it. @param {Job} job */
-export const hashOf = job => job.hash ?? defaultHash;
-
-/** Such as "SHA-256". @param {Job} job */
-export const hashTitleOf = job => hashOf(job).replace("sha", "SHA-");
 
 /**
  * Returns the element with this ID. Throws if it is missing or of another type.

@@ -1,7 +1,8 @@
 // The job detail view: fields, history, and actions.
 import { withoutControls } from "./bidi.js";
 import { cancelJob, confirmBulk, warnOfOthers } from "./confirm.js";
-import { bind, byId, copy, duration, el, formatTime, hashTitleOf, reconcile, setText } from "./common.js";
+import { bind, byId, copy, duration, el, formatTime, reconcile, setText } from "./common.js";
+import { hashTitleOf } from "./functions.js";
 import { ApiError, mayChange, ownersOf, request } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
 import { hrefOf, route } from "./route.js";

@@ -1,5 +1,6 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
-import { announce, byId, el, hashOf, nameList, newKey, plural, save, setText, toast } from "./common.js";
+import { announce, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
+import { hashNames, hashOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
 import { maxPageSize, readJobs } from "./paging.js";
@@ -76,9 +77,11 @@ const formats = {
     write: jobs => ["[", ...jobs.map((job, index) =>
       `${index > 0 ? "," : ""}\n${JSON.stringify(job).replace(/"iterations":"(\d+)"/, '"iterations":$1')}`), "\n]\n"],
   },
-  sha512: { name: "SHA512SUMS", type: "text/plain", write: jobs => jobs.map(sumLine) },
-  sha256: { name: "SHA256SUMS", type: "text/plain", write: jobs => jobs.map(sumLine) },
 };
+for (const hash of hashNames) {
+  formats[hash] = { name: `${hash.toUpperCase()}SUMS`, type: "text/plain", write: jobs => jobs.map(sumLine) };
+  byId("downloads").append(el("button", { type: "button", "data-format": hash }, `${hash}sum`));
+}
 
 /** Keeps large iteration counts as strings, because JSON.parse rounds integers above 2^53. @param {string} page */
 const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
@@ -164,7 +167,7 @@ const doubtsOf = jobs => {
  * @returns {Promise<{ message: string, warnings: HTMLElement[] }>}
  */
 const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
-  const format = formats[type], isBatch = isWholeBatch(wanted), isSums = type.startsWith("sha");
+  const format = formats[type], isBatch = isWholeBatch(wanted), isSums = hashNames.includes(type);
   try {
     const listing = await (isBatch ? readBatch : readList)(wanted, found => {
       onProgress(`${plural(found, "job")} …`);
@@ -175,7 +178,7 @@ const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
     const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && hashOf(job) !== type);
     const warnings = [
       ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
-      ...nameList(`${plural(others.length, "result is", "results are")} of the other function`, namesOf(others)),
+      ...nameList(`${plural(others.length, "result is", "results are")} of another function`, namesOf(others)),
       ...isBatch || isSums ? doubtsOf(saved) : [],
     ];
     if (isSums && saved.length === 0) return { message: `None of these jobs has a ${type} result.`, warnings };

@@ -1,6 +1,7 @@
 // Table rows for jobs, and the cells that batch rows share with them.
 import { mayChange, ownersOf } from "./api.js";
-import { bind, compact, copy, defaultHash, el, formatTime, hashOf, hashTitleOf, setText } from "./common.js";
+import { bind, compact, copy, el, formatTime, setText } from "./common.js";
+import { defaultHash, hashOf, hashTitleOf } from "./functions.js";
 import { cancelJob } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { hrefOf } from "./route.js";

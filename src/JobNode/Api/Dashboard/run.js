@@ -2,6 +2,7 @@
 // retries and repeated runs create only the jobs that are missing.
 import { ApiError, headers, request } from "./api.js";
 import { newKey } from "./common.js";
+import { hashTitleOf } from "./functions.js";
 import { escapePath, shorten } from "./names.js";
 
 /**
@@ -184,7 +185,7 @@ export class Run {
 
   /** @param {Blob} body */
   async #digestOf(body) {
-    const digest = await crypto.subtle.digest((this.fields.hash ?? "sha512").replace("sha", "SHA-"), await body.arrayBuffer());
+    const digest = await crypto.subtle.digest(hashTitleOf(this.fields), await body.arrayBuffer());
     return Array.from(new Uint8Array(digest), byte => byte.toString(16).padStart(2, "0")).join("");
   }
 

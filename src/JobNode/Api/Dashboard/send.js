@@ -1,5 +1,6 @@
 // The form for new jobs, which also handles files and folders dropped on the page.
-import { announce, byId, defaultHash, hashOf, newKey, plural, setText, toast } from "./common.js";
+import { announce, byId, newKey, plural, setText, toast } from "./common.js";
+import { defaultHash, hashOf } from "./functions.js";
 import { caller, readToken } from "./api.js";
 import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";

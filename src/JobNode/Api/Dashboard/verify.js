@@ -1,5 +1,6 @@
 // Verifies a result in the browser, without trusting the cluster. With a proof, the pieces are checked on all cores.
-import { byId, hashOf, setText } from "./common.js";
+import { byId, setText } from "./common.js";
+import { hashOf, hashTitleOf } from "./functions.js";
 import { ApiError, request } from "./api.js";
 import { timeLeft } from "./estimate.js";
 
@@ -32,10 +33,12 @@ const fromHex = digest => Int32Array.from(digest.match(/.{8}/g) ?? [], part => N
  * @returns {Promise<string>} the digest
  */
 const compute = (worker, task, onProgress) => new Promise((done, reject) => {
-  worker.onmessage = ({ data: { digest, failure, done: steps } }) => {
-    if (digest) done(toHex(digest));
-    else if (failure) reject(new ApiError(400, JSON.stringify({ detail: `This file cannot be read: ${failure}` })));
-    else onProgress(steps);
+  worker.onmessage = ({ data: { digest, failure, isUnknown, done: steps } }) => {
+    if (digest) return done(toHex(digest));
+    if (!failure && !isUnknown) return onProgress(steps);
+    const detail = isUnknown ? `This page cannot compute ${hashTitleOf(task)}. Use the jobnode command.`
+      : `This file cannot be read: ${failure}`;
+    reject(new ApiError(400, JSON.stringify({ detail })));
   };
   worker.postMessage(task);
 });

@@ -15,9 +15,9 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
 {
     /// <summary>Throws unless all voters support the job. Just after a start, it may take seconds until that is known.</summary>
     public Task RequireSupportAsync(Job job, HttpContext http) =>
-        job.Hash != HashKind.Sha512 ? gate.RequireAsync(LogProtocol.HashFunctions, http.RequestAborted)
-        : job.HasProof ? gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted)
-        : Task.CompletedTask;
+        LogProtocol.RequiredBy(job) is > 0 and uint protocol
+            ? gate.RequireAsync(protocol, http.RequestAborted)
+            : Task.CompletedTask;
 
     /// <summary>Validates a request's "source", and returns its key; zero if its jobs are not files.</summary>
     public async ValueTask<ulong> ParseSourceAsync(string? source, HttpContext http)
@@ -88,7 +88,7 @@ internal sealed class Enqueuer(CommandRouter router, ProtocolGate gate, NodeOpti
         }
 
         (job.Path, job.LegacyKey) = ("", "");
-        Command command = job.Hash != HashKind.Sha512 ? new() { EnqueueWithHash = job }
+        Command command = LogProtocol.RequiredBy(job) >= LogProtocol.HashFunctions ? new() { EnqueueWithHash = job }
             : job.HasProof ? new() { EnqueueWithProof = job }
             : new() { Enqueue = job };
         command.IsConfined = caller.IsConfined;

@@ -127,7 +127,7 @@ internal static class ResultEndpoints
             Query.ToIso(job.FinishedMs),
             job.Name.Length == 0 ? null : job.Name,
             leaseMs == 0 || job.Deliveries == 0 ? null : job.Deliveries,
-            HashFunction.Of(job.Hash).Name)).ToList());
+            HashFunction.NameOf(job.Hash))).ToList());
     }
 
     private static async Task<IResult> AcknowledgeAsync(

@@ -60,7 +60,7 @@ internal sealed class FormFileHasher(MessageLanes lanes, long maxFileBytes)
         Interlocked.Add(ref _totalBytes, bytes);
         UploadHasher updated = await hasher;
         updated.Main = await lanes.AppendAsync(updated.Main, new(copy, 0, bytes), mayBlock: false);
-        updated.AppendToAlternative(new(copy, 0, bytes));
+        updated.AppendToOthers(new(copy, 0, bytes));
         Interlocked.Add(ref _totalBytes, -bytes);
         ArrayPool<byte>.Shared.Return(copy);
         return updated;

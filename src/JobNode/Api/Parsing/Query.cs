@@ -196,9 +196,9 @@ internal static class Query
         text, "lease", TimeSpan.FromSeconds(1), TimeSpan.FromMilliseconds(Limits.MaxLeaseMs),
         "a duration from 1 second to 12 hours, such as 60s or 10m", Problems.LeaseInvalid);
 
-    public static HashFunction ParseHash(string? text) => string.IsNullOrEmpty(text) ? HashFunction.Sha512
+    public static HashFunction ParseHash(string? text) => string.IsNullOrEmpty(text) ? HashSetting.Default
         : HashFunction.Find(text) ?? throw new ProblemException(Problems.HashInvalid(
-            $"\"hash\" is '{Excerpt(text)}', but it must be sha512 (the default) or sha256."));
+            $"\"hash\" is '{Excerpt(text)}', but it must be {HashSetting.Choices}."));
 
     public static bool ParseProof(string? text) => ParseBool(text, "proof", Problems.ProofInvalid);
 

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 using JobNode.Jobs;
@@ -6,20 +7,26 @@ using JobNode.Jobs;
 namespace JobNode.Api.Parsing;
 
 /// <summary>
-/// Hashes an upload. The data is never stored, so if a form may still name the function after its file, both are computed.
+/// Hashes an upload. The data is never stored, so if a form may still name the function after its file, all are computed.
 /// </summary>
 internal struct UploadHasher
 {
     /// <summary>The chosen function, or the default. Only this one uses <see cref="MessageLanes"/>.</summary>
     public BodyHasher Main;
 
-    private BodyHasher _alternative;
-    private readonly bool _hasAlternative;
+    private readonly int _otherCount;
+    private PerOtherFunction<BodyHasher> _others;
 
-    public UploadHasher(HashFunction function, bool hasAlternative = false)
+    public UploadHasher(HashFunction function, bool mayChange = false)
     {
         Main = new BodyHasher(function);
-        (_alternative, _hasAlternative) = (hasAlternative ? new BodyHasher(HashFunction.Sha256) : default, hasAlternative);
+        for (int i = 0; mayChange && i < HashFunction.All.Count; i++)
+        {
+            if (i != function.Index)
+            {
+                _others[_otherCount++] = new BodyHasher(HashFunction.All[i]);
+            }
+        }
     }
 
     /// <summary>Starts the hash of a form's data, given the settings that came before it.</summary>
@@ -29,25 +36,52 @@ internal struct UploadHasher
         fields.Hash is null && (fields.Iterations is null || request.ContentLength < MessageLanes.MinBytes));
 
     /// <summary>Appends bytes that the caller also appends to <see cref="Main"/>.</summary>
-    public void AppendToAlternative(in ReadOnlySequence<byte> bytes)
+    public void AppendToOthers(in ReadOnlySequence<byte> bytes)
     {
-        if (_hasAlternative)
+        foreach (ref BodyHasher other in _others[.._otherCount])
         {
-            foreach (ReadOnlyMemory<byte> segment in bytes)
-            {
-                _alternative.Append(segment.Span);
-            }
+            other.Append(bytes);
         }
     }
 
-    public UploadDigest Finish() => new(Main.Function, Main.Finish(), _hasAlternative ? _alternative.Finish() : null);
+    public UploadDigest Finish()
+    {
+        PerOtherFunction<(HashFunction?, Digest512)> others = default;
+        for (int i = 0; i < _otherCount; i++)
+        {
+            others[i] = (_others[i].Function, _others[i].Finish());
+        }
+
+        return new(Main.Function, Main.Finish(), others);
+    }
 }
 
 /// <summary>The result of an <see cref="UploadHasher"/>.</summary>
-internal readonly record struct UploadDigest(HashFunction Function, Digest512 Main, Digest512? Alternative = null)
+internal readonly struct UploadDigest(
+    HashFunction function, Digest512 main, PerOtherFunction<(HashFunction? Function, Digest512 Digest)> others = default)
 {
+    /// <summary>Whether the upload had no bytes.</summary>
+    public bool IsEmpty => main == function.Hash([]);
+
     /// <exception cref="ProblemException">The form named the function too late.</exception>
-    public Digest512 For(HashFunction function) => function == Function ? Main : Alternative
-        ?? throw new ProblemException(Problems.HashInvalid(
-            $"The field \"hash\" comes after the data, which was hashed with {Function.Title}: put it first, or in the URL."));
+    public Digest512 For(HashFunction wanted)
+    {
+        foreach ((HashFunction? other, Digest512 digest) in others)
+        {
+            if (other == wanted)
+            {
+                return digest;
+            }
+        }
+
+        return wanted == function ? main : throw new ProblemException(Problems.HashInvalid(
+            $"The field \"hash\" comes after the data, which was hashed with {function.Title}: put it first, or in the URL."));
+    }
+}
+
+/// <summary>Room for a value of each function but one, without an allocation.</summary>
+[InlineArray(HashFunction.Count - 1)]
+internal struct PerOtherFunction<T>
+{
+    private T _first;
 }

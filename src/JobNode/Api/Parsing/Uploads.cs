@@ -117,7 +117,7 @@ internal static class Uploads
             // Keep reading after the file, because only the closing boundary proves that the upload is complete.
             if (!await part.TryReadSettingAsync(fields)
                 && await HashAsync(part.Body, UploadHasher.ForForm(fields, request), lanes, options.MaxBodyBytes) is var digest
-                && !(part.MayBePlaceholder && digest.Main == digest.Function.Hash([])))
+                && !(part.MayBePlaceholder && digest.IsEmpty))
             {
                 found = found is null ? (digest, part.FileName ?? "") : throw new ProblemException(Problems.MultipartMalformed(
                     "The form has several files, but this endpoint takes one: use POST /jobs, which creates a job per file."));
@@ -160,22 +160,6 @@ internal static class Uploads
         return body;
     }
 
-    /// <summary>Hashes a local file, sharing lanes with any files hashed concurrently.</summary>
-    public static async ValueTask<Digest512> HashAsync(
-        Stream file, MessageLanes lanes, CancellationToken token, HashFunction? function = null)
-    {
-        var reader = PipeReader.Create(file, ReaderOptions);
-        try
-        {
-            var hasher = new UploadHasher(function ?? HashFunction.Sha512);
-            return (await HashAsync(reader, hasher, lanes, long.MaxValue, token: token)).Main;
-        }
-        finally
-        {
-            await reader.CompleteAsync();
-        }
-    }
-
     /// <summary>
     /// Limits how much is hashed at once. Kestrel keeps receiving in the meantime only if part of its buffer is free.
     /// </summary>
@@ -202,7 +186,7 @@ internal static class Uploads
 
             // Not cancellable, because the buffer must outlive the kernel call.
             hasher.Main = await lanes.AppendAsync(hasher.Main, chunk, mayBlock: true);
-            hasher.AppendToAlternative(chunk);
+            hasher.AppendToOthers(chunk);
             body.AdvanceTo(chunk.End);
             if (remaining < 0 || isLast)
             {

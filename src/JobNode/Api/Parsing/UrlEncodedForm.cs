@@ -114,7 +114,7 @@ internal static class UrlEncodedForm
 
             byte[] data = WebUtility.UrlDecodeToBytes(chunk, 0, end);
             hasher.Main.Append(data);
-            hasher.AppendToAlternative(new(data));
+            hasher.AppendToOthers(new(data));
         }
 
         ReadResult rest = await body.ReadAtLeastAsync(MaxBufferedBytes).WithIdleTimeout(http, options.IdleTimeout);

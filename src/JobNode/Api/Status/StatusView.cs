@@ -113,7 +113,7 @@ internal sealed class StatusView(
                 discovery.IsSelf ? "leader" : me.IsVoter ? "voter" : "worker",
                 StateOf(me, leader),
                 me.Version,
-                kernel.Best.Name,
+                kernel.Baseline.Name,
                 [.. me.Warnings, .. worker.NotReadyReason is { } reason ? [reason] : Array.Empty<string>(),
                     .. DescribeRejectedNodes(authFailures, nodes)],
                 backpressure.FindRejection()?.Detail,

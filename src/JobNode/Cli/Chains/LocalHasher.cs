@@ -13,15 +13,15 @@ namespace JobNode.Cli.Chains;
 /// </summary>
 /// <param name="kernel">The kernels to use.</param>
 /// <param name="time">The clock.</param>
-/// <param name="function">The function of all chains; SHA-512 by default.</param>
-internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashFunction? function = null)
+/// <param name="function">The function of all chains.</param>
+internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashFunction function)
 {
     private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>CPU time per kernel call, which bounds the cancellation latency.</summary>
     private static readonly TimeSpan TimeSlice = TimeSpan.FromMilliseconds(10);
 
-    private readonly ChainLanes _threadLanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
+    private readonly ChainLanes _threadLanes = kernel.CreateLanes(function);
     private readonly long _startedAt = time.GetTimestamp();
     private ulong _iterations;
 
@@ -78,7 +78,7 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
 
     private void Compute(PieceScheduler scheduler, CancellationToken cancellation)
     {
-        ChainLanes lanes = kernel.CreateLanes(function ?? HashFunction.Sha512);
+        ChainLanes lanes = kernel.CreateLanes(function);
         List<(int Index, ChainPiece Piece)> running = [];
         while (scheduler.Exchange(running, lanes.Lanes) && !cancellation.IsCancellationRequested)
         {
@@ -109,8 +109,8 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
     }
 
     /// <summary>
-    /// Schedules pieces round-robin, so that pieces of equal length finish together and no lane idles early, even if some cores are
-    /// slower.
+    /// Schedules pieces round-robin, so that pieces of equal length finish together and no lane idles early, even if some cores
+    /// are slower.
     /// </summary>
     private sealed class PieceScheduler
     {

@@ -57,7 +57,7 @@ internal static class LockVerb
         }
 
         byte[] secret = await ReadSecretAsync(file, cancellation);
-        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         CheckpointFile? checkpoint = checkpointPath is null ? null : new CheckpointFile(checkpointPath, parsed);
         LockBuilder state = checkpoint?.Read() is { } saved
             ? TryResume(saved, duration, copies) ?? throw new CliException(

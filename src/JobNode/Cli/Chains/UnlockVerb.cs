@@ -35,7 +35,7 @@ internal static class UnlockVerb
                 $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
         checkpoint.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
 
-        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time);
+        var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
         double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);
         await parsed.Error.WriteLineAsync(

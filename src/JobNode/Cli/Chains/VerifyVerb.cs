@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Text;
 using JobNode.Api;
-using JobNode.Api.Parsing;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing;
@@ -122,13 +121,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
 
         HashFunction? named = options.Function;
-        HashFunction? function = result is null ? named : HashFunction.OfDigest(result);
-        if (result is not null && (function is null || function != (named ?? function)))
+        HashFunction? function = result is null ? named : named ?? HashFunction.OfDigest(result);
+        if (result is not null && function?.TryParse(result, out _) != true)
         {
-            IEnumerable<string> lengths = HashFunction.All.Where(each => each == (named ?? each))
-                .Select(each => $"{2 * each.DigestBytes} hex digits for {each.Title}");
-            throw new CliException(
-                ExitCode.Usage, $"--result must have {string.Join(" or ", lengths)}, as 'jobnode wait' prints it.");
+            static string LengthOf(HashFunction each) => $"{2 * each.DigestBytes} hex digits for {each.Title}";
+            string lengths = named is null ? HashFunction.List(LengthOf) : LengthOf(named);
+            throw new CliException(ExitCode.Usage, $"--result must have {lengths}, as 'jobnode wait' prints it.");
         }
 
         return new VerifiedFile(options.File, null, iterations ?? 0, result, null, false, function?.Name);
@@ -206,9 +204,16 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
     private async Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation)
     {
         await using Stream content = UserFile.OpenRead(options.File);
+        var hasher = new BodyHasher(function);
+        byte[] buffer = new byte[64 << 10];
 
         // Pipe reads ignore cancellation.
-        return await Uploads.HashAsync(content, MessageLanes.Scalar, cancellation, function).AsTask().WaitAsync(cancellation);
+        while (await content.ReadAsync(buffer, cancellation).AsTask().WaitAsync(cancellation) is > 0 and int length)
+        {
+            hasher.Append(buffer.AsSpan(0, length));
+        }
+
+        return hasher.Finish();
     }
 
     /// <summary>Returns the final digest of each piece, at least up to the first that is not as expected.</summary>

@@ -49,8 +49,8 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
         });
         Func<ParseResult, JobOptions> readOptions = JobOptions.DefineFlags(verb);
         Option<bool> wait = verb.Define(
-            Flags.Switch("--wait", "Wait for the results and print them in sha512sum or sha256sum format. If you interrupt it, "
-            + "repeat the command to continue.").Alias("-w"));
+            Flags.Switch("--wait", $"Wait for the results and print them in {HashSetting.SumPrograms} format. If you "
+            + "interrupt it, repeat the command to continue.").Alias("-w"));
         Option<bool> pull = verb.Define(ResultsVerb.PullFlag());
         verb.DefineJson("Print a line of JSON per file: {\"file\", \"id\", \"sent\"}, and \"result\" with --wait. "
             + "\"sent\" is false if the cluster already had the job.");

@@ -2,6 +2,7 @@ using System.CommandLine;
 using JobNode.Cli.Http;
 using JobNode.Hashing;
 using JobNode.Jobs.Sharing;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Files;
 
@@ -33,7 +34,7 @@ internal sealed record JobOptions
     public string Query => string.Join('&', new[]
     {
         Iterations == 0 ? null : $"iterations={Iterations}",
-        Function == HashFunction.Sha512 ? null : $"hash={Function.Name}",
+        Function == HashSetting.Default ? null : $"hash={Function.Name}",
         Priority == 0 ? null : $"priority={Priority}",
         Batch is null ? null : $"batch={Uri.EscapeDataString(Batch)}",
         HasProof ? "proof=true" : null,
@@ -44,7 +45,7 @@ internal sealed record JobOptions
     {
         Option<ulong?> iterations = verb.Define(
             Flags.Iterations("--iterations", "How many times to apply the function: 1000, 5M or 1e9.").Alias("-i").Required());
-        Option<HashFunction?> hash = verb.Define(Flags.Hash("The hash function (default sha512)."));
+        Option<HashFunction?> hash = verb.Define(Flags.Hash($"The hash function (default {HashSetting.Default})."));
         Option<int?> priority = verb.Define(
             Flags.Number("--priority", "From 0 to 9; higher runs first (default 0).", 0, Limits.MaxPriority));
         Option<string?> batch = verb.Define(
@@ -60,7 +61,7 @@ internal sealed record JobOptions
         return parsed => new JobOptions
         {
             Iterations = parsed.GetRequiredValue(iterations)!.Value,
-            Function = parsed.GetValue(hash) ?? HashFunction.Sha512,
+            Function = parsed.GetValue(hash) ?? HashSetting.Default,
             Priority = parsed.GetValue(priority) ?? 0,
             Batch = parsed.GetValue(batch) is { Length: > 0 } name ? name : null,
             HasProof = parsed.GetValue(proof),

@@ -3,7 +3,6 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
-using JobNode.Hashing;
 using JobNode.Settings;
 using Spectre.Console;
 
@@ -61,7 +60,7 @@ internal static class JobsVerb
 
     internal static ResponsiveTable BuildTable(IReadOnlyList<JobView> jobs)
     {
-        bool showsHash = jobs.Any(job => job.Hash != HashFunction.Sha512.Name);
+        bool showsHash = jobs.Any(job => job.Hash != HashSetting.Default.Name);
         var table = new ResponsiveTable(
             "ID", "STATE", ">DONE", "?>OF", "+?*HASH", ">LEFT", "?BATCH", "+?CLIENT", "?SENT", "~/NAME");
         foreach (JobView job in jobs)

@@ -6,6 +6,7 @@ using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
+using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
 
@@ -37,7 +38,7 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     {
         var verb = new Verb(
             "pull",
-            "Pull results, in sha512sum or sha256sum format.",
+            $"Pull results, in {HashSetting.SumPrograms} format.",
             "jobnode pull --top 100",
             "jobnode pull --batch photos --all >sums         # every result that is ready",
             "jobnode pull --top 10 --order newest --json",

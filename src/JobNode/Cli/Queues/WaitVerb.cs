@@ -28,7 +28,7 @@ internal sealed class WaitVerb(ParseResult parsed, ApiClient client, JobSelectio
             .WithClients("With --batch: wait only for jobs");
         Option<TimeSpan?> timeout = verb.Define(Flags.Duration("--timeout", "Give up after this long (default: never)."));
         Option<bool> sums = verb.Define(
-            Flags.Switch("--sums", "With IDs: print each result with its job's name, in sha512sum or sha256sum format."));
+            Flags.Switch("--sums", $"With IDs: print each result with its job's name, in {HashSetting.SumPrograms} format."));
         verb.DefineJson("Print the response of GET /jobs/ID or GET /batches/NAME, a line of JSON.");
         return verb.WithApiAction((parsed, client, cancellation) =>
             new WaitVerb(parsed, client, selection.Read(parsed), parsed.GetValue(timeout), parsed.GetValue(sums))

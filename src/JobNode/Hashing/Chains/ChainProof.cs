@@ -50,7 +50,8 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
         string[] lines = text.Split('\n');
         HashFunction function = HashFunction.All.FirstOrDefault(each => HeaderOf(each) == lines[0])
             ?? throw new ProofException(1, $"not a proof of {HashFunction.Titles}, or of another version");
-        expected ??= lines.Length > 2 ? HashFunction.OfDigest(lines[1].Split(' ')[^1]) : null;
+        string first = lines.Length > 2 ? lines[1].Split(' ')[^1] : "";
+        expected ??= function.TryParse(first, out _) ? function : HashFunction.OfDigest(first);
         if (expected is not null && expected != function)
         {
             throw new ProofException(1, $"not a proof of {expected.Title}, or of another version");

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 
 namespace JobNode.Hashing.Chains;
@@ -71,5 +70,5 @@ internal sealed class LockBuilder
         return $"{text}{ChecksumOf(text)}\n";
     }
 
-    private static string ChecksumOf(string text) => $"{BodyHasher.Hash(Encoding.ASCII.GetBytes(text))}";
+    private static string ChecksumOf(string text) => $"{HashFunction.Sha512.Hash(Encoding.ASCII.GetBytes(text))}";
 }

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using JobNode.Hashing.Messages;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 
@@ -133,9 +132,10 @@ internal sealed record TimeLock(
     }
 
     private string ComputeChecksum() =>
-        BodyHasher.Hash([.. HashPublicPart(), .. Convert.FromHexString(Sealed), .. Convert.FromHexString(Tag)]).ToString();
+        HashFunction.Sha512.Hash([.. HashPublicPart(), .. Convert.FromHexString(Sealed), .. Convert.FromHexString(Tag)])
+            .ToString();
 
-    private byte[] HashPublicPart() => BodyHasher.Hash(
+    private byte[] HashPublicPart() => HashFunction.Sha512.Hash(
     [
         .. "sha512\0"u8,
         .. ToBytes((ulong)Chains),
@@ -161,7 +161,7 @@ internal sealed record TimeLock(
     private static Digest512 Derive(Digest512 end, string purpose, int number, byte[]? context = null)
     {
         byte[] key = [.. end.Bytes, .. new byte[HashFunction.Sha512.BlockBytes - Digest512.SizeBytes]];
-        Digest512 inner = BodyHasher.Hash(
+        Digest512 inner = HashFunction.Sha512.Hash(
         [
             .. key.Select(value => (byte)(value ^ 0x36)),
             .. "jobnode-lock 1\0"u8,
@@ -170,7 +170,7 @@ internal sealed record TimeLock(
             .. ToBytes((ulong)number),
             .. context ?? [],
         ]);
-        return BodyHasher.Hash([.. key.Select(value => (byte)(value ^ 0x5c)), .. inner.Bytes]);
+        return HashFunction.Sha512.Hash([.. key.Select(value => (byte)(value ^ 0x5c)), .. inner.Bytes]);
     }
 
     private static byte[] ToBytes(ulong number)

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
+using JobNode.Protocol;
 using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing.Diagnostics;
@@ -29,7 +30,11 @@ internal sealed record HashBenchmarkRow(
 internal sealed record HashBenchmarkReport(
     string Machine, int Threads, IReadOnlyList<HashBenchmarkRow> Rows, IReadOnlyList<HashBenchmarkRow> Sha256Rows)
 {
-    public IReadOnlyList<HashBenchmarkRow> RowsOf(HashFunction function) => function == HashFunction.Sha256 ? Sha256Rows : Rows;
+    public IReadOnlyList<HashBenchmarkRow> RowsOf(HashFunction function) => function.Kind switch
+    {
+        HashKind.Sha512 => Rows,
+        HashKind.Sha256 => Sha256Rows,
+    };
 }
 
 /// <summary>
@@ -60,7 +65,7 @@ internal static unsafe class HashBenchmark
     private static List<HashBenchmarkRow> Run(KernelCatalog kernel, HashFunction function, Action<Candidate[]> measure)
     {
         OpenSsl? library = OpenSsl.Find(function);
-        Candidate? openSsl = library is null ? null : new(1, steps => library.Advance(new ulong[DigestWords], steps));
+        Candidate? openSsl = library is null ? null : new(1, steps => library.Advance(new ulong[StateWords], steps));
         Candidate? openSslStream = library is null ? null : new(1, chunks => library.HashRepeated(new byte[ChunkBytes], chunks));
         var chain = new Candidate(1, steps => kernel.CreateLanes(function).Advance(1, steps));
         var stream = new Candidate(1, chunks => HashChunks(function, chunks));
@@ -77,7 +82,7 @@ internal static unsafe class HashBenchmark
         List<HashBenchmarkRow> rows =
         [
             openSsl is null
-                ? new("openssl", 1, null, null, $"{OpenSsl.Library} not found")
+                ? new("openssl", 1, null, null, $"{OpenSsl.Library} not found, or it has no block function for {function.Title}")
                 : new("openssl", 1, openSsl.Rate, 1, "its block function in a loop"),
         ];
         rows.AddRange(paths.Select((path, i) =>
@@ -150,7 +155,7 @@ internal static unsafe class HashBenchmark
 
     private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
     {
-        ulong[] states = new ulong[kernel.Lanes * DigestWords];
+        ulong[] states = new ulong[kernel.Lanes * StateWords];
         nint[] messages = new nint[kernel.Lanes];
         byte[] bytes = new byte[kernel.Lanes * ChunkBytes];
         Array.Fill(bytes, (byte)1);
@@ -177,7 +182,7 @@ internal static unsafe class HashBenchmark
         public double Rate => Median(_rates);
 
         public static Candidate Of(LaneKernel kernel) =>
-            new(kernel.Lanes, steps => kernel.Advance(new ulong[kernel.Lanes * DigestWords], steps));
+            new(kernel.Lanes, steps => kernel.Advance(new ulong[kernel.Lanes * StateWords], steps));
 
         public double? RatioTo(Candidate? other) =>
             other is null ? null : Median(_rates.Zip(other._rates, (rate, otherRate) => rate / otherRate));

@@ -6,8 +6,8 @@ using static JobNode.Hashing.HashFunction;
 namespace JobNode.Hashing.Diagnostics;
 
 /// <summary>
-/// The baseline of <see cref="HashBenchmark"/>: OpenSSL's low-level API, which is its fastest. Suppressing the GC transition
-/// makes the calls as cheap as from C.
+/// What <see cref="HashBenchmark"/> compares with: OpenSSL's low-level API, which is its fastest. Suppressing the GC
+/// transition makes the calls as cheap as from C.
 /// </summary>
 internal sealed unsafe class OpenSsl(HashFunction function, nint library)
 {
@@ -16,9 +16,10 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
     /// <summary>The larger context, SHA512_CTX, has 216 bytes. Both start with the hash value.</summary>
     private const int ContextBytes = 256;
 
-    /// <summary>Returns null if OpenSSL is not installed.</summary>
+    /// <summary>Returns null if OpenSSL is not installed, or does not export the block function under this name.</summary>
     public static OpenSsl? Find(HashFunction function) =>
-        NativeLibrary.TryLoad(Library, out nint library) ? new(function, library) : null;
+        NativeLibrary.TryLoad(Library, out nint library)
+        && NativeLibrary.TryGetExport(library, NameOf(function, "Transform"), out _) ? new(function, library) : null;
 
     /// <summary>Advances a chain with the block function, avoiding the overhead of Init, Update and Final.</summary>
     public void Advance(Span<ulong> chain, ulong steps)
@@ -28,7 +29,7 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
         byte* context = stackalloc byte[ContextBytes];
         byte* block = stackalloc byte[function.BlockBytes];
         var bytes = new Span<byte>(block, function.BlockBytes);
-        function.WriteWords([.. chain, .. function.Padding], bytes);
+        function.WriteWords(function.ToBlock(chain), bytes);
         Init(initial);
         if (function.WordBytes == sizeof(ulong))
         {
@@ -38,7 +39,7 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
                 transform(context, block);
 
                 // Scalar on purpose: a vector load of the words just written would stall until the stores reach the cache.
-                for (int word = 0; word < DigestWords; word++)
+                for (int word = 0; word < StateWords; word++)
                 {
                     ((ulong*)block)[word] = BinaryPrimitives.ReverseEndianness(((ulong*)context)[word]);
                 }
@@ -54,7 +55,7 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
                 transform(context, block);
 
                 // With SHA instructions, the block function loads and stores four words at a time.
-                for (int at = 0; at < DigestWords * sizeof(uint); at += Vector128<byte>.Count)
+                for (int at = 0; at < StateWords * sizeof(uint); at += Vector128<byte>.Count)
                 {
                     var swap = Vector128.Create((byte)3, 2, 1, 0, 7, 6, 5, 4, 11, 10, 9, 8, 15, 14, 13, 12);
                     Vector128.Shuffle(Vector128.Load(context + at), swap).Store(block + at);
@@ -84,5 +85,7 @@ internal sealed unsafe class OpenSsl(HashFunction function, nint library)
 
     private void Init(byte* context) => ((delegate* unmanaged<byte*, void>)GetExport("Init"))(context);
 
-    private nint GetExport(string step) => NativeLibrary.GetExport(library, $"{function.Name.ToUpperInvariant()}_{step}");
+    private nint GetExport(string step) => NativeLibrary.GetExport(library, NameOf(function, step));
+
+    private static string NameOf(HashFunction function, string step) => $"{function.Name.ToUpperInvariant()}_{step}";
 }

@@ -10,7 +10,7 @@ namespace JobNode.Hashing.Kernels;
 /// native calling conventions are the same on Linux.
 /// </remarks>
 /// <param name="function">The hash function.</param>
-/// <param name="lanes">The number of parallel hashes: at most 17 of SHA-512, or 32 of SHA-256.</param>
+/// <param name="lanes">The number of parallel hashes: at most 17 with 64-bit words, or 32 with 32-bit words.</param>
 /// <param name="vectorLanes">The number of lanes per register. The state is transposed per register: word 0 of each lane, then
 /// word 1, and so on. The last register may have fewer lanes.</param>
 internal abstract unsafe class Kernel(HashFunction function, int lanes, int vectorLanes)
@@ -41,13 +41,13 @@ internal abstract unsafe class Kernel(HashFunction function, int lanes, int vect
         foreach (int steps in (ReadOnlySpan<int>)[1, 2, 17])
         {
             // Each lane gets different input, so that swapped lanes are detected.
-            ulong[] actual = TestPattern(Lanes * DigestWords, steps);
+            ulong[] actual = TestPattern(Lanes * StateWords, steps);
             ulong[] expected = [.. actual];
             RunWithReference(actual, expected, steps);
             int matching = expected.AsSpan().CommonPrefixLength(actual);
             if (matching < actual.Length)
             {
-                return $"lane {matching / DigestWords} of {Lanes} was wrong after {steps} steps";
+                return $"lane {matching / StateWords} of {Lanes} was wrong after {steps} steps";
             }
         }
 
@@ -57,7 +57,7 @@ internal abstract unsafe class Kernel(HashFunction function, int lanes, int vect
     /// <summary>Times one run with all lanes busy and returns the seconds per step.</summary>
     public double MeasureStep(int steps)
     {
-        Span<ulong> states = stackalloc ulong[Lanes * DigestWords];
+        Span<ulong> states = stackalloc ulong[Lanes * StateWords];
 
         // Warm up the instruction cache.
         RunForTiming(states, 1);
@@ -94,10 +94,10 @@ internal abstract unsafe class Kernel(HashFunction function, int lanes, int vect
     protected void Scatter(ReadOnlySpan<ulong> values, ulong* state)
     {
         bool isWide = function.WordBytes == sizeof(ulong);
-        for (int i = 0; i < values.Length; i += DigestWords)
+        for (int i = 0; i < values.Length; i += StateWords)
         {
-            int index = Column(i / DigestWords, out int stride);
-            for (int word = 0; word < DigestWords; word++, index += stride)
+            int index = Column(i / StateWords, out int stride);
+            for (int word = 0; word < StateWords; word++, index += stride)
             {
                 if (isWide)
                 {
@@ -115,10 +115,10 @@ internal abstract unsafe class Kernel(HashFunction function, int lanes, int vect
     protected void Gather(ulong* state, Span<ulong> values)
     {
         bool isWide = function.WordBytes == sizeof(ulong);
-        for (int i = 0; i < values.Length; i += DigestWords)
+        for (int i = 0; i < values.Length; i += StateWords)
         {
-            int index = Column(i / DigestWords, out int stride);
-            for (int word = 0; word < DigestWords; word++, index += stride)
+            int index = Column(i / StateWords, out int stride);
+            for (int word = 0; word < StateWords; word++, index += stride)
             {
                 values[i + word] = isWide ? state[index] : ((uint*)state)[index];
             }
@@ -130,6 +130,6 @@ internal abstract unsafe class Kernel(HashFunction function, int lanes, int vect
     {
         int first = lane / vectorLanes * vectorLanes;
         stride = Math.Min(vectorLanes, Lanes - first);
-        return (first * DigestWords) + (lane - first);
+        return (first * StateWords) + (lane - first);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class KernelCatalog
     {
         Paths = paths;
         Warnings = warnings;
-        Best = BestOf(HashFunction.Sha512);
+        Baseline = BestOf(HashFunction.Baseline);
 
         // Kernels wider than the best path's would be slower on this machine.
         _plans = paths.SelectMany(path => path.Kernels)
@@ -52,8 +52,8 @@ internal sealed class KernelCatalog
     /// <summary>One message for each path that failed its self-test or could not be loaded.</summary>
     public IReadOnlyList<string> Warnings { get; }
 
-    /// <summary>The best path of the default function.</summary>
-    public KernelPath Best { get; }
+    /// <summary>The best path of <see cref="HashFunction.Baseline"/>, which describes this machine.</summary>
+    public KernelPath Baseline { get; }
 
     /// <summary>Returns the path with the highest throughput when all lanes are busy.</summary>
     public KernelPath BestOf(HashFunction function) =>
@@ -63,8 +63,7 @@ internal sealed class KernelCatalog
     public LanePlan<MessageKernel> MessagePlanOf(HashFunction function) => new(KernelCalibration.SelectFastest(
         Paths.Where(path => path.Function == function).SelectMany(path => path.MessageKernels).Append(function.Stream)));
 
-    /// <param name="function">The function of all chains in the lanes, or null for the default.</param>
-    public ChainLanes CreateLanes(HashFunction? function = null) => new(_plans[function ?? HashFunction.Sha512], _fault);
+    public ChainLanes CreateLanes(HashFunction function) => new(_plans[function], _fault);
 
     /// <summary>Detects, self-tests and calibrates the paths that this machine supports.</summary>
     /// <param name="forcedPath">The only path to use, or null for all.</param>
@@ -102,7 +101,7 @@ internal sealed class KernelCatalog
     /// <summary>Returns the paths of one function that pass their self-tests.</summary>
     private static List<KernelPath> SelectUsable(IEnumerable<KernelPath> paths, string? forcedPath, List<string> warnings)
     {
-        // Instructions such as armsha512 exist for one function only, and forcing them does not restrict the other.
+        // Instructions such as armsha512 exist for one function only, and forcing them does not restrict the others.
         bool isForced = paths.Any(path => path.Name == forcedPath);
         List<KernelPath> usable = [];
         foreach (KernelPath path in paths.Where(path => !isForced || path.Name == forcedPath))

@@ -12,17 +12,17 @@ namespace JobNode.Hashing.Kernels;
 internal sealed unsafe class LaneKernel(HashFunction function, int lanes, int vectorLanes, nint code)
     : Kernel(function, lanes, vectorLanes)
 {
-    /// <summary>Creates a kernel from a generated SHA-512 method.</summary>
-    public LaneKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
-        : this(HashFunction.Sha512, lanes, vectorLanes, (nint)code)
+    /// <summary>Creates a kernel from a generated method for 64-bit words.</summary>
+    public LaneKernel(HashFunction function, int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code)
+        : this(function, lanes, vectorLanes, (nint)code)
     {
         // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, 0);
     }
 
-    /// <summary>Creates a kernel from a generated SHA-256 method.</summary>
-    public LaneKernel(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code)
-        : this(HashFunction.Sha256, lanes, vectorLanes, (nint)code) => code(null, null, null, 0);
+    /// <summary>Creates a kernel from a generated method for 32-bit words.</summary>
+    public LaneKernel(HashFunction function, int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code)
+        : this(function, lanes, vectorLanes, (nint)code) => code(null, null, null, 0);
 
     /// <summary>
     /// Advances up to <see cref="Kernel.Lanes"/> chains of eight words each, on the idle thread if one is given.
@@ -61,7 +61,7 @@ internal sealed unsafe class LaneKernel(HashFunction function, int lanes, int ve
         Advance(actual, (ulong)steps);
         for (int lane = 0; lane < Lanes; lane++)
         {
-            Function.Advance(expected.Slice(lane * DigestWords, DigestWords), steps);
+            Function.Advance(expected.Slice(lane * StateWords, StateWords), steps);
         }
     }
 

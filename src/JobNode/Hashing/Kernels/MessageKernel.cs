@@ -12,17 +12,19 @@ namespace JobNode.Hashing.Kernels;
 internal sealed unsafe class MessageKernel(HashFunction function, int lanes, int vectorLanes, nint code)
     : Kernel(function, lanes, vectorLanes)
 {
-    /// <summary>Creates a kernel from a generated SHA-512 method.</summary>
-    public MessageKernel(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
-        : this(HashFunction.Sha512, lanes, vectorLanes, (nint)code)
+    /// <summary>Creates a kernel from a generated method for 64-bit words.</summary>
+    public MessageKernel(
+        HashFunction function, int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code)
+        : this(function, lanes, vectorLanes, (nint)code)
     {
         // Make a managed call first, so that the JIT compiles the method before it is called as native code.
         code(null, null, null, null, 0);
     }
 
-    /// <summary>Creates a kernel from a generated SHA-256 method.</summary>
-    public MessageKernel(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, uint**, ulong, void> code)
-        : this(HashFunction.Sha256, lanes, vectorLanes, (nint)code) => code(null, null, null, null, 0);
+    /// <summary>Creates a kernel from a generated method for 32-bit words.</summary>
+    public MessageKernel(
+        HashFunction function, int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, uint**, ulong, void> code)
+        : this(function, lanes, vectorLanes, (nint)code) => code(null, null, null, null, 0);
 
     /// <summary>Absorbs the same number of blocks from each of up to <see cref="Kernel.Lanes"/> messages.</summary>
     /// <param name="states">The intermediate hash value of each message, eight words each.</param>
@@ -69,7 +71,7 @@ internal sealed unsafe class MessageKernel(HashFunction function, int lanes, int
             for (int lane = 0; lane < Lanes; lane++)
             {
                 messages[lane] = (nint)(first + (lane * steps * Function.BlockBytes));
-                AbsorbWithReference(expected.Slice(lane * DigestWords, DigestWords), (byte*)messages[lane], steps);
+                AbsorbWithReference(expected.Slice(lane * StateWords, StateWords), (byte*)messages[lane], steps);
             }
 
             Absorb(actual, messages, steps);

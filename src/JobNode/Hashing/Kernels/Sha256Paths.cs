@@ -8,20 +8,20 @@ namespace JobNode.Hashing.Kernels;
 internal static unsafe class Sha256Paths
 {
     private static readonly KernelPath s_scalar = AdvSimd.Arm64.IsSupported
-        ? new("scalar", new LaneKernel(1, 1, &ScalarSha256Kernels.Advance1))
+        ? new("scalar", Chains(1, 1, &ScalarSha256Kernels.Advance1))
         {
-            MessageKernels = [new(1, 1, &ScalarSha256Kernels.Absorb1)],
+            MessageKernels = [Messages(1, 1, &ScalarSha256Kernels.Absorb1)],
         }
-        : new("scalar", new LaneKernel(1, 1, &StreamSha256Kernels.Advance1))
+        : new("scalar", Chains(1, 1, &StreamSha256Kernels.Advance1))
         {
-            MessageKernels = [new(1, 1, &StreamSha256Kernels.Absorb1)],
+            MessageKernels = [Messages(1, 1, &StreamSha256Kernels.Absorb1)],
         };
 
     /// <summary>The path that uses the CPU's SHA-256 instructions, if it has them.</summary>
     private static readonly KernelPath? s_dedicated = System.Runtime.Intrinsics.Arm.Sha256.IsSupported
-        ? new("armsha256", new LaneKernel(1, 1, &ArmSha256Kernels.Advance1), new LaneKernel(2, 1, &ArmSha256Kernels.Advance2))
+        ? new("armsha256", Chains(1, 1, &ArmSha256Kernels.Advance1), Chains(2, 1, &ArmSha256Kernels.Advance2))
         {
-            MessageKernels = [new(1, 1, &ArmSha256Kernels.Absorb1), new(2, 1, &ArmSha256Kernels.Absorb2)],
+            MessageKernels = [Messages(1, 1, &ArmSha256Kernels.Absorb1), Messages(2, 1, &ArmSha256Kernels.Absorb2)],
         }
         : X86Sha256.FindPath();
 
@@ -34,17 +34,17 @@ internal static unsafe class Sha256Paths
         if (AdvSimd.Arm64.IsSupported)
         {
             paths.Add(new(
-                "neon", new LaneKernel(4, 4, &NeonSha256Kernels.Advance4), new LaneKernel(8, 4, &NeonSha256Kernels.Advance8))
+                "neon", Chains(4, 4, &NeonSha256Kernels.Advance4), Chains(8, 4, &NeonSha256Kernels.Advance8))
             {
-                MessageKernels = [new(4, 4, &NeonSha256MessageKernels.Absorb4)],
+                MessageKernels = [Messages(4, 4, &NeonSha256MessageKernels.Absorb4)],
             });
         }
         else
         {
-            paths.Add(new("avx2", new LaneKernel(8, 8, &Avx2Sha256Kernels.Advance8))
+            paths.Add(new("avx2", Chains(8, 8, &Avx2Sha256Kernels.Advance8))
             {
-                MessageKernels = [new(8, 8, &Avx2Sha256MessageKernels.Absorb8)],
-                Roofline = new LaneKernel(8, 8, &Avx2Sha256Kernels.Limit),
+                MessageKernels = [Messages(8, 8, &Avx2Sha256MessageKernels.Absorb8)],
+                Roofline = Chains(8, 8, &Avx2Sha256Kernels.Limit),
             });
         }
 
@@ -52,17 +52,17 @@ internal static unsafe class Sha256Paths
         {
             paths.Add(new(
                 "avx512",
-                new LaneKernel(8, 8, &Avx512Sha256Kernels.Advance8),
-                new LaneKernel(16, 16, &Avx512Sha256Kernels.Advance16),
-                new LaneKernel(32, 16, &Avx512Sha256Kernels.Advance32))
+                Chains(8, 8, &Avx512Sha256Kernels.Advance8),
+                Chains(16, 16, &Avx512Sha256Kernels.Advance16),
+                Chains(32, 16, &Avx512Sha256Kernels.Advance32))
             {
                 MessageKernels =
                 [
-                    new(8, 8, &Avx512Sha256MessageKernels.Absorb8),
-                    new(16, 16, &Avx512Sha256MessageKernels.Absorb16),
-                    new(32, 16, &Avx512Sha256MessageKernels.Absorb32),
+                    Messages(8, 8, &Avx512Sha256MessageKernels.Absorb8),
+                    Messages(16, 16, &Avx512Sha256MessageKernels.Absorb16),
+                    Messages(32, 16, &Avx512Sha256MessageKernels.Absorb32),
                 ],
-                Roofline = new LaneKernel(16, 16, &Avx512Sha256Kernels.Limit),
+                Roofline = Chains(16, 16, &Avx512Sha256Kernels.Limit),
             });
         }
         else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
@@ -72,6 +72,13 @@ internal static unsafe class Sha256Paths
 
         return s_dedicated is null ? paths : [.. paths, s_dedicated];
     }
+
+    private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, ulong, void> code) =>
+        new(HashFunction.Sha256, lanes, vectorLanes, code);
+
+    private static MessageKernel Messages(
+        int lanes, int vectorLanes, delegate*<uint*, uint*, uint*, uint**, ulong, void> code) =>
+        new(HashFunction.Sha256, lanes, vectorLanes, code);
 
     private static KernelPath BindAvx512(Func<string, nint> export)
     {

@@ -9,8 +9,8 @@ internal static unsafe class Sha512Paths
 {
     /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
     public static readonly MessageKernel Stream = AdvSimd.Arm64.IsSupported
-        ? ArmSha512.FindPath()?.MessageKernels[0] ?? new(1, 1, &ArmMessageKernels.Absorb1)
-        : new(1, 1, &StreamKernels.Absorb1);
+        ? ArmSha512.FindPath()?.MessageKernels[0] ?? Messages(1, 1, &ArmMessageKernels.Absorb1)
+        : Messages(1, 1, &StreamKernels.Absorb1);
 
     public static List<KernelPath> Find(List<string> warnings)
     {
@@ -18,13 +18,13 @@ internal static unsafe class Sha512Paths
         {
             return
             [
-                new("scalar", new LaneKernel(1, 1, &ArmKernels.Advance1))
+                new("scalar", Chains(1, 1, &ArmKernels.Advance1))
                 {
-                    MessageKernels = [new(1, 1, &ArmMessageKernels.Absorb1)],
+                    MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)],
                 },
-                new("neon", new LaneKernel(2, 2, &ArmKernels.Advance2), new LaneKernel(4, 2, &ArmKernels.Advance4))
+                new("neon", Chains(2, 2, &ArmKernels.Advance2), Chains(4, 2, &ArmKernels.Advance4))
                 {
-                    MessageKernels = [new(2, 2, &ArmMessageKernels.Absorb2), new(4, 2, &ArmMessageKernels.Absorb4)],
+                    MessageKernels = [Messages(2, 2, &ArmMessageKernels.Absorb2), Messages(4, 2, &ArmMessageKernels.Absorb4)],
                 },
                 .. ArmSha512.FindPath() is { } dedicated ? [dedicated] : Array.Empty<KernelPath>(),
             ];
@@ -32,33 +32,33 @@ internal static unsafe class Sha512Paths
 
         List<KernelPath> paths =
         [
-            new("scalar", new LaneKernel(1, 1, &StreamKernels.Advance1)) { MessageKernels = [Stream] },
+            new("scalar", Chains(1, 1, &StreamKernels.Advance1)) { MessageKernels = [Stream] },
             new(
                 "avx2",
-                new LaneKernel(4, 4, &Avx2Kernels.Advance4),
-                new LaneKernel(5, 4, &Avx2Kernels.Advance5),
-                new LaneKernel(5, 4, &Avx2Kernels.Advance5Short))
+                Chains(4, 4, &Avx2Kernels.Advance4),
+                Chains(5, 4, &Avx2Kernels.Advance5),
+                Chains(5, 4, &Avx2Kernels.Advance5Short))
             {
-                MessageKernels = [new(4, 4, &Avx2MessageKernels.Absorb4), new(5, 4, &Avx2MessageKernels.Absorb5)],
-                Roofline = new LaneKernel(4, 4, &Avx2Kernels.Limit),
+                MessageKernels = [Messages(4, 4, &Avx2MessageKernels.Absorb4), Messages(5, 4, &Avx2MessageKernels.Absorb5)],
+                Roofline = Chains(4, 4, &Avx2Kernels.Limit),
             },
         ];
         if (Avx512F.VL.IsSupported)
         {
             paths.Add(new KernelPath(
                 "avx512",
-                new LaneKernel(4, 4, &Avx512Kernels.Advance4),
-                new LaneKernel(8, 8, &Avx512Kernels.Advance8),
-                new LaneKernel(16, 8, &Avx512Kernels.Advance16),
-                new LaneKernel(17, 8, &Avx512Kernels.Advance17))
+                Chains(4, 4, &Avx512Kernels.Advance4),
+                Chains(8, 8, &Avx512Kernels.Advance8),
+                Chains(16, 8, &Avx512Kernels.Advance16),
+                Chains(17, 8, &Avx512Kernels.Advance17))
             {
                 MessageKernels =
                 [
-                    new(4, 4, &Avx512MessageKernels.Absorb4),
-                    new(8, 8, &Avx512MessageKernels.Absorb8),
-                    new(16, 8, &Avx512MessageKernels.Absorb16),
+                    Messages(4, 4, &Avx512MessageKernels.Absorb4),
+                    Messages(8, 8, &Avx512MessageKernels.Absorb8),
+                    Messages(16, 8, &Avx512MessageKernels.Absorb16),
                 ],
-                Roofline = new LaneKernel(8, 8, &Avx512Kernels.Limit),
+                Roofline = Chains(8, 8, &Avx512Kernels.Limit),
             });
         }
         else if (Avx512Library.Embedded.FindPath(BindAvx512, warnings) is { } path)
@@ -68,6 +68,13 @@ internal static unsafe class Sha512Paths
 
         return paths;
     }
+
+    private static LaneKernel Chains(int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong, void> code) =>
+        new(HashFunction.Sha512, lanes, vectorLanes, code);
+
+    private static MessageKernel Messages(
+        int lanes, int vectorLanes, delegate*<ulong*, ulong*, ulong*, ulong**, ulong, void> code) =>
+        new(HashFunction.Sha512, lanes, vectorLanes, code);
 
     private static KernelPath BindAvx512(Func<string, nint> export)
     {

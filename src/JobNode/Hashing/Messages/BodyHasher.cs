@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Runtime.CompilerServices;
 using JobNode.Jobs;
@@ -17,11 +18,6 @@ internal struct BodyHasher
     private ulong _totalBytes;
     private bool _finished;
 
-    public BodyHasher()
-        : this(HashFunction.Sha512)
-    {
-    }
-
     public BodyHasher(HashFunction function)
     {
         Function = function;
@@ -35,14 +31,6 @@ internal struct BodyHasher
 
     private readonly int BlockBytes => Function.BlockBytes;
 
-    /// <summary>Returns the SHA-512 digest.</summary>
-    public static Digest512 Hash(ReadOnlySpan<byte> bytes)
-    {
-        var hasher = new BodyHasher();
-        hasher.Append(bytes);
-        return hasher.Finish();
-    }
-
     /// <summary>Pads a message (FIPS 180-4, section 5.1) whose last <paramref name="filled"/> bytes start the buffer.</summary>
     /// <returns>The number of bytes in the buffer, which is now a whole number of blocks.</returns>
     public static int Pad(HashFunction function, Span<byte> buffer, int filled, ulong messageBytes)
@@ -53,6 +41,14 @@ internal struct BodyHasher
         padding[0] = 0x80;
         BinaryPrimitives.WriteUInt64BigEndian(padding[^sizeof(ulong)..], messageBytes * 8);
         return end;
+    }
+
+    public void Append(in ReadOnlySequence<byte> bytes)
+    {
+        foreach (ReadOnlyMemory<byte> buffer in bytes)
+        {
+            Append(buffer.Span);
+        }
     }
 
     public void Append(ReadOnlySpan<byte> bytes)
@@ -105,7 +101,7 @@ internal struct BodyHasher
         Span<byte> tail = stackalloc byte[2 * BlockBytes];
         _partial[.._partialBytes].CopyTo(tail);
         AbsorbBlocks(tail[..Pad(Function, tail, _partialBytes, _totalBytes)]);
-        Function.WriteWords(_state, digest64);
+        Function.WriteDigest(_state, digest64);
     }
 
     private unsafe void AbsorbBlocks(ReadOnlySpan<byte> blocks)
@@ -127,7 +123,7 @@ internal struct BodyHasher
         }
     }
 
-    [InlineArray(DigestWords)]
+    [InlineArray(StateWords)]
     private struct State
     {
         private ulong _first;

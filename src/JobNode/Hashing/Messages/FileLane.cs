@@ -15,7 +15,7 @@ internal sealed unsafe partial class FileLane
     private const int WouldBlock = 11;
 
     private readonly HashFunction _function;
-    private readonly ulong[] _state = new ulong[DigestWords];
+    private readonly ulong[] _state = new ulong[StateWords];
     private readonly int _capacity;
 
     /// <summary>Pinned. It has room for the padding and for aligning the start to a cache line.</summary>
@@ -46,7 +46,7 @@ internal sealed unsafe partial class FileLane
             Digest512 digest = default;
             if (_error is null)
             {
-                _function.WriteWords(_state, digest.Bytes);
+                _function.WriteDigest(_state, digest.Bytes);
             }
 
             return new(_index, digest, _length, _error);
@@ -57,12 +57,12 @@ internal sealed unsafe partial class FileLane
     [SkipLocalsInit]
     public static void Absorb(MessageKernel kernel, ReadOnlySpan<FileLane> lanes)
     {
-        Span<ulong> states = stackalloc ulong[lanes.Length * DigestWords];
+        Span<ulong> states = stackalloc ulong[lanes.Length * StateWords];
         Span<nint> messages = stackalloc nint[lanes.Length];
         int blocks = int.MaxValue;
         for (int i = 0; i < lanes.Length; i++)
         {
-            lanes[i]._state.CopyTo(states.Slice(i * DigestWords, DigestWords));
+            lanes[i]._state.CopyTo(states.Slice(i * StateWords, StateWords));
             messages[i] = (nint)lanes[i]._next;
             blocks = Math.Min(blocks, lanes[i]._blocks);
         }
@@ -70,7 +70,7 @@ internal sealed unsafe partial class FileLane
         kernel.Absorb(states, messages, blocks);
         for (int i = 0; i < lanes.Length; i++)
         {
-            states.Slice(i * DigestWords, DigestWords).CopyTo(lanes[i]._state);
+            states.Slice(i * StateWords, StateWords).CopyTo(lanes[i]._state);
             lanes[i]._next += blocks * kernel.Function.BlockBytes;
             lanes[i]._blocks -= blocks;
         }

@@ -1,53 +1,20 @@
 using System.Buffers;
 using JobNode.Hashing.Kernels;
-using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing.Messages;
 
-/// <summary>Batches concurrent uploads into the lanes of a <see cref="MessageKernel"/>.</summary>
-/// <remarks>
-/// A lane only ever holds bytes that have already arrived, so a slow client delays no one, and nothing waits for lanes to fill.
-/// Batching arises because hashing runs as a thread pool work item (a "turn"): requests queued ahead of it add their bytes first.
-/// Lane occupancy therefore rises with load. An idle node hashes a single upload on the caller's thread.
-/// </remarks>
-/// <param name="plan">The kernels to use for each number of messages.</param>
-/// <param name="pool">The thread pool that runs the turns.</param>
-/// <param name="other">The lanes for the other function, since a kernel computes only one.</param>
-internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool, MessageLanes? other = null) : IThreadPoolWorkItem
+/// <summary>Hashes concurrent uploads in shared lanes. Each function has its own, since a kernel computes only one.</summary>
+/// <param name="planOf">Returns a function's kernels for each number of messages.</param>
+/// <param name="pool">The thread pool that does the hashing.</param>
+internal sealed class MessageLanes(Func<HashFunction, LanePlan<MessageKernel>> planOf, WorkQueue pool)
 {
     /// <summary>Smaller inputs are hashed inline, which is cheaper than a handoff to another thread.</summary>
     public const int MinBytes = 8 << 10;
 
-    /// <summary>Blocks per kernel call while lanes are free. Bounds a new upload's wait for a lane to about 20 µs.</summary>
-    private const int SliceBlocks = 64;
+    private readonly LaneQueue[] _queues = [.. HashFunction.All.Select(function => new LaneQueue(planOf(function), pool))];
 
-    /// <summary>Blocks per lane before a turn yields its thread. Bounds the delay to other requests to about 0.4 ms.</summary>
-    private const int TurnBlocks = 1024;
-
-    /// <summary>Backpressure: beyond this backlog, callers hash inline instead of freeing their thread to receive more.</summary>
-    private const int MaxWaitingPerLane = 3;
-
-    private static readonly Lazy<MessageLanes> _scalar = new(() => Create(function => new([function.Stream]), new WorkQueue()));
-
-    /// <summary>Guards _waiting and _turns. Hashing and thread pool scheduling happen outside the lock.</summary>
-    private readonly Lock _lock = new();
-    private readonly LinkedList<Chunk> _waiting = [];
-
-    /// <summary>
-    /// The number of queued or running turns. Invariant: at least one while chunks are waiting, and at most one queued per pool
-    /// thread.
-    /// </summary>
-    private int _turns;
-
-    /// <summary>An instance that hashes one message per thread and therefore needs no kernel calibration.</summary>
-    public static MessageLanes Scalar => _scalar.Value;
-
-    /// <summary>The default function's lanes.</summary>
-    public int Lanes => plan.Lanes;
-
-    /// <summary>Creates lanes for both functions.</summary>
-    public static MessageLanes Create(Func<HashFunction, LanePlan<MessageKernel>> planOf, WorkQueue pool) =>
-        new(planOf(HashFunction.Sha512), pool, new(planOf(HashFunction.Sha256), pool));
+    /// <summary>The lanes of <see cref="HashFunction.Baseline"/>, as a measure of how far to read ahead.</summary>
+    public int Lanes => _queues[HashFunction.Baseline.Index].Lanes;
 
     /// <summary>Appends bytes to a message. The caller must not modify or release them until the task completes.</summary>
     /// <param name="message">The current hash state.</param>
@@ -56,193 +23,13 @@ internal sealed class MessageLanes(LanePlan<MessageKernel> plan, WorkQueue pool,
     /// <returns>The updated hash state.</returns>
     public ValueTask<BodyHasher> AppendAsync(BodyHasher message, in ReadOnlySequence<byte> bytes, bool mayBlock)
     {
-        if (bytes.Length < MinBytes)
+        if (bytes.Length >= MinBytes)
         {
-            foreach (ReadOnlyMemory<byte> buffer in bytes)
-            {
-                message.Append(buffer.Span);
-            }
-
-            return new(message);
+            return _queues[message.Function.Index].AppendAsync(message, bytes, mayBlock);
         }
 
-        if (message.Function != plan.Function)
-        {
-            return (other ?? Scalar).AppendAsync(message, bytes, mayBlock);
-        }
-
-        var chunk = new Chunk(message, bytes);
-        if (!chunk.SeekNextBlock())
-        {
-            return new(chunk.Message);
-        }
-
-        bool isFirst, isOverloaded;
-        lock (_lock)
-        {
-            _waiting.AddLast(chunk.Node);
-            isFirst = _turns == 0;
-            isOverloaded = _waiting.Count > MaxWaitingPerLane * plan.Lanes * pool.Threads;
-            _turns += isFirst || isOverloaded ? 1 : 0;
-        }
-
-        if (isOverloaded || (isFirst && mayBlock && !pool.HasBacklog))
-        {
-            RunTurn(until: chunk);
-        }
-        else if (isFirst)
-        {
-            pool.Enqueue(this);
-        }
-
-        return new(chunk.Task);
-    }
-
-    void IThreadPoolWorkItem.Execute() => RunTurn(until: null);
-
-    private void RunTurn(Chunk? until)
-    {
-        var lanes = new List<Chunk>(plan.Lanes);
-        for (int budget = TurnBlocks; budget > 0 && until?.Task.IsCompleted != true && Refill(lanes) is { } kernel;)
-        {
-            bool isFull = lanes.Count == plan.Lanes;
-            budget -= Absorb(kernel, lanes, isFull ? budget : SliceBlocks);
-
-            // Yield, because the requests queued on the pool may fill the empty lanes.
-            if (!isFull && pool.HasBacklog)
-            {
-                break;
-            }
-        }
-
-        lock (_lock)
-        {
-            Requeue(lanes);
-            if (_waiting.Count == 0 || _turns > pool.Threads)
-            {
-                _turns--;
-                return;
-            }
-        }
-
-        pool.Enqueue(this);
-    }
-
-    /// <summary>
-    /// Fills the lanes with the oldest chunks, up to the width of the best kernel. Schedules another turn if chunks remain.
-    /// </summary>
-    /// <returns>The kernel to run, or null if no chunks are waiting.</returns>
-    private MessageKernel? Refill(List<Chunk> lanes)
-    {
-        MessageKernel kernel;
-        lock (_lock)
-        {
-            Requeue(lanes);
-            if (_waiting.Count == 0)
-            {
-                return null;
-            }
-
-            kernel = plan.FirstKernel(Math.Min(_waiting.Count, plan.Lanes));
-            while (lanes.Count < kernel.Lanes && _waiting.First is { } oldest)
-            {
-                lanes.Add(oldest.Value);
-                _waiting.RemoveFirst();
-            }
-
-            if (_waiting.Count == 0 || _turns >= pool.Threads)
-            {
-                return kernel;
-            }
-
-            _turns++;
-        }
-
-        pool.Enqueue(this);
-        return kernel;
-    }
-
-    private void Requeue(List<Chunk> lanes)
-    {
-        for (int lane = lanes.Count - 1; lane >= 0; lane--)
-        {
-            _waiting.AddFirst(lanes[lane].Node);
-        }
-
-        lanes.Clear();
-    }
-
-    /// <summary>Runs the kernel until some lane runs out of contiguous blocks, then completes the finished chunks.</summary>
-    /// <returns>The number of blocks absorbed per lane.</returns>
-    private static unsafe int Absorb(MessageKernel kernel, List<Chunk> lanes, int blocks)
-    {
-        Span<ulong> states = stackalloc ulong[lanes.Count * DigestWords];
-        Span<nint> messages = stackalloc nint[lanes.Count];
-        for (int lane = 0; lane < lanes.Count; lane++)
-        {
-            Chunk chunk = lanes[lane];
-            chunk.Message.CopyStateTo(states.Slice(lane * DigestWords, DigestWords));
-            chunk.Pin = chunk.Buffer.Pin();
-            messages[lane] = (nint)chunk.Pin.Pointer;
-            blocks = Math.Min(blocks, chunk.Buffer.Length / kernel.Function.BlockBytes);
-        }
-
-        kernel.Absorb(states, messages, blocks);
-        for (int lane = 0; lane < lanes.Count; lane++)
-        {
-            Chunk chunk = lanes[lane];
-            chunk.Pin.Dispose();
-            chunk.Message.Resume(states.Slice(lane * DigestWords, DigestWords), blocks);
-            chunk.Buffer = chunk.Buffer[(blocks * kernel.Function.BlockBytes)..];
-            if (!chunk.SeekNextBlock())
-            {
-                chunk.SetResult(chunk.Message);
-            }
-        }
-
-        lanes.RemoveAll(chunk => chunk.Task.IsCompleted);
-        return blocks;
-    }
-
-    /// <summary>A pending append. It is owned either by the queue or by exactly one turn.</summary>
-    private sealed class Chunk : TaskCompletionSource<BodyHasher>
-    {
-        public BodyHasher Message;
-
-        public MemoryHandle Pin;
-
-        private ReadOnlySequence<byte>.Enumerator _buffers;
-
-        public Chunk(BodyHasher message, in ReadOnlySequence<byte> bytes)
-            : base(TaskCreationOptions.RunContinuationsAsynchronously) =>
-            (Message, _buffers, Node) = (message, bytes.GetEnumerator(), new(this));
-
-        public LinkedListNode<Chunk> Node { get; }
-
-        /// <summary>The unhashed remainder of the current buffer.</summary>
-        public ReadOnlyMemory<byte> Buffer { get; set; }
-
-        /// <summary>
-        /// Advances until <see cref="Buffer"/> starts with a full block, hashing inline any block that straddles buffers.
-        /// </summary>
-        /// <returns>False if the input is exhausted.</returns>
-        public bool SeekNextBlock()
-        {
-            while (Buffer.Length < Message.Function.BlockBytes)
-            {
-                Message.Append(Buffer.Span);
-                if (!_buffers.MoveNext())
-                {
-                    return false;
-                }
-
-                int head = Math.Min(_buffers.Current.Length, Message.BytesToBlockEnd);
-                Message.Append(_buffers.Current.Span[..head]);
-                Buffer = _buffers.Current[head..];
-            }
-
-            return true;
-        }
+        message.Append(bytes);
+        return new(message);
     }
 }
 

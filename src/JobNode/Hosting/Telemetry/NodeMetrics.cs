@@ -51,7 +51,7 @@ internal sealed class NodeMetrics : IDisposable
         AddProcess();
 
         Gauge("lanes_busy", "Number of lanes currently computing a chain on this node", () => pool.LanesBusy);
-        Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Best.Lanes * health.Threads);
+        Gauge("lanes", "Number of chains this node can compute concurrently", () => kernel.Baseline.Lanes * health.Threads);
         _meter.CreateObservableCounter(
             "jobnode.iterations",
             () => (long)pool.Work.Iterations,
@@ -75,7 +75,7 @@ internal sealed class NodeMetrics : IDisposable
                 .Where(port => port.End is not null)
                 .Select(port => new Measurement<long>(
                     new DateTimeOffset(port.End!.Value).ToUnixTimeSeconds(), Tag("port", port.Port))));
-        string isa = kernel.Best.Name;
+        string isa = kernel.Baseline.Name;
         Gauges("build_info", "Constant 1, labeled with the node's version and hash kernel", () => (Measurement<int>[])
             [new(1, Tag("version", BuildInfo.Version), Tag("isa", isa))]);
         _meter.CreateObservableCounter(

@@ -70,12 +70,12 @@ internal sealed class EtaSnapshot(Backlog backlog, TimeSpan at)
 
     /// <summary>
     /// The work that an unlimited number of nodes could do in the given time, since a chain is confined to one lane. It is
-    /// counted in iterations of SHA-512 that take as long.
+    /// counted in iterations of <see cref="HashFunction.Baseline"/> that take as long.
     /// </summary>
     public double WorkWithin(TimeSpan time) => backlog.Groups.Sum(group =>
         Throughputs[group.Function.Index] is { Lanes: > 0 } cluster
             ? group.Jobs * Math.Min(group.Left / cluster.FullRate, time.TotalSeconds / cluster.Lanes)
-                * Throughputs[HashFunction.Sha512.Index].FullRate
+                * Throughputs[HashFunction.Baseline.Index].FullRate
             : 0);
 
     /// <summary>Scans the next pending jobs of the batches for the latest ETA in each.</summary>

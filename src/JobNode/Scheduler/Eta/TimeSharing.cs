@@ -3,36 +3,80 @@ using JobNode.Hashing;
 namespace JobNode.Scheduler.Eta;
 
 /// <summary>
-/// Each function is simulated as if it had the cluster to itself. This stretches those times for as long as the functions compete
-/// for the hash threads.
+/// Each function is simulated as if it had the cluster to itself. This stretches those times for as long as functions compete for
+/// the hash threads. All arrays are indexed by <see cref="HashFunction.Index"/>.
 /// </summary>
-internal static class TimeSharing
+internal sealed class TimeSharing
 {
+    /// <summary>Each phase ends when a function has finished. A speed is a fraction of the function's speed alone.</summary>
+    private readonly List<(double Seconds, double[] Speeds)> _phases = [];
+
+    /// <param name="ends">The seconds that each function would take alone; 0 if it has no jobs.</param>
+    /// <param name="demands">The fraction of the threads that each can use.</param>
+    /// <param name="shares">See <see cref="FunctionShares"/>.</param>
+    public TimeSharing(double[] ends, double[] demands, double[] shares)
+    {
+        double[] left = [.. ends];
+        List<int> active = [.. Enumerable.Range(0, ends.Length).Where(i => ends[i] > 0).OrderBy(i => demands[i] / shares[i])];
+        while (active.Count > 1)
+        {
+            // Weighted max-min fairness: those that need less than their share come first, and leave the rest to the others.
+            double[] speeds = Array.ConvertAll(ends, _ => 1.0);
+            (double free, double claims) = (1, active.Sum(i => shares[i]));
+            foreach (int i in active)
+            {
+                double used = Math.Min(demands[i], free * shares[i] / claims);
+                (speeds[i], free, claims) = (used / demands[i], free - used, claims - shares[i]);
+            }
+
+            int first = active.MinBy(i => left[i] / speeds[i]);
+            double seconds = left[first] / speeds[first];
+            _phases.Add((seconds, speeds));
+            active.Remove(first);
+            active.ForEach(i => left[i] -= seconds * speeds[i]);
+        }
+    }
+
     /// <returns>The initial speed of each function, as a fraction of its speed alone.</returns>
     public static double[] Apply(IReadOnlyCollection<JobGroup> groups, long threads)
     {
         JobGroup[][] byFunction = [.. HashFunction.All.Select(
             function => groups.Where(group => group.Function == function && group.End > 0).ToArray())];
-        if (byFunction.Any(some => some.Length == 0))
+        if (byFunction.Count(some => some.Length > 0) < 2)
         {
             return [.. byFunction.Select(_ => 1.0)];
         }
 
-        // A function uses at most one thread per chain, and leaves the rest of its share to the other.
-        double[] shares = FunctionShares.Of(groups.Select(group => (group.Client, group.Rank, group.Priority, group.Function)));
-        double[] demands = Array.ConvertAll(byFunction, some => Math.Min(1, some.Sum(group => (double)group.Jobs) / threads));
-        double[] speeds =
-            [.. demands.Select((demand, i) => Math.Min(1, Math.Max(shares[i], 1 - (demands.Sum() - demand)) / demand))];
-        double sharedUntil = byFunction.Select((some, i) => some.Max(group => group.End) / speeds[i]).Min();
+        // A function uses at most one thread per chain.
+        var sharing = new TimeSharing(
+            Array.ConvertAll(byFunction, some => some.Max(group => (double?)group.End) ?? 0),
+            Array.ConvertAll(byFunction, some => Math.Min(1, some.Sum(group => (double)group.Jobs) / threads)),
+            FunctionShares.Of(groups.Select(group => (group.Client, group.Rank, group.Priority, group.Function))));
         foreach (JobGroup group in byFunction.SelectMany(some => some))
         {
-            double speed = speeds[group.Function.Index];
-            group.First = new JobEta(Stretch(group.First.Start), Stretch(group.First.End));
-            group.Last = new JobEta(Stretch(group.Last.Start), Stretch(group.Last.End));
+            (group.First, group.Last) = (Stretch(group.First), Stretch(group.Last));
 
-            double Stretch(double alone) => Math.Min(alone / speed, alone + (sharedUntil * (1 - speed)));
+            JobEta Stretch(JobEta eta) =>
+                new(sharing.Stretch(group.Function.Index, eta.Start), sharing.Stretch(group.Function.Index, eta.End));
         }
 
-        return speeds;
+        return sharing._phases[0].Speeds;
+    }
+
+    /// <summary>Returns when a function has done what it would do alone in the given seconds.</summary>
+    public double Stretch(int function, double alone)
+    {
+        double elapsed = 0;
+        foreach ((double seconds, double[] speeds) in _phases)
+        {
+            if (alone <= seconds * speeds[function])
+            {
+                return elapsed + (alone / speeds[function]);
+            }
+
+            (elapsed, alone) = (elapsed + seconds, alone - (seconds * speeds[function]));
+        }
+
+        return elapsed + alone;
     }
 }

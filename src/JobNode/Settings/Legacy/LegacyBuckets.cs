@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using JobNode.Hashing.Messages;
+using JobNode.Hashing;
 using JobNode.Jobs.Legacy;
 
 namespace JobNode.Settings.Legacy;
@@ -21,5 +21,5 @@ internal static class LegacyBuckets
     public static int Of(TokenFile.Token token) => Of(token.Label.Length > 0 ? token.Label : token.Secret);
 
     private static int Of(string text) =>
-        BinaryPrimitives.ReadUInt16BigEndian(BodyHasher.Hash(Encoding.UTF8.GetBytes(text)).Bytes) % ClientBuckets.Count;
+        BinaryPrimitives.ReadUInt16BigEndian(HashFunction.Sha512.Hash(Encoding.UTF8.GetBytes(text)).Bytes) % ClientBuckets.Count;
 }
