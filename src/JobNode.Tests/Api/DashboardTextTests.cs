@@ -114,7 +114,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 9, 0, null);
         node.Jobs[0] = node.Jobs[0] with { Name = name };
-        node.History.Add(new PastStep("2026-12-06T10:00:30.000Z", $"Paused by {name}: 1, 2 or 3 jobs"));
+        node.History.Add(new JobHistoryEntry("2026-12-06T10:00:30.000Z", $"Paused by {name}: 1, 2 or 3 jobs"));
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         Assert.True(await open.Page.Locator("#job-history li").EvaluateAsync<bool>(IsInOrder));
         await open.Button("Cancel").ClickAsync();
@@ -128,7 +128,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 9, 0, null);
         string[] texts = ["Enqueued", "Assigned to a", "Assigned to a", "Assigned to b", "Assigned to a"];
-        node.History.AddRange(texts.Select((text, second) => new PastStep($"2026-12-06T10:00:0{second}.000Z", text)));
+        node.History.AddRange(texts.Select((text, second) => new JobHistoryEntry($"2026-12-06T10:00:0{second}.000Z", text)));
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#job/{node.Jobs[0].Id}");
         ILocator lines = open.Page.Locator("#job-history li");
         await Expect(lines).ToHaveCountAsync(3);

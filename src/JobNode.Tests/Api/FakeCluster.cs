@@ -26,7 +26,7 @@ internal sealed class FakeCluster : IAsyncDisposable
     public (string Name, string[] May)? Caller { get; set; } = ("anna", ["enqueue", "cancel", "pull", "admin"]);
 
     /// <summary>The history returned for every job.</summary>
-    public List<PastStep> History { get; } = [];
+    public List<JobHistoryEntry> History { get; } = [];
 
     /// <summary>Awaited before responding to <c>/status</c>.</summary>
     public Func<Task> BeforeStatus { get; set; } = () => Task.CompletedTask;

@@ -22,7 +22,7 @@ public sealed class FormTests(OneNode node) : IClassFixture<OneNode>
             {
                 Assert.Equal(form.Files.Select(file => (seed, file.Content)), files.Select(file => (seed, file.Content)));
                 Assert.All(form.Files.Zip(files), pair => Assert.Equal(pair.First.Name ?? pair.Second.Name, pair.Second.Name));
-                Assert.Equal((seed, form.Priority, null), (seed, fields.Priority, fields.Batch));
+                Assert.Equal((seed, form.Priority, null), (seed, fields["priority"], fields["batch"]));
             }
         }
     }

@@ -37,7 +37,7 @@ public sealed class JobHistoryTests
         }
 
         async Task<string[]> ReadHistoryAsync() => [.. (await SendAsync(HttpMethod.Get, $"/jobs/{id}/history"))
-            .Read(ApiJson.Default.ListPastStep).Select(step => step.Text)];
+            .Read(ApiJson.Default.ListJobHistoryEntry).Select(step => step.Text)];
     }
 
     [Fact]

@@ -45,7 +45,7 @@ public sealed class LongInputTests
                 JsonJobParser.Parse(job, line, new JobFields(), 1, 1);
             }
         },
-        ["a parameter"] = text => JobFields.FormFields.Find(text, "parameter"),
+        ["a parameter"] = text => JobField.FormNames.Find(text, "parameter"),
         ["a number"] = text => Query.ParseIterations(text, 1),
         ["a time"] = text => Query.ParseWait(text),
         ["a switch"] = text => Query.ParseProof(text),

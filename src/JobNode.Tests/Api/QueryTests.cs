@@ -112,7 +112,7 @@ public sealed class QueryTests
 
         byte[]? read = UrlEncodedForm.Parse(Encoding.UTF8.GetBytes(body), isComplete: true, fields);
         Assert.Equal(data, read is null ? null : Encoding.UTF8.GetString(read));
-        Assert.Equal(body.Contains("batch") ? ("3", "night") : default, (fields.Iterations, fields.Batch));
+        Assert.Equal(body.Contains("batch") ? ("3", "night") : default, (fields.Iterations, fields["batch"]));
     }
 
     [Fact]

@@ -165,7 +165,8 @@ public sealed class SharedClusterTests
         await ExplainAsync("dev", "resume?batch=photos", "No matching job is paused");
 
         Assert.Equal(1, (await shared.ChangeAsync("production", "cancel?batch=photos&allClients=true")).Jobs);
-        List<PastStep> steps = await shared.ReadAsync("dev", $"GET /jobs/{id}/history", ApiJson.Default.ListPastStep);
+        List<JobHistoryEntry> steps =
+            await shared.ReadAsync("dev", $"GET /jobs/{id}/history", ApiJson.Default.ListJobHistoryEntry);
         Assert.Equal(["Enqueued by dev", "Cancelled by production"], steps.Select(step => step.Text));
 
         async Task ExplainAsync(string caller, string call, string reason) =>

@@ -11,6 +11,7 @@ using JobNode.Tests.Api;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.Hosting;
 
 namespace JobNode.Tests.Documents;
 
@@ -113,8 +114,14 @@ public sealed partial class PromiseTests
     private static async Task<IEnumerable<string>> FieldsAsync(ClusterUnderTest cluster)
     {
         JsonNode api = JsonNode.Parse(await cluster.Http.GetStringAsync(cluster.Api(0, "/openapi.json")))!;
+        JsonObject schemas = api["components"]!["schemas"]!.AsObject();
         var fields = new List<string>(
-            ApiJson.Default.BatchLine.Properties.Select(field => $"field POST /jobs, of a line: {field.Name}"));
+            schemas["BatchLine"]!["properties"]!.AsObject().Select(field => $"field POST /jobs, of a line: {field.Key}"));
+
+        // Generated clients name their types after these. The remaining tag is the name of the process.
+        fields.AddRange(schemas.Select(schema => $"schema {schema.Key}"));
+        fields.AddRange(api["tags"]!.AsArray().Select(tag => $"tag {tag!["name"]}")
+            .Where(tag => !tag.EndsWith(cluster.Get<IHostEnvironment>(0).ApplicationName, StringComparison.Ordinal)));
         fields.AddRange(ApiJson.Default.ProblemView.Properties.Select(field => $"field of problems: {field.Name}"));
         foreach ((string path, JsonNode? methods) in api["paths"]!.AsObject())
         {

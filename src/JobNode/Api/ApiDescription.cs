@@ -1,5 +1,5 @@
-using JobNode.Api.Endpoints;
-using JobNode.Settings;
+using JobNode.Api.Legacy;
+using JobNode.Api.Parsing;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 
@@ -13,23 +13,16 @@ internal static class ApiDescription
 
     private const string SecuritySchemeId = "token";
 
-    /// <summary>An <c>x-position</c> that sorts after the form fields, which NSwag numbers from 100.</summary>
-    private const int PositionAfterData = 1000;
+    /// <summary>The schema of a line of <c>POST /jobs</c>. Generated clients name a type after it.</summary>
+    private const string LineSchemaId = "BatchLine";
 
     private static readonly int[] _errorStatuses = [400, 401, 403, 404, 409, 413, 415, 422, 429, 500, 501, 503, 507];
 
-    /// <summary>Parameter types and descriptions. A leading exclamation mark means required.</summary>
+    /// <summary>The parameters that are not a <see cref="JobField"/>.</summary>
     private static readonly Dictionary<string, (JsonSchemaType Type, string Text)> _parameters = new()
     {
-        ["iterations"] = (JsonSchemaType.String, "! How many times to apply the function, such as 1000, 5M or 1e9."),
-        ["hash"] = (JsonSchemaType.String, $"The function: {HashSetting.Choices}."),
-        ["priority"] = (JsonSchemaType.Integer, "0 (the default) to 9; higher runs first."),
-        ["name"] = (JsonSchemaType.String, "A name to find the job by."),
-        ["batch"] = (JsonSchemaType.String, "The name of a batch."),
-        ["source"] = (JsonSchemaType.String, "What is being sent, such as a folder. Its files can safely be sent again."),
-        ["path"] = (JsonSchemaType.String, "With a source: identifies the file, together with its content."),
         ["files"] = (JsonSchemaType.Integer, "How many jobs the sender has for the batch."),
-        ["top"] = (JsonSchemaType.Integer, "! Maximum number of results, from 1 to 4096."),
+        ["top"] = (JsonSchemaType.Integer, "Maximum number of results, from 1 to 4096."),
         ["order"] = (JsonSchemaType.String, "oldest (the default) or newest. Job lists also accept last-sent and first-sent."),
         ["state"] = (JsonSchemaType.String, "pending, running, paused, completed, pulled or cancelled; all by default."),
         ["client"] = (JsonSchemaType.String, "A client's token name or address."),
@@ -42,10 +35,8 @@ internal static class ApiDescription
         ["cursor"] = (JsonSchemaType.String, "The nextCursor of the previous page."),
         ["wait"] = (JsonSchemaType.String, "How long to wait for a result (long polling), such as 30s; up to five minutes."),
         ["lease"] = (JsonSchemaType.String, "How long before results are redelivered, or a sender counts as stopped: 1s to 12h."),
-        ["proof"] = (JsonSchemaType.Boolean, "Keep checkpoints, so that anyone can verify the result."),
         ["leave"] = (JsonSchemaType.Boolean, "Also remove the node from the voters."),
         ["to"] = (JsonSchemaType.String, "ID or address of the new leader."),
-        [JobEndpoints.KeyHeader] = (JsonSchemaType.String, "Makes retries safe: send the same key with each attempt."),
     };
 
     /// <summary>Declares the problem responses that any endpoint may return.</summary>
@@ -58,9 +49,10 @@ internal static class ApiDescription
         options.OpenApiVersion = OpenApiSpecVersion.OpenApi3_0;
         options.AddOperationTransformer((operation, context, _) =>
         {
-            TransformOperation(operation, context.Description.RelativePath ?? "", context.Description.HttpMethod ?? "");
+            TransformOperation(operation, context);
             return Task.CompletedTask;
         });
+        GeneratedClients.KeepCompatible(options);
         options.AddDocumentTransformer((document, _, _) =>
         {
             document.Info.Title = "jobnode";
@@ -79,33 +71,15 @@ internal static class ApiDescription
         });
     }
 
-    private static void TransformOperation(OpenApiOperation operation, string path, string method)
+    private static void TransformOperation(OpenApiOperation operation, OpenApiOperationTransformerContext context)
     {
-        // Operation IDs must be unique, because generators derive method names from them.
-        operation.OperationId += path == "enqueue" && method == "POST" ? "WithPost" : "";
-        foreach (OpenApiParameter parameter in operation.Parameters?.OfType<OpenApiParameter>() ?? [])
-        {
-            if (_parameters.TryGetValue(parameter.Name!, out (JsonSchemaType Type, string Text) known)
-                && parameter.In != ParameterLocation.Path)
-            {
-                parameter.Required = known.Text[0] == '!' && path != "jobs";
-                parameter.Description = known.Text.TrimStart('!', ' ');
-                parameter.Schema = new OpenApiSchema { Type = known.Type };
-            }
-        }
-
+        (string? path, string? method) = (context.Description.RelativePath, context.Description.HttpMethod);
         var binary = new OpenApiSchema { Type = JsonSchemaType.String, Format = "binary" };
         if (path == "enqueue")
         {
-            // NSwag clients generated from older versions take the data as their last argument, so newer parameters must follow
-            // it.
-            foreach ((int index, string name) in ((string[])["proof", "hash", "source", "path"]).Index())
-            {
-                var position = new JsonNodeExtension(PositionAfterData + index);
-                ((OpenApiParameter)operation.Parameters!.First(parameter => parameter.Name == name)).Extensions =
-                    new Dictionary<string, IOpenApiExtension> { ["x-position"] = position };
-            }
-
+            // Operation IDs must be unique, because generators derive method names from them.
+            operation.OperationId += method == "POST" ? "WithPost" : "";
+            operation.Parameters = ParametersIn(Places.Query);
             operation.RequestBody = new OpenApiRequestBody
             {
                 Description = "The data to hash, as the raw body or as a file in a form.",
@@ -130,11 +104,70 @@ internal static class ApiDescription
         }
         else if (path == "jobs" && method == "POST")
         {
-            operation.RequestBody!.Content!.Remove(AnyMediaType);
-            operation.RequestBody.Content["multipart/form-data"] = new()
+            context.Document!.AddComponent<IOpenApiSchema>(LineSchemaId, LineSchema());
+            operation.Parameters = ParametersIn(Places.BulkQuery);
+            operation.RequestBody = new OpenApiRequestBody
             {
-                Schema = new OpenApiSchema { Type = JsonSchemaType.Object, AdditionalProperties = binary },
+                Required = true,
+                Content = new Dictionary<string, OpenApiMediaType>
+                {
+                    ["application/x-ndjson"] = new() { Schema = new OpenApiSchemaReference(LineSchemaId, context.Document) },
+                    ["multipart/form-data"] = new()
+                    {
+                        Schema = new OpenApiSchema { Type = JsonSchemaType.Object, AdditionalProperties = binary },
+                    },
+                },
             };
         }
+
+        foreach (OpenApiParameter parameter in operation.Parameters?.OfType<OpenApiParameter>() ?? [])
+        {
+            if (parameter.In != ParameterLocation.Path && Describe(parameter.Name!) is (var type, var text))
+            {
+                parameter.Required |= parameter.Name == "top";
+                parameter.Description = text;
+                parameter.Schema = new OpenApiSchema { Type = type };
+            }
+        }
     }
+
+    /// <summary>Other routes share the description of a job field, such as "batch". A count is a string, to allow 5M.</summary>
+    private static (JsonSchemaType Type, string Text)? Describe(string parameter) =>
+        _parameters.TryGetValue(parameter, out (JsonSchemaType, string) known) ? known
+        : Array.Find(JobField.All, field => (field.Header ?? field.Name) == parameter) is { } found
+            ? (found.Type == FieldType.Count ? JsonSchemaType.String : TypeOf(found).Type, found.Description)
+            : null;
+
+    /// <summary>A bulk enqueue requires no parameter, since its lines may have the field.</summary>
+    private static List<IOpenApiParameter> ParametersIn(Places query) =>
+    [
+        .. Documented(query).Select(field => new OpenApiParameter
+        {
+            Name = field.Header ?? field.Name,
+            In = field.Header is null ? ParameterLocation.Query : ParameterLocation.Header,
+            Required = field.IsRequired && query == Places.Query,
+        }),
+    ];
+
+    private static OpenApiSchema LineSchema() => new()
+    {
+        Type = JsonSchemaType.Object,
+        Properties = Documented(Places.Json).ToDictionary(field => field.Name, IOpenApiSchema (field) => new OpenApiSchema
+        {
+            Type = TypeOf(field).Type | JsonSchemaType.Null,
+            Format = TypeOf(field).Format,
+            Description = field.Description,
+        }),
+    };
+
+    private static IEnumerable<JobField> Documented(Places place) => JobField.In(place).Where(field => !field.IsHidden);
+
+    private static (JsonSchemaType Type, string? Format) TypeOf(JobField field) => field.Type switch
+    {
+        FieldType.Base64 => (JsonSchemaType.String, "byte"),
+        FieldType.Integer => (JsonSchemaType.Integer, "int32"),
+        FieldType.Count => (JsonSchemaType.Integer, "uint64"),
+        FieldType.Boolean => (JsonSchemaType.Boolean, null),
+        _ => (JsonSchemaType.String, null),
+    };
 }

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using JobNode.Api.Endpoints;
+using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
 using JobNode.Api.Status;
 using JobNode.Hashing.Kernels;
@@ -41,6 +42,7 @@ internal static class ApiServices
                 new MessageLanes(provider.GetRequiredService<KernelCatalog>().MessagePlanOf, new WorkQueue()))
             .AddSingleton<Backpressure>()
             .AddSingleton<ProtocolGate>()
+            .AddSingleton<LegacyFields>()
             .AddSingleton<Enqueuer>()
             .AddSingleton<ChangeFence>()
             .AddSingleton<ChangeSequencer>()

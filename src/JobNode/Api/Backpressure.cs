@@ -18,7 +18,7 @@ internal sealed class Backpressure(
     /// <summary>Timestamp of the last single enqueue, plus one second.</summary>
     private long _singleJobsUntil = long.MinValue;
 
-    /// <summary>True while this node is receiving single enqueues. Batch requests back off in their favor.</summary>
+    /// <summary>True while this node is receiving single enqueues. Bulk enqueues back off in their favor.</summary>
     public bool HasSingleJobs => time.GetTimestamp() < Volatile.Read(ref _singleJobsUntil);
 
     public void CheckSingleJob()

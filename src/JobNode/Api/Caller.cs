@@ -3,7 +3,6 @@ using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Settings;
-using JobNode.Settings.Legacy;
 
 namespace JobNode.Api;
 
@@ -12,9 +11,12 @@ namespace JobNode.Api;
 /// a token or was forwarded.
 /// </summary>
 /// <param name="Name">The token's name, or the address if there is no token.</param>
-/// <param name="Bucket">See <see cref="LegacyBuckets"/>.</param>
-internal sealed record Caller(string Name, int Bucket)
+/// <param name="Address">The remote address of the connection.</param>
+internal sealed record Caller(string Name, IPAddress Address)
 {
+    /// <summary>The token that names the caller, if any.</summary>
+    public TokenFile.Token? Token { get; init; }
+
     /// <summary>Whether the caller's priorities also rank against other clients' jobs.</summary>
     public bool HasGlobalPriority { get; init; }
 
@@ -30,13 +32,13 @@ internal sealed record Caller(string Name, int Bucket)
     public static Caller Of(HttpContext http) => http.Features.Get<Caller>() ?? Of(http.Connection.RemoteIpAddress);
 
     public static Caller Of(IPAddress? address) =>
-        new(Client.NameOf(address ?? IPAddress.None), LegacyBuckets.Of(address ?? IPAddress.None));
+        new(Client.NameOf(address ?? IPAddress.None), address ?? IPAddress.None);
 
     /// <summary>Applies a token. The line for anonymous callers grants its scopes, but no name.</summary>
     public Caller WithToken(TokenFile.Token token) => this with
     {
         Name = token.IsAnonymous ? Name : token.Name,
-        Bucket = token.IsAnonymous ? Bucket : LegacyBuckets.Of(token),
+        Token = token.IsAnonymous ? Token : token,
         HasGlobalPriority = token.HasScope("priority"),
         IsOperator = token.HasScope("admin"),
         IsConfined = token.IsConfined,
@@ -52,8 +54,6 @@ internal sealed record Caller(string Name, int Bucket)
         (command.Caller, command.IsConfined) = (Name, IsConfined);
         return command;
     }
-
-    public ClientName ToClientName() => new() { Client = (uint)Bucket, Name = Name };
 }
 
 /// <summary>Endpoint metadata. With <c>NeedsToken</c>, a scope granted to anonymous callers does not suffice.</summary>

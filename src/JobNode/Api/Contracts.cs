@@ -140,7 +140,7 @@ internal sealed record JobView(
 /// <summary>An entry in a job's history. A lease expiry may lie in the future.</summary>
 /// <param name="Time">ISO 8601, UTC, milliseconds.</param>
 /// <param name="Text">Human-readable description.</param>
-internal sealed record PastStep(string Time, string Text);
+internal sealed record JobHistoryEntry(string Time, string Text);
 
 /// <summary>A page of jobs. A search may return an empty page even though later pages have matches.</summary>
 /// <param name="Jobs">The jobs.</param>
@@ -312,43 +312,6 @@ internal sealed record ChangedJobs(
 /// <param name="Detail">Human-readable summary.</param>
 internal sealed record CancelledJob(string Id, string State, string Detail);
 
-/// <summary>A line of <c>POST /jobs</c>. It has one of <see cref="Data"/>, <see cref="Text"/> and <see cref="Digest"/>.</summary>
-internal sealed record BatchLine
-{
-    /// <summary>The body as base64.</summary>
-    public byte[]? Data { get; set; }
-
-    /// <summary>The body as text, hashed as UTF-8.</summary>
-    public string? Text { get; set; }
-
-    /// <summary>How many times to apply the function.</summary>
-    public ulong? Iterations { get; set; }
-
-    /// <summary>0 (the default) to 9; higher runs first.</summary>
-    public int? Priority { get; set; }
-
-    /// <summary>A display name.</summary>
-    public string? Name { get; set; }
-
-    /// <summary>The batch that it belongs to.</summary>
-    public string? Batch { get; set; }
-
-    /// <summary>Same as the Idempotency-Key header of an enqueue.</summary>
-    public string? IdempotencyKey { get; set; }
-
-    /// <summary>Whether to keep the checkpoints as a proof.</summary>
-    public bool? Proof { get; set; }
-
-    /// <summary>The function, as in the parameter "hash".</summary>
-    public string? Hash { get; set; }
-
-    /// <summary>The hash of the body, in hex, which is the job's first iteration.</summary>
-    public string? Digest { get; set; }
-
-    /// <summary>With the parameter "source": identifies the file together with its content. The default is its name.</summary>
-    public string? Path { get; set; }
-}
-
 /// <summary>An error (RFC 9457).</summary>
 /// <param name="Type">For example <c>/problems/iterations-invalid</c>.</param>
 /// <param name="Title">A short summary, constant per type.</param>
@@ -367,7 +330,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(JobView))]
 [JsonSerializable(typeof(JobPage))]
 [JsonSerializable(typeof(ResultPage))]
-[JsonSerializable(typeof(List<PastStep>))]
+[JsonSerializable(typeof(List<JobHistoryEntry>))]
 [JsonSerializable(typeof(ClusterStatus))]
 [JsonSerializable(typeof(EventHistoryView))]
 [JsonSerializable(typeof(Done))]
@@ -375,7 +338,6 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(MemberList))]
 [JsonSerializable(typeof(CancelledJob))]
 [JsonSerializable(typeof(ChangedJobs))]
-[JsonSerializable(typeof(BatchLine))]
 [JsonSerializable(typeof(ProblemView))]
 [JsonSerializable(typeof(bool?))]
 [JsonSerializable(typeof(string))]

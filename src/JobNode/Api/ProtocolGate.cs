@@ -22,7 +22,10 @@ internal sealed class ProtocolGate(VoterSet voters, ClusterMonitor monitor, Time
         };
 
     /// <exception cref="ProblemException">A voter does not support the feature, or that is not known yet.</exception>
-    public async Task RequireAsync(uint feature, CancellationToken token)
+    public Task RequireAsync(uint feature, CancellationToken token) =>
+        voters.Supports(feature) ? Task.CompletedTask : AwaitNegotiationAsync(feature, token);
+
+    private async Task AwaitNegotiationAsync(uint feature, CancellationToken token)
     {
         for (long startedAt = time.GetTimestamp(); !voters.Supports(feature); await Task.Delay(PollInterval, time, token))
         {

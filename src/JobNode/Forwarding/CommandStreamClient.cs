@@ -5,7 +5,7 @@ using JobNode.Raft;
 
 namespace JobNode.Forwarding;
 
-/// <summary>Forwards commands to a remote leader in batches, over one gRPC stream. Outcomes arrive in command order.</summary>
+/// <summary>Forwards commands to a remote leader over one gRPC stream, many per message. Outcomes arrive in order.</summary>
 internal sealed class CommandStreamClient : IDisposable
 {
     private const int MaxCommandsPerMessage = 4_096;

@@ -1,7 +1,6 @@
 using System.Threading.Channels;
 using Grpc.Core;
 using JobNode.Forwarding.Legacy;
-using JobNode.Jobs.Legacy;
 using JobNode.Protocol;
 using JobNode.Raft;
 
@@ -36,15 +35,7 @@ internal static class CommandStreamServer
         {
             await foreach (Proposals message in proposals.ReadAllAsync(ended.Token))
             {
-                if (message.HasSentSeconds)
-                {
-                    TimeSpan delay = delays.Measure(message.SentSeconds);
-                    foreach (Command command in message.Commands)
-                    {
-                        PullAge.AddDelay(command, delay);
-                    }
-                }
-
+                delays.AddToPulls(message);
                 await inFlight.Writer.WriteAsync(
                     message.Commands.Count == 0 ? NoOutcomes : proposeAsync(message.Commands, ended.Token), ended.Token);
             }

@@ -32,6 +32,7 @@ internal sealed class JobStateMachine(int maxJobs = Limits.MaxJobs)
     private Outcome Apply(Command command, long timeMs)
     {
         Tables.LastTimeMs = Math.Max(Tables.LastTimeMs, timeMs);
+        Tables.LegacyRules.RuleOutOldKeys();
         return command.KindCase switch
         {
             Command.KindOneofCase.Enqueue => Enqueue(command.Enqueue, hasProof: false, HashKind.Sha512),

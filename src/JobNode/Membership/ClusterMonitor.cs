@@ -206,6 +206,8 @@ internal sealed partial class ClusterMonitor(
 
         CheckDigests(report);
         report.Totals = report.Members.ToTotals();
+        (report.Totals.HasNamedClients, report.Totals.LacksOldKeys) =
+            jobs.Read(tables => (tables.LegacyRules.HasNamedClients, !tables.LegacyRules.MayHaveOldKeys));
         LogProtocol.Negotiate(report, voters.Learner, required);
         return report;
     }

@@ -17,7 +17,7 @@ internal sealed class LogApplier(
     VoterStorage? voters = null)
     : IAsyncDisposable
 {
-    private const int MaxBatchEntries = 1_000;
+    private const int MaxEntriesAtOnce = 1_000;
 
     /// <summary>Held while entries are applied or a snapshot is installed.</summary>
     private readonly AsyncLock _applying = AsyncLock.Semaphore(1, 1);
@@ -31,7 +31,7 @@ internal sealed class LogApplier(
         using AsyncLock.Scope applying = await _applying.AcquireAsync(CancellationToken.None);
         try
         {
-            while (log.Failure is null && log.TakeCommitted(MaxBatchEntries) is { Length: > 0 } entries)
+            while (log.Failure is null && log.TakeCommitted(MaxEntriesAtOnce) is { Length: > 0 } entries)
             {
                 long startedAt = time.GetTimestamp();
                 foreach (JournalEntry entry in entries)

@@ -3,6 +3,7 @@ using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Storage;
 using JobNode.Transport;
+using Kind = JobNode.Protocol.Command.KindOneofCase;
 
 namespace JobNode.Raft;
 
@@ -13,9 +14,8 @@ namespace JobNode.Raft;
 /// Workers have no log, and are promoted only if they support as much as the voters.
 /// </summary>
 /// <remarks>
-/// To extend the commands, increment <see cref="Current"/>, name the feature here, and check <see cref="VoterSet.Supports"/>
-/// before proposing it. Informational fields such as Pull.client need no gate, because neither outcomes nor the digest depend on
-/// them.
+/// To add a command or a job field, increment <see cref="Current"/>, name the feature here, and add it to each RequiredBy that it
+/// concerns. Informational fields such as Pull.client need no gate, because neither outcomes nor the digest depend on them.
 /// </remarks>
 internal static class LogProtocol
 {
@@ -59,6 +59,43 @@ internal static class LogProtocol
         report.Totals.Outdated = voters.FindOutdated();
     }
 
+    /// <summary>The protocol that all voters must support before a command is proposed; 0 if any will do.</summary>
+    public static uint RequiredBy(Command command) => command.KindCase switch
+    {
+        Kind.Enqueue or Kind.Complete or Kind.Checkpoint or Kind.Recall or Kind.Expire or Kind.Quarantine or Kind.Release
+            or Kind.CancelBatch or Kind.RewindClock => 0,
+        Kind.Cancel => command.IsConfined ? NamedClients : 0,
+        Kind.Pull => command.Pull.Owner is { IsPreference: false } ? NamedClients : 0,
+        Kind.Lease => command.Lease.Pull.Owner is { IsPreference: false } ? NamedClients : LeasesAndProofs,
+        Kind.Acknowledgement => command.IsConfined ? NamedClients : LeasesAndProofs,
+        Kind.EnqueueWithProof => LeasesAndProofs,
+        Kind.Change or Kind.Pause or Kind.Resume => BulkChanges,
+        Kind.JumpMs => TimeJumps,
+        Kind.NameClients => NamedClients,
+        Kind.EnqueueWithHash => Math.Max(HashFunctions, RequiredBy(command.EnqueueWithHash)),
+        Kind.EnqueueFile => Math.Max(Files, RequiredBy(command.EnqueueFile)),
+        Kind.AddSender or Kind.RemoveSender => Files,
+        Kind.UseFairLimits => FairLimits,
+        _ => throw new InvariantException($"the protocol of {command.KindCase} is not declared"),
+    };
+
+    /// <summary>The protocol that a new job needs: that of the newest field that it sets.</summary>
+    public static uint RequiredBy(Job job) => Math.Max(
+        HashFunction.Of(job.Hash).Protocol, job.SourceKey != 0 ? Files : job.HasProof ? LeasesAndProofs : 0);
+
+    /// <summary>
+    /// Returns the oldest command that carries all of a job. The last two read every field, so a new field needs a protocol, but
+    /// no command of its own.
+    /// </summary>
+    public static Command ToEnqueue(Job job) => RequiredBy(job) switch
+    {
+        0 => new() { Enqueue = job },
+        LeasesAndProofs => new() { EnqueueWithProof = job },
+        _ when job.SourceKey == 0 => new() { EnqueueWithHash = job },
+        _ => new() { EnqueueFile = job },
+    };
+
+    /// <summary>The protocol that a state already uses.</summary>
     public static uint RequiredBy(JobTables tables) => tables.Jobs.Functions.Select(kind => HashFunction.Of(kind).Protocol)
         .Append(tables.LegacyRules.HasFairLimits ? FairLimits
             : tables.Senders.Count > 0 ? Files
@@ -67,9 +104,6 @@ internal static class LogProtocol
             : tables.LegacyRules.UsesLeases ? LeasesAndProofs
             : 0)
         .Max();
-
-    /// <summary>The protocol that a new job's function and proof need; 0 if any will do.</summary>
-    public static uint RequiredBy(Job job) => Math.Max(HashFunction.Of(job.Hash).Protocol, job.HasProof ? LeasesAndProofs : 0);
 
     /// <summary>Whether a node supports every feature that may be in these voters' logs.</summary>
     public static bool MayJoin(Member node, IEnumerable<Member> voters) =>

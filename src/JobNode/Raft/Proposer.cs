@@ -130,7 +130,7 @@ internal sealed class Proposer(
     /// applies the previous entry.</summary>
     private async Task ReplicateQueuedAsync()
     {
-        while (TakeBatch())
+        while (TakeQueued())
         {
             await ReplicateAsync();
             for (int yields = 0; yields < MaxYields && QueueLength > 0 && ThreadPool.PendingWorkItemCount > 0; yields++)
@@ -140,7 +140,7 @@ internal sealed class Proposer(
         }
     }
 
-    private bool TakeBatch()
+    private bool TakeQueued()
     {
         _inFlight.Clear();
         int commands = 0;

@@ -1,4 +1,4 @@
-using System.Collections.Concurrent;
+using JobNode.Security.Legacy;
 using JobNode.Settings;
 
 namespace JobNode.Security;
@@ -11,16 +11,10 @@ internal sealed class JoinToken
 {
     private const string Header = "Jobnode-Token";
 
-    /// <summary>Marks requests from nodes that send their token only after a handshake.</summary>
-    private const string HandshakeHeader = "Jobnode-Handshake";
-
     private readonly PeerAuthFailures _authFailures;
     private readonly TimeProvider _time;
     private readonly RejectionLog _log;
     private readonly WatchedFiles<TokenFile>? _file;
-
-    /// <summary>The tokens that <see cref="LegacyToken"/> may return.</summary>
-    private readonly ConcurrentDictionary<string, bool> _legacyTokens = new();
     private string _first;
 
     public JoinToken(NodeOptions options, PeerAuthFailures authFailures, TimeProvider time, ILogger<JoinToken> logger)
@@ -30,7 +24,7 @@ internal sealed class JoinToken
             ? new("join token", [path], () => new TokenFile(path, hasScopes: false), time, logger)
             : null;
         _first = _file?.Current.First ?? "";
-        _legacyTokens[_first] = true;
+        Legacy = new LegacyTokens(_first);
     }
 
     /// <summary>Raised when the first token changes. Outbound calls in flight still carry the old one.</summary>
@@ -54,17 +48,12 @@ internal sealed class JoinToken
         }
     }
 
-    /// <summary>
-    /// The token to send to nodes up to version 0.9, which cannot prove that they know one; null if there is none. A revoked node
-    /// could pose as such a node, so this is only ever the token that this node started with, or one that a legacy node has
-    /// presented.
-    /// </summary>
-    public string? LegacyToken => _file?.Current.All.FirstOrDefault(_legacyTokens.ContainsKey);
+    public LegacyTokens Legacy { get; }
 
     public static void AddTo(HttpRequestMessage request, string token)
     {
         request.Headers.TryAddWithoutValidation(Header, token);
-        request.Headers.TryAddWithoutValidation(HandshakeHeader, "1");
+        request.Headers.TryAddWithoutValidation(LegacyTokens.HandshakeHeader, "1");
     }
 
     public bool IsValid(string presented) => _file is null || _file.Current.Find(presented) is not null;
@@ -82,9 +71,9 @@ internal sealed class JoinToken
             return;
         }
 
-        if (IsRequired && !http.Request.Headers.ContainsKey(HandshakeHeader))
+        if (IsRequired)
         {
-            _legacyTokens[presented] = true;
+            Legacy.Observe(http.Request, presented);
         }
 
         await using ITimer? check = AbortWhenRevoked(presented, http.Abort);

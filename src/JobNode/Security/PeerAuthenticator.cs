@@ -15,9 +15,6 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
 {
     private const string DifferentToken = "it has a different join token. Use the same --join-token-file on all nodes.";
 
-    private const string CannotProve = "it runs version 0.9 or older, which cannot prove that it has the new join token. "
-        + "Upgrade it. If it is known to have the token, restarting the nodes that reject it also helps.";
-
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
@@ -151,10 +148,9 @@ internal sealed class PeerAuthenticator(JoinToken joinToken, Certificates certif
             using HttpResponseMessage response = await client.SendAsync(request, timeout.Token);
             bool isProved = response.Headers.TryGetValues(TokenProof.Header, out IEnumerable<string>? proofs)
                 && TokenProof.Matches(TokenProof.OfServer(tokens.First, binding, nonce), proofs.First());
-            bool isLegacy = response.StatusCode == HttpStatusCode.BadRequest;
-            string? token = isProved ? tokens.First : isLegacy ? joinToken.LegacyToken : null;
-            string? rejection = token is not null ? null : isLegacy ? CannotProve : DifferentToken;
-            var result = new Handshake(tokens, token ?? "", binding, rejection, time.GetTimestamp());
+            (string token, string? rejection) = isProved ? (tokens.First, null)
+                : joinToken.Legacy.Choose(response, tokens) ?? ("", DifferentToken);
+            var result = new Handshake(tokens, token, binding, rejection, time.GetTimestamp());
             peer.Accepted = rejection is null ? result : peer.Accepted;
             return result;
         }

@@ -11,7 +11,7 @@ namespace JobNode.Security;
 /// </summary>
 internal static class TokenProof
 {
-    /// <summary>Up to version 0.9, the cluster port responds 400 to this path before checking for a token.</summary>
+    /// <summary>Must not change: see <see cref="Legacy.LegacyTokens.Choose"/>.</summary>
     public const string Path = "/cluster-handshake";
 
     public const string NonceHeader = "Jobnode-Nonce";

@@ -54,14 +54,7 @@ internal sealed class DataDirectory : IDisposable
         try
         {
             UnixFile.RequireUsable(path);
-
-            // Up to version 0.9, the first voter list was written in place. If a power failure left it empty or zeroed, this node
-            // had not become a voter yet.
-            if (File.Exists(SavedVoters) && !File.ReadAllBytes(SavedVoters).AsSpan().ContainsAnyExcept((byte)0))
-            {
-                File.Delete(SavedVoters);
-            }
-
+            LegacyVoters.DeleteIfTorn(SavedVoters);
             FinishArchive();
             NodeId = ReadOrCreateId();
         }

@@ -7,6 +7,7 @@ using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
+using JobNode.Tests.Cluster;
 
 namespace JobNode.Tests.Api.Legacy;
 
@@ -125,6 +126,11 @@ public sealed class LegacyKeysTests(OneNode node) : IClassFixture<OneNode>
                 },
             },
             default);
+
+        // This node is new, and so has ruled such jobs out.
+        node.Cluster.JobsOf(0).Read(tables => tables.LegacyRules.MayHaveOldKeys = true);
+        await ClusterUnderTest.UntilAsync(
+            () => Task.FromResult(node.Cluster.Get<LegacyFields>(0).MayHaveOldKeys), () => "the leader has reported it");
         return id.ToString();
     }
 }

@@ -7,7 +7,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;
 using JobNode.Settings;
-using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.Net.Http.Headers;
 
@@ -30,8 +29,8 @@ internal static class BulkEnqueueEndpoint
     private const int MaxReadAheadLineBytes = 512 << 10;
 
     /// <summary>
-    /// Delay after a chunk, as a multiple of that chunk's latency. At 1, a batch takes at most half of the cluster's time from
-    /// single enqueues, and is at most twice as slow when competing with them.
+    /// Delay after a chunk, as a multiple of that chunk's latency. At 1, a bulk enqueue takes at most half of the cluster's time
+    /// from single ones, and is at most twice as slow when competing with them.
     /// </summary>
     private const int BackoffFactor = 1;
     private static readonly TimeSpan LatencyAllowance = TimeSpan.FromMilliseconds(8);
@@ -39,22 +38,15 @@ internal static class BulkEnqueueEndpoint
 
     public static void MapBulkEnqueue(this IEndpointRouteBuilder routes) =>
         routes.MapPost("/jobs", EnqueueManyAsync).RequireScope("enqueue")
+            .WithMetadata(JobField.ParametersOf(Places.BulkQuery))
+            .WithTags("BatchEndpoint") // Generated clients name a class after it.
             .WithName("EnqueueMany")
             .WithSummary("Enqueue many jobs")
             .WithDescription("Takes NDJSON with one job per line, or a form with one file per part. Responds in the same order.")
-            .Accepts<BatchLine>("application/x-ndjson", ApiDescription.AnyMediaType)
             .Produces<EnqueuedJob>(contentType: "application/x-ndjson");
 
     private static async Task EnqueueManyAsync(
         HttpContext http,
-        string? iterations,
-        string? priority,
-        string? name,
-        string? batch,
-        [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
-        string? proof,
-        string? hash,
-        string? source,
         Enqueuer enqueuer,
         Backpressure backpressure,
         MessageLanes lanes,
@@ -62,24 +54,13 @@ internal static class BulkEnqueueEndpoint
         TimeProvider time)
     {
         backpressure.Check();
-        ulong sourceKey = await enqueuer.ParseSourceAsync(source, http);
+        JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.BulkQuery);
         PipeReader rawBody = http.Request.BodyReader;
         http.Request.Decompress();
 
         // Clients that accept only JSON get an array.
         bool isArray = http.Request.Headers.Accept == "application/json";
         http.Response.ContentType = isArray ? "application/json" : "application/x-ndjson";
-        var fields = new JobFields
-        {
-            Iterations = iterations,
-            Priority = priority,
-            Name = name,
-            Batch = batch,
-            Key = key,
-            Proof = proof,
-            Hash = hash,
-            Source = source,
-        };
         int jobCount = 0;
         var output = new Pipe(new PipeOptions(
             pauseWriterThreshold: options.MaxResponseBufferBytes, resumeWriterThreshold: options.MaxResponseBufferBytes / 2));
@@ -167,7 +148,7 @@ internal static class BulkEnqueueEndpoint
 
         async Task EnqueueFilesAsync()
         {
-            if (iterations is not null)
+            if (fields.Iterations is not null)
             {
                 fields.ToJob(options.MaxIterations);
             }
@@ -254,8 +235,8 @@ internal static class BulkEnqueueEndpoint
                         + "not get an ID."));
                 }
 
-                // Back off so that batches do not starve single enqueues. Those arriving at other nodes are invisible here, so
-                // high latency also counts as contention.
+                // Back off so that single enqueues do not starve. Those arriving at other nodes are invisible here, so high
+                // latency also counts as contention.
                 TimeSpan allowance = backpressure.HasSingleJobs ? TimeSpan.Zero : LatencyAllowance;
                 TimeSpan elapsed = time.GetElapsedTime(startedAt);
                 if (elapsed > allowance)
@@ -334,7 +315,7 @@ internal static class BulkEnqueueEndpoint
         {
             await Task.WhenAll((IEnumerable<Task>)chunk).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             Job[] valid = await Task.WhenAll(chunk.Where(job => job.IsCompletedSuccessfully));
-            Task<(EnqueuedJob? Job, Problem? Problem)[]> results = enqueuer.EnqueueAsync(valid, sourceKey, http);
+            Task<(EnqueuedJob? Job, Problem? Problem)[]> results = enqueuer.EnqueueAsync(valid, http);
             var problems = new List<Problem>();
             int next = 0;
             foreach (Task<Job> job in chunk)
@@ -353,7 +334,7 @@ internal static class BulkEnqueueEndpoint
                 if (result.Job is { } enqueued)
                 {
                     // Without a source, the response to a retry is the same as the first.
-                    enqueued = sourceKey == 0 && enqueued.Replayed ? new EnqueuedJob(enqueued.Id) : enqueued;
+                    enqueued = fields.SourceKey == 0 && enqueued.Replayed ? new EnqueuedJob(enqueued.Id) : enqueued;
                     Write(JsonSerializer.Serialize(enqueued, ApiJson.Default.EnqueuedJob));
                 }
                 else

@@ -67,8 +67,7 @@ internal sealed class ChangeSequencer(RaftNode raft, Proposer proposer, Replicat
         IResult result = await change(ProposeStepAsync, false);
         if (key != 0 && result is not Problem)
         {
-            UInt128[] keys = voters.Supports(LogProtocol.Files) ? [key] : [key, .. shared.ForOldLeaders];
-            await ProposeAsync(Array.ConvertAll(keys, ToRecord));
+            await ProposeAsync([ToRecord(key), .. shared.ForOldLeaders(voters).Select(ToRecord)]);
         }
 
         return result;

@@ -27,6 +27,7 @@ internal static class JobEndpoints
     public static void MapJobs(this IEndpointRouteBuilder routes)
     {
         routes.MapMethods("/enqueue", ["PUT", "POST"], EnqueueAsync).RequireScope("enqueue")
+            .WithMetadata(JobField.ParametersOf(Places.Query))
             .WithName("Enqueue")
             .WithSummary("Enqueue a job")
             .WithDescription("Responds once a majority of the voters has the job on disk. The body is hashed as it streams in.")
@@ -74,7 +75,7 @@ internal static class JobEndpoints
         routes.MapGet("/jobs/{id}/history", JobHistory.ReadAsync).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadHistory")
             .WithSummary("Get a job's history")
-            .Produces<List<PastStep>>();
+            .Produces<List<JobHistoryEntry>>();
         routes.MapGet("/jobs/{id}/proof", GetProof).AddEndpointFilter(proxy.RunOnLeaderAsync)
             .WithName("ReadProof")
             .WithSummary("Get the proof of a result")
@@ -85,42 +86,21 @@ internal static class JobEndpoints
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<IResult> EnqueueAsync(
         HttpContext http,
-        string? iterations,
-        string? priority,
-        string? name,
-        string? batch,
-        [FromHeader(Name = KeyHeader)] string? key,
-        string? proof,
-        string? hash,
-        string? source,
-        string? path,
         [FromServices] Enqueuer enqueuer,
         [FromServices] Backpressure backpressure,
         [FromServices] MessageLanes lanes,
         [FromServices] NodeOptions options)
     {
-        var fields = new JobFields
-        {
-            Iterations = iterations,
-            Priority = priority,
-            Name = name,
-            Batch = batch,
-            Key = key,
-            Proof = proof,
-            Hash = hash,
-            Source = source,
-            Path = path,
-        };
-        ulong sourceKey = await enqueuer.ParseSourceAsync(source, http);
+        JobFields fields = await enqueuer.ReadFieldsAsync(http, Places.Query);
         bool mayHaveFields = http.Request.IsMultipart() || http.Request.IsUrlEncoded();
-        Job job = mayHaveFields && iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
+        Job job = mayHaveFields && fields.Iterations is null ? new Job() : fields.ToJob(options.MaxIterations);
         backpressure.CheckSingleJob();
         http.Request.Decompress();
         (UploadDigest digest, string file) = await http.Request.HashBodyAsync(fields, lanes, options);
         job = mayHaveFields ? fields.ToJob(options.MaxIterations) : job;
         job.Digest = digest.For(HashFunction.Of(job.Hash)).ToBytes();
         job.Name = fields.Name is null ? Query.SanitizeFileName(file) : job.Name;
-        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, sourceKey, http);
+        (string id, bool isDuplicate) = await enqueuer.EnqueueAsync(job, http);
         if (isDuplicate)
         {
             http.Response.Headers[ReplayedHeader] = "true";
@@ -134,13 +114,9 @@ internal static class JobEndpoints
     private static async Task<IResult> CancelAsync(HttpContext http, string id, CommandRouter router, ProtocolGate gate)
     {
         JobId job = Query.ParseJobId(id);
-        Caller caller = Caller.Of(http);
-        if (caller.IsConfined)
-        {
-            await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
-        }
-
-        Outcome outcome = await router.SendAsync(caller.Sign(new Command { Cancel = job.ToBytes() }), http.RequestAborted);
+        Command command = Caller.Of(http).Sign(new Command { Cancel = job.ToBytes() });
+        await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
+        Outcome outcome = await router.SendAsync(command, http.RequestAborted);
         return outcome.Code switch
         {
             Code.UnknownJob => Problems.JobUnknown(id),
@@ -243,11 +219,8 @@ internal static class JobEndpoints
         if (id.StartsWith(KeyPrefix, StringComparison.OrdinalIgnoreCase))
         {
             string text = Query.LastPathSegment(http)[KeyPrefix.Length..];
-
-            // Rejects an overlong key.
-            _ = Query.ParseKey(text, "enqueue");
-            job = new JobId(jobs.Read(tables => LegacySpellings.KeyVariants(text, "enqueue")
-                .Select(key => caller.IsConfined ? ConfinedKeys.KeyOf(tables, key.ToUInt128(), caller.Name) : key.ToUInt128())
+            job = new JobId(jobs.Read(tables => LegacySpellings.EnqueueKeys(tables, text)
+                .Select(key => caller.IsConfined ? ConfinedKeys.KeyOf(tables, key, caller.Name) : key)
                 .Select(tables.Jobs.FindByKey).FirstOrDefault(known => known is not null))?.Id ?? 0);
         }
         else

@@ -15,18 +15,18 @@ internal static class JobHistory
         IReadOnlyList<(long TimeMs, string Node)> assignments =
             await scheduler.QueryAsync(dispatcher => dispatcher.History.Of(job), http.RequestAborted) ?? [];
         return jobs.Read<IResult>(tables => Caller.Of(http).Find(tables, job) is { } record
-            ? new JsonResponse(BuildSteps(tables, record, assignments))
+            ? new JsonResponse(BuildEntries(tables, record, assignments))
             : Problems.JobUnknown(id));
     }
 
-    private static List<PastStep> BuildSteps(
+    private static List<JobHistoryEntry> BuildEntries(
         JobTables tables, JobRecord job, IReadOnlyList<(long TimeMs, string Node)> assignments)
     {
-        var steps = new List<PastStep> { Step(job.EnqueuedMs, $"Enqueued{By(tables.Clients.NameOf(job.Client))}") };
-        steps.AddRange(assignments.Select(assignment => Step(assignment.TimeMs, $"Assigned to {assignment.Node}")));
+        var entries = new List<JobHistoryEntry> { At(job.EnqueuedMs, $"Enqueued{By(tables.Clients.NameOf(job.Client))}") };
+        entries.AddRange(assignments.Select(assignment => At(assignment.TimeMs, $"Assigned to {assignment.Node}")));
         if (job.FinishedMs > 0)
         {
-            steps.Add(Step(
+            entries.Add(At(
                 job.FinishedMs,
                 job.State == JobState.Cancelled
                     ? $"Cancelled{By(tables.Queues.Cancellations.CallerOf(job.Sequence))}"
@@ -36,15 +36,15 @@ internal static class JobHistory
         if (tables.Deliveries.FindPull(job) is { } pull)
         {
             string? client = tables.Deliveries.Pulls.Consumers.NameOf(pull.Client);
-            steps.Add(Step(pull.TimeMs, pull.Kind == PullKind.Leased
+            entries.Add(At(pull.TimeMs, pull.Kind == PullKind.Leased
                 ? $"Returns to the queue unless {client ?? "its consumer"} acknowledges it"
                 : $"Pulled{By(client)}"));
         }
 
-        return steps;
+        return entries;
     }
 
     private static string By(string? client) => client is null ? "" : $" by {client}";
 
-    private static PastStep Step(long timeMs, string text) => new(Query.ToIso(timeMs), text);
+    private static JobHistoryEntry At(long timeMs, string text) => new(Query.ToIso(timeMs), text);
 }

@@ -50,6 +50,7 @@ internal static class ResultEndpoints
         string? client,
         CommandRouter router,
         ProtocolGate gate,
+        LegacyFields legacy,
         ResultWaiters waiters,
         IHostApplicationLifetime lifetime,
         TimeProvider time)
@@ -59,20 +60,10 @@ internal static class ResultEndpoints
         bool isNewest = Query.IsNewestFirst(order);
         uint leaseMs = (uint)Query.ParseLease(lease).TotalMilliseconds;
         TimeSpan timeout = Query.ParseWait(wait);
-        UInt128[] batches = LegacySpellings.BatchKeys(batch);
-        if (leaseMs > 0)
-        {
-            await gate.RequireAsync(LogProtocol.LeasesAndProofs, http.RequestAborted);
-        }
-
+        UInt128 batchKey = Query.BatchKey(Query.ParseBatch(batch));
         Owner? owner = client is not null && string.IsNullOrWhiteSpace(client)
             ? throw new ProblemException(Problems.ParameterInvalid("\"client\" is empty: specify a name, or omit it."))
             : Ownership.OfPull(http, client);
-        if (owner is { IsPreference: false })
-        {
-            await gate.RequireAsync(LogProtocol.NamedClients, http.RequestAborted);
-        }
-
         Caller caller = Caller.Of(http);
         UInt128 clientKey = Query.ParseKey(key, KeyScope("pull", caller));
         var pull = new Pull
@@ -80,11 +71,11 @@ internal static class ResultEndpoints
             Key = clientKey.ToBytes(),
             Top = count,
             Newest = isNewest,
-            BatchKey = batches[^1].ToBytes(),
-            Client = caller.ToClientName(),
+            BatchKey = batchKey.ToBytes(),
+            Client = new ClientName { Name = caller.Name },
             Owner = owner,
         };
-        LegacySpellings.AddTo(pull, caller.IsConfined ? null : key, batch);
+        UInt128[] batches = legacy.AddTo(pull, caller, key, batch);
         var call = new PullOperation(pull, leaseMs, clientKey == 0 ? PullKeyKind.None
             : Query.Unquote(key)!.StartsWith(PullOperation.OncePrefix, StringComparison.Ordinal) ? PullKeyKind.Once
             : PullKeyKind.Reusable);
@@ -94,6 +85,7 @@ internal static class ResultEndpoints
             pull.Key = clientKey == 0 ? NewKey().ToBytes() : pull.Key;
             TimeSpan remaining = timeout - time.GetElapsedTime(startedAt);
             Command command = call.Next(isLast: remaining <= TimeSpan.Zero);
+            await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
             http.ThrowIfDisconnected();
             Outcome outcome = await router.SendAsync(command, http.RequestAborted);
             switch (call.Handle(outcome))
@@ -135,6 +127,7 @@ internal static class ResultEndpoints
         [FromHeader(Name = JobEndpoints.KeyHeader)] string? key,
         CommandRouter router,
         ProtocolGate gate,
+        LegacyFields legacy,
         NodeOptions options)
     {
         const int MaxBytes = 256 * Limits.MaxJobsPerCommand;
@@ -169,15 +162,16 @@ internal static class ResultEndpoints
 
         Caller caller = Caller.Of(http);
         UInt128 clientKey = Query.ParseKey(key, KeyScope("ack", caller));
-        var command = new Acknowledgement
+        var ack = new Acknowledgement
         {
             Key = (clientKey == 0 ? NewKey() : clientKey).ToBytes(),
-            Client = caller.ToClientName(),
+            Client = new ClientName { Name = caller.Name, Client = legacy.BucketOf(caller) },
         };
-        command.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
+        ack.Jobs.Add(ids.Select(id => JobId.TryParse(id ?? "", out JobId job) ? job.ToBytes() : throw new ProblemException(
             Problems.AckInvalid($"'{Query.Excerpt(id ?? "")}' is not a job ID, {Example}."))));
-        await gate.RequireAsync(caller.IsConfined ? LogProtocol.NamedClients : LogProtocol.LeasesAndProofs, http.RequestAborted);
-        Outcome outcome = await router.SendAsync(caller.Sign(new Command { Acknowledgement = command }), http.RequestAborted);
+        Command command = caller.Sign(new Command { Acknowledgement = ack });
+        await gate.RequireAsync(LogProtocol.RequiredBy(command), http.RequestAborted);
+        Outcome outcome = await router.SendAsync(command, http.RequestAborted);
         return new JsonResponse(outcome.Jobs.Select(job => JobId.From(job.Id).ToString()).ToList());
     }
 

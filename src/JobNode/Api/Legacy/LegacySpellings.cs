@@ -34,6 +34,15 @@ internal static class LegacySpellings
         return [.. keys.Concat(oldest).Select(key => key.ToBytes())];
     }
 
+    /// <summary>Returns the keys under which a state may hold the job with this Idempotency-Key.</summary>
+    /// <exception cref="ProblemException">The key is too long.</exception>
+    public static IEnumerable<UInt128> EnqueueKeys(JobTables tables, string text) => Query.ParseKey(text, "enqueue") switch
+    {
+        var key when key == UInt128.Zero => [],
+        var key when !tables.LegacyRules.MayHaveOldKeys => [key],
+        _ => KeyVariants(text, "enqueue").Select(key => key.ToUInt128()),
+    };
+
     /// <summary>
     /// Returns the keys this batch may be stored under. The last is used for new jobs; zero means all jobs. Up to 0.4, names were
     /// stored verbatim, possibly decomposed (macOS) or with a trailing space.
@@ -48,12 +57,15 @@ internal static class LegacySpellings
         return name == stored || !NameVariants(name, name).Contains(Query.BatchKey(stored)) ? stored : name;
     }
 
-    public static void AddTo(Pull pull, string? key, string? batch)
+    /// <returns>The <see cref="BatchKeys"/>.</returns>
+    public static UInt128[] AddTo(Pull pull, string? key, string? batch)
     {
         // Version 0.5 issued a second pull if the batch name was not normalized.
         pull.OldKeys.Add(Query.NormalizeName(batch) == (batch ?? "") ? [] : KeyVariants(key, "pull", part: 1));
         pull.OldKeys.Add(KeyVariants(key, "pull"));
-        pull.OldBatchKeys.Add(BatchKeys(batch)[..^1].Select(old => old.ToBytes()));
+        UInt128[] batches = BatchKeys(batch);
+        pull.OldBatchKeys.Add(batches[..^1].Select(old => old.ToBytes()));
+        return batches;
     }
 
     private static UInt128[] NameVariants(string name, string original)

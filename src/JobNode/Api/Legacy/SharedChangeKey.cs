@@ -1,6 +1,7 @@
 // Needed for leaders of versions 0.10 to 0.13, and the keys that they recorded.
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
+using JobNode.Raft;
 
 namespace JobNode.Api.Legacy;
 
@@ -12,13 +13,13 @@ namespace JobNode.Api.Legacy;
 /// <param name="request">The path and query.</param>
 internal readonly struct SharedChangeKey(string? text, string request)
 {
-    /// <summary>What to record while an older voter may become the leader.</summary>
-    public UInt128[] ForOldLeaders => [Key, Marker];
-
     private UInt128 Key => Query.ParseKey(text, $"change {request}");
 
     /// <summary>Says that the caller's own key was recorded too, so that the shared one can be ignored.</summary>
     private UInt128 Marker => Query.ParseKey(text, $"scoped change {request}");
+
+    /// <summary>What to record as well, while an older voter may become the leader.</summary>
+    public UInt128[] ForOldLeaders(VoterSet voters) => voters.Supports(LogProtocol.Files) ? [] : [Key, Marker];
 
     public bool WasRecordedByOldLeader(JobTables tables) =>
         tables.Deliveries.Pulls.Records.Find(Key) >= 0 && tables.Deliveries.Pulls.Records.Find(Marker) < 0;

@@ -46,12 +46,12 @@ internal sealed class FieldNames(params IReadOnlyList<string> names)
     }
 
     /// <summary>
-    /// Attaches an endpoint's query parameter names as metadata. Anonymous endpoints accept any, because health checkers add
-    /// their own.
+    /// Attaches the names of an endpoint's query parameters as metadata, unless it has declared them. Anonymous endpoints accept
+    /// any, because health checkers add their own.
     /// </summary>
     public static void AddTo(EndpointBuilder endpoint)
     {
-        if (!endpoint.Metadata.OfType<IAllowAnonymous>().Any())
+        if (!endpoint.Metadata.Any(metadata => metadata is IAllowAnonymous or FieldNames))
         {
             var path = (endpoint as RouteEndpointBuilder)?.RoutePattern;
             endpoint.Metadata.Add(new FieldNames([.. endpoint.Metadata.OfType<IParameterBindingMetadata>()

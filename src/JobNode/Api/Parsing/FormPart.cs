@@ -72,7 +72,7 @@ internal sealed record FormPart(string Name, string? FileName, bool IsPlainText,
     public async Task<bool> TryReadSettingAsync(JobFields? fields)
     {
         if (FileName is not null
-            || (JobFields.FormFields.FindInForm(Name) is var name && name is not null && JobFields.IsData(name)))
+            || (JobField.FormNames.FindInForm(Name) is var name && name is not null && JobField.Named(name).IsData))
         {
             return false;
         }

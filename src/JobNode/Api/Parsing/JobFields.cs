@@ -1,88 +1,78 @@
-using JobNode.Api.Legacy;
-using JobNode.Jobs;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;
 
-/// <summary>A job's unparsed settings, collected from the query, form fields or a JSON line.</summary>
+/// <summary>The unparsed text of each <see cref="JobField"/>, collected from the query, a form or a JSON line.</summary>
 internal sealed class JobFields
 {
-    /// <summary>Linux's PATH_MAX, with every byte escaped.</summary>
-    private const int MaxPathLength = 3 * 4096;
+    private static readonly int IterationsIndex = JobField.IndexOf("iterations");
+    private static readonly int NameIndex = JobField.IndexOf("name");
+    private static readonly int KeyIndex = JobField.IndexOf("idempotencyKey");
+    private static readonly int HashIndex = JobField.IndexOf("hash");
+    private static readonly int SourceIndex = JobField.IndexOf("source");
 
-    private static readonly string[] _settingNames =
-        ["iterations", "priority", "name", "batch", "idempotencyKey", "proof", "hash"];
+    private readonly string?[] _texts = new string?[JobField.All.Length];
+    private bool _mayHaveOldKeys;
 
-    public static FieldNames FormFields { get; } = new(["data", "file", "text", .. _settingNames]);
+    public string? Iterations => _texts[IterationsIndex];
 
-    public static FieldNames JsonFields { get; } = new(["data", "text", "digest", .. _settingNames, "path", "legacyKey"]);
+    public string? Name => _texts[NameIndex];
 
-    public string? Iterations { get; set; }
+    public string? Key => _texts[KeyIndex];
 
-    public string? Priority { get; set; }
+    public string? Hash => _texts[HashIndex];
 
-    public string? Name { get; set; }
+    /// <summary>Nonzero if the jobs are files, which are identified by their path and content.</summary>
+    public ulong SourceKey { get; private set; }
 
-    public string? Batch { get; set; }
+    public string? this[string field] => _texts[JobField.IndexOf(field)];
 
-    public string? Key { get; set; }
+    /// <summary>Reads the query and the headers.</summary>
+    /// <exception cref="ProblemException">The source is invalid.</exception>
+    public static JobFields Of(HttpRequest request, Places query, bool mayHaveOldKeys)
+    {
+        var fields = new JobFields { _mayHaveOldKeys = mayHaveOldKeys };
+        IQueryCollection parameters = request.Query;
+        for (int i = 0; i < JobField.All.Length; i++)
+        {
+            if (JobField.All[i] is var field && field.IsIn(query))
+            {
+                fields._texts[i] = field.Header is null ? parameters[field.Name] : request.Headers[field.Header];
+            }
+        }
 
-    public string? Proof { get; set; }
-
-    public string? Hash { get; set; }
-
-    /// <summary>Set if the jobs are files, which are identified by <see cref="Path"/> and content.</summary>
-    public string? Source { get; init; }
-
-    public string? Path { get; set; }
-
-    public string? LegacyKey { get; set; }
-
-    public static bool IsData(string name) => name is "data" or "file" or "text" or "digest";
+        fields.SourceKey = fields._texts[SourceIndex] is { } source ? Query.SourceKey(Query.ParseSource(source)) : 0;
+        return fields;
+    }
 
     /// <exception cref="ProblemException">The field is already set to a different value.</exception>
     public void Set(string field, string value)
     {
-        _ = field switch
-        {
-            "iterations" => Iterations = SetOnce(Iterations),
-            "priority" => Priority = SetOnce(Priority),
-            "name" => Name = SetOnce(Name),
-            "batch" => Batch = SetOnce(Batch),
-            "proof" => Proof = SetOnce(Proof),
-            "hash" => Hash = SetOnce(Hash),
-            "path" => Path = SetOnce(Path),
-            "legacyKey" => LegacyKey = SetOnce(LegacyKey),
-            "idempotencyKey" => Key = SetOnce(Key),
-            _ => throw new InvariantException($"there is no job field {field}"),
-        };
-
-        string SetOnce(string? current) => current is null || current == value ? value
-            : throw new ProblemException(Problems.ParameterInvalid(
-                $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
+        ref string? current = ref _texts[JobField.IndexOf(field)];
+        current = current is null || current == value ? value : throw new ProblemException(Problems.ParameterInvalid(
+            $"\"{field}\" appears twice, as '{Query.Excerpt(current)}' and as '{Query.Excerpt(value)}': send it once."));
     }
 
-    /// <summary>Validates the settings and builds a job without its digest.</summary>
-    /// <param name="maxIterations">This node's iteration limit.</param>
-    /// <param name="part">The job's 1-based position if the jobs of a request share one idempotency key; otherwise 0.</param>
-    public Job ToJob(ulong maxIterations, int part = 0) => new()
+    /// <summary>Takes whatever a line does not say from its request.</summary>
+    public void Inherit(JobFields request)
     {
-        Iterations = Query.ParseIterations(Iterations, maxIterations),
-        Priority = (uint)Query.ParsePriority(Priority),
-        Key = Query.ParseKey(Key, "enqueue", part).ToBytes(),
-        OldKeys = { LegacySpellings.KeyVariants(Key, "enqueue", part) },
-        Name = Query.ParseJobName(Name),
-        Batch = Query.ParseBatch(Batch),
-        HasProof = Query.ParseProof(Proof),
-        Hash = Query.ParseHash(Hash).Kind,
-        Path = ParsePath(Path, "path"),
-        LegacyKey = ParsePath(LegacyKey, "legacyKey"),
-    };
+        (SourceKey, _mayHaveOldKeys) = (request.SourceKey, request._mayHaveOldKeys);
+        for (int i = 0; i < _texts.Length; i++)
+        {
+            _texts[i] ??= request._texts[i];
+        }
+    }
 
-    private string ParsePath(string? text, string field) => text is null ? ""
-        : Source is null ? throw new ProblemException(Problems.NameInvalid(
-            $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."))
-        : text.Length > MaxPathLength ? throw new ProblemException(Problems.NameInvalid(
-            $"\"{field}\" must have at most {MaxPathLength} characters."))
-        : text;
+    /// <summary>Validates the fields and builds a job without its digest.</summary>
+    public Job ToJob(ulong maxIterations, int part = 0)
+    {
+        var job = new Job();
+        var context = new JobContext(maxIterations, part, SourceKey, _mayHaveOldKeys);
+        for (int i = 0; i < _texts.Length; i++)
+        {
+            JobField.All[i].Parse?.Invoke(job, _texts[i], context);
+        }
+
+        return job;
+    }
 }

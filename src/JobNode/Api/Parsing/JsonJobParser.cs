@@ -87,7 +87,7 @@ internal sealed class JsonJobParser
                 "The text is not valid UTF-8: save the file as UTF-8 and send it again."));
         }
 
-        var fields = new JobFields { Source = defaults.Source };
+        var fields = new JobFields();
         ReadOnlyMemory<byte>? data = null;
         bool isDigest = false;
         var reader = new Utf8JsonReader(
@@ -100,28 +100,28 @@ internal sealed class JsonJobParser
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
             string property = reader.GetString()!;
-            string name = JobFields.JsonFields.Find(property, "field");
+            JobField field = JobField.Named(JobField.JsonNames.Find(property, "field"));
             reader.Read();
             if (reader.TokenType == JsonTokenType.Null)
             {
                 continue;
             }
 
-            bool isNumber = reader.TokenType == JsonTokenType.Number;
-            bool isBool = reader.TokenType is JsonTokenType.True or JsonTokenType.False;
-            if (reader.TokenType != JsonTokenType.String
-                && !(isNumber && name is "iterations" or "priority")
-                && !(isBool && name == "proof"))
+            bool isString = reader.TokenType == JsonTokenType.String;
+            (bool hasType, string expected) = field.Type switch
             {
-                string expected = name is "iterations" or "priority" ? "a number"
-                    : name == "proof" ? "true or false"
-                    : "a string in quotation marks";
+                FieldType.Integer or FieldType.Count => (reader.TokenType == JsonTokenType.Number, "a number"),
+                FieldType.Boolean => (reader.TokenType is JsonTokenType.True or JsonTokenType.False, "true or false"),
+                _ => (isString, "a string in quotation marks"),
+            };
+            if (!isString && !hasType)
+            {
                 throw new ProblemException(Problems.LineInvalid($"\"{Query.Excerpt(property)}\" must be {expected}, {Example}."));
             }
 
-            if (!JobFields.IsData(name))
+            if (!field.IsData)
             {
-                fields.Set(name, isNumber || isBool ? Encoding.UTF8.GetString(reader.ValueSpan) : reader.GetString()!);
+                fields.Set(field.Name, isString ? reader.GetString()! : Encoding.UTF8.GetString(reader.ValueSpan));
                 continue;
             }
 
@@ -129,21 +129,15 @@ internal sealed class JsonJobParser
             data = data is not null
                 ? throw new ProblemException(Problems.LineInvalid(
                     $"A job has either \"data\" (base64), \"text\" or \"digest\", and only once, {Example}."))
-                : name == "data" ? FromBase64(value) : value.ToArray();
-            isDigest = name == "digest";
+                : field.Type == FieldType.Base64 ? FromBase64(value) : value.ToArray();
+            isDigest = field.Name == "digest";
         }
 
         // Throws if anything follows the object.
         reader.Read();
 
-        fields.Iterations ??= defaults.Iterations;
-        fields.Priority ??= defaults.Priority;
-        fields.Name ??= defaults.Name;
-        fields.Batch ??= defaults.Batch;
-        fields.Proof ??= defaults.Proof;
-        fields.Hash ??= defaults.Hash;
         part = fields.Key is null ? part : 0;
-        fields.Key ??= defaults.Key;
+        fields.Inherit(defaults);
         Job job = fields.ToJob(maxIterations, part);
         ReadOnlyMemory<byte> content = data ?? throw new ProblemException(Problems.LineInvalid(
             $"The job has no data: put it in \"text\", in \"data\" as base64, or its hash in \"digest\", {Example}."));

@@ -63,10 +63,10 @@ internal static class UrlEncodedForm
         {
             int equals = body[start..].IndexOf((byte)'=');
             string? name = equals is > 0 and <= MaxNameBytes
-                ? JobFields.FormFields.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
+                ? JobField.FormNames.TryFind(Encoding.UTF8.GetString(body.Slice(start, equals)))
                 : null;
             end = body[start..].IndexOf((byte)'&');
-            if (name is not null && JobFields.IsData(name))
+            if (name is not null && JobField.Named(name).IsData)
             {
                 return start + equals + 1;
             }
@@ -140,7 +140,7 @@ internal static class UrlEncodedForm
             int equals = pair.IndexOf((byte)'=');
             string name = Encoding.UTF8.GetString(equals < 0 ? pair : pair[..equals]);
             first = start == 0 ? name : first;
-            bool isData = JobFields.FormFields.TryFind(name) is { } known && JobFields.IsData(known);
+            bool isData = JobField.FormNames.TryFind(name) is { } known && JobField.Named(known).IsData;
             hasData |= isData;
             isForm &= equals > 0
                 && !pair[..equals].ContainsAnyExcept(NameChars)
@@ -157,7 +157,7 @@ internal static class UrlEncodedForm
             return hasData ? throw AmbiguousBody(first) : null;
         }
 
-        if (!hasData && JobFields.FormFields.TryFind(first) is null)
+        if (!hasData && JobField.FormNames.TryFind(first) is null)
         {
             // A trailing "=" or "==" is base64 padding.
             return body.AsSpan(pairs[0].Value) is [] or [(byte)'='] ? null : throw AmbiguousBody(first);
@@ -171,12 +171,12 @@ internal static class UrlEncodedForm
                 continue;
             }
 
-            string name = JobFields.FormFields.Find(field, "field");
+            string name = JobField.FormNames.Find(field, "field");
             (int offset, int length) = range.GetOffsetAndLength(body.Length);
 
             // Decode to bytes, because the data may be binary. A percent sign that starts no valid escape is literal.
             byte[] value = WebUtility.UrlDecodeToBytes(body, offset, length) ?? [];
-            if (JobFields.IsData(name))
+            if (JobField.Named(name).IsData)
             {
                 data = data is null ? value : throw new ProblemException(Problems.ParameterInvalid(
                     "The body has two data fields: send one per request, and escape ampersands in the data as %26."));

@@ -96,8 +96,8 @@ internal static class JobsVerb
         }
 
         JobView job = ApiClient.Deserialize(json, ApiJson.Default.JobView);
-        List<PastStep> history =
-            await client.GetAsync($"{path}/history", ApiJson.Default.ListPastStep, cancellation).OrNullAsync() ?? [];
+        List<JobHistoryEntry> history =
+            await client.GetAsync($"{path}/history", ApiJson.Default.ListJobHistoryEntry, cancellation).OrNullAsync() ?? [];
         (string Label, string? Value)[] lines =
         [
             ("id", job.Id),

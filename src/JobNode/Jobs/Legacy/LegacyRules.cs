@@ -36,11 +36,8 @@ internal sealed class LegacyRules
 
     public bool HasFairLimits { get; private set; }
 
-    /// <summary>
-    /// Whether the state originates from a 0.1 backup, whose keys have a different format. Only written back to snapshots; no
-    /// decision depends on it.
-    /// </summary>
-    public bool HasOldKeys { get; set; }
+    /// <summary>False once the state is known to hold none of the <see cref="LegacyKeys"/>. Not in the digest.</summary>
+    public bool MayHaveOldKeys { get; set; } = true;
 
     /// <summary>Whether the state requires a node that supports leases and proofs.</summary>
     public bool UsesLeases => _tables.Deliveries.Leases.Active.Next > 0 || _tables.Jobs.Proofs.Points.Count > 0;
@@ -145,10 +142,22 @@ internal sealed class LegacyRules
         : HasNamedClients ? _tables.Pauses.All.Aggregate(hash.Add(_tables.Queues.Pending.FirstSequence), Pauses.Hash).Finish()
         : PausesOfBuckets.Aggregate(hash, Pauses.Hash).Finish();
 
+    /// <summary>
+    /// No version with other keys can write to a log whose clients are named. So if the state then holds no key at all, it never
+    /// again holds an old one. That is the case from the first entries of a new cluster.
+    /// </summary>
+    public void RuleOutOldKeys() => MayHaveOldKeys = MayHaveOldKeys && !(HasNamedClients
+        && _tables.Jobs.Keys.Count + _tables.Deliveries.Pulls.Records.Count + _tables.Labels.Batches.Count == 0);
+
     /// <summary>Records the rules in force in a complete header, and converts it to the form that belongs to them.</summary>
     public void WriteTo(SnapshotHeader header)
     {
-        (header.HasNamedClients, header.HasFairLimits, header.HasOldKeys) = (HasNamedClients, HasFairLimits, HasOldKeys);
+        (header.HasNamedClients, header.HasFairLimits) = (HasNamedClients, HasFairLimits);
+        if (!MayHaveOldKeys)
+        {
+            header.MayHaveOldKeys = false;
+        }
+
         if (_tables.Clients.Buckets is { } buckets)
         {
             Replace(header.Clients, buckets.All);
@@ -160,7 +169,7 @@ internal sealed class LegacyRules
     /// <summary>The inverse of <see cref="WriteTo"/>, for an empty state.</summary>
     public void RestoreFrom(SnapshotHeader header)
     {
-        HasOldKeys = header.HasOldKeys;
+        MayHaveOldKeys = !header.HasMayHaveOldKeys || header.MayHaveOldKeys;
         if (header.HasNamedClients)
         {
             UseNames();

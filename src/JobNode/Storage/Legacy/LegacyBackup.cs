@@ -106,7 +106,7 @@ internal sealed class LegacyBackup
 
     private JobTables ReadState()
     {
-        var tables = new JobTables { LegacyRules = { HasOldKeys = true } };
+        var tables = new JobTables();
         if (!ReadBlock())
         {
             // A new cluster has no state yet.

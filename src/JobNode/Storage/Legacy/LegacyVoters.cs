@@ -1,12 +1,24 @@
-// Needed for data directories of version 0.3 and earlier.
+// Needed for data directories of version 0.9 and earlier.
 using System.Text;
 using System.Text.RegularExpressions;
 
 namespace JobNode.Storage.Legacy;
 
-/// <summary>Recovers a voter's name from data written when a voter was named by its address.</summary>
 internal static partial class LegacyVoters
 {
+    /// <summary>
+    /// The first voter list used to be written in place. If a power failure left it empty or zeroed, this node had not become a
+    /// voter yet.
+    /// </summary>
+    public static void DeleteIfTorn(string list)
+    {
+        if (File.Exists(list) && !File.ReadAllBytes(list).AsSpan().ContainsAnyExcept((byte)0))
+        {
+            File.Delete(list);
+        }
+    }
+
+    /// <summary>Recovers a voter's name from data of versions up to 0.3, which named a voter by its address.</summary>
     /// <param name="list">The path of DotNext's voter list.</param>
     /// <param name="address">The node's current address. A sole voter may have had a different one.</param>
     public static string? FindName(string list, Uri address)

@@ -1,0 +1,40 @@
+// Needed for programs whose client was first generated from the /openapi.json of versions up to 0.14.
+using JobNode.Api.Endpoints;
+using Microsoft.AspNetCore.OpenApi;
+using Microsoft.OpenApi;
+
+namespace JobNode.Api.Legacy;
+
+/// <summary>Keeps the type names and the argument order of generated clients, so that such programs still compile.</summary>
+internal static class GeneratedClients
+{
+    /// <summary>An <c>x-position</c> that sorts after the form fields, which NSwag numbers from 100.</summary>
+    private const int PositionAfterData = 1000;
+
+    public static void KeepCompatible(OpenApiOptions options)
+    {
+        options.CreateSchemaReferenceId = json => json.Type == typeof(JobHistoryEntry) ? "PastStep"
+            : json.Type == typeof(EventHistoryView) ? "PastDay"
+            : OpenApiOptions.CreateDefaultSchemaReferenceId(json);
+        options.AddOperationTransformer((operation, context, _) =>
+        {
+            if (context.Description.RelativePath == "enqueue")
+            {
+                MoveNewerParametersAfterData(operation);
+            }
+
+            return Task.CompletedTask;
+        });
+    }
+
+    /// <summary>The data used to be the last argument, after the idempotency key.</summary>
+    private static void MoveNewerParametersAfterData(OpenApiOperation enqueue)
+    {
+        foreach ((int index, OpenApiParameter parameter) in enqueue.Parameters!.Cast<OpenApiParameter>()
+            .SkipWhile(parameter => parameter.Name != JobEndpoints.KeyHeader).Skip(1).Index())
+        {
+            parameter.Extensions =
+                new Dictionary<string, IOpenApiExtension> { ["x-position"] = new JsonNodeExtension(PositionAfterData + index) };
+        }
+    }
+}

@@ -1,0 +1,28 @@
+// Needed for jobs and pulls stored by versions 0.1 to 0.5, and for voters of versions up to 0.11.
+using JobNode.Jobs;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Settings.Legacy;
+
+namespace JobNode.Api.Legacy;
+
+/// <summary>
+/// Fills in the fields of a command that only an old state reads. Each costs hashes, so it is left out once the leader reports
+/// that its state cannot need it, which is final. An older leader reports nothing, and gets them all.
+/// </summary>
+internal sealed class LegacyFields(ClusterMonitor monitor)
+{
+    /// <summary>Whether a key or a batch may be stored under one of the <see cref="LegacySpellings"/>.</summary>
+    public bool MayHaveOldKeys => monitor.Report?.Totals is not { LacksOldKeys: true };
+
+    /// <summary>Returns the caller's hash bucket, or 0 once clients are told apart by name.</summary>
+    public uint BucketOf(Caller caller) => monitor.Report?.Totals is { HasNamedClients: true } ? 0
+        : (uint)(caller.Token is { } token ? LegacyBuckets.Of(token) : LegacyBuckets.Of(caller.Address));
+
+    /// <returns>All keys under which the pull's batch may be stored.</returns>
+    public UInt128[] AddTo(Pull pull, Caller caller, string? key, string? batch)
+    {
+        pull.Client.Client = BucketOf(caller);
+        return MayHaveOldKeys ? LegacySpellings.AddTo(pull, caller.IsConfined ? null : key, batch) : [pull.BatchKey.ToUInt128()];
+    }
+}

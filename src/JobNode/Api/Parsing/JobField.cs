@@ -1,0 +1,153 @@
+using System.Collections.Frozen;
+using JobNode.Api.Endpoints;
+using JobNode.Api.Legacy;
+using JobNode.Jobs;
+using JobNode.Protocol;
+using JobNode.Settings;
+
+namespace JobNode.Api.Parsing;
+
+/// <summary>Where a request may carry a <see cref="JobField"/>.</summary>
+[Flags]
+internal enum Places
+{
+    None = 0,
+
+    /// <summary>The query of <c>/enqueue</c>.</summary>
+    Query = 1,
+
+    /// <summary>The query of <c>POST /jobs</c>, which applies to each job that does not have the field itself.</summary>
+    BulkQuery = 2,
+
+    /// <summary>A multipart or URL-encoded form.</summary>
+    Form = 4,
+
+    /// <summary>A line of <c>POST /jobs</c>.</summary>
+    Json = 8,
+
+    Anywhere = Query | BulkQuery | Form | Json,
+}
+
+/// <summary>A field's type in JSON and OpenAPI. A string is accepted for all of them.</summary>
+internal enum FieldType
+{
+    Text,
+    Base64,
+    Integer,
+
+    /// <summary>A 64-bit integer that may be abbreviated, such as 5M.</summary>
+    Count,
+    Boolean,
+}
+
+/// <summary>
+/// A field of an enqueue. <see cref="All"/> is the only list of them: the query, forms, JSON lines and <c>/openapi.json</c>
+/// follow it. JobFieldTests names whatever else a new field needs.
+/// </summary>
+/// <param name="name">The canonical spelling.</param>
+/// <param name="type">Its type.</param>
+/// <param name="places">Where it is accepted.</param>
+/// <param name="description">For <c>/openapi.json</c>.</param>
+/// <param name="parse">Null if the field holds the job's data.</param>
+internal sealed class JobField(string name, FieldType type, Places places, string description, JobField.Parser? parse = null)
+{
+    /// <summary>Linux's PATH_MAX, with every byte escaped.</summary>
+    private const int MaxPathLength = 3 * 4096;
+
+    /// <summary>New fields go last, because generated clients take their arguments in this order.</summary>
+    public static readonly JobField[] All =
+    [
+        new("data", FieldType.Base64, Places.Form | Places.Json, "The data to hash, as base64."),
+        new("file", FieldType.Text, Places.Form, "The data to hash."),
+        new("text", FieldType.Text, Places.Form | Places.Json, "The data to hash, as text in UTF-8."),
+        new("digest", FieldType.Text, Places.Json, "In place of the data: its hash in hex, which is the first iteration."),
+        new("iterations", FieldType.Count, Places.Anywhere, "How many times to apply the function, such as 1000, 5M or 1e9.",
+            (job, text, context) => job.Iterations = Query.ParseIterations(text, context.MaxIterations)) { IsRequired = true },
+        new("priority", FieldType.Integer, Places.Anywhere, "0 (the default) to 9; higher runs first.",
+            (job, text, _) => job.Priority = (uint)Query.ParsePriority(text)),
+        new("name", FieldType.Text, Places.Anywhere, "A name to find the job by.",
+            (job, text, _) => job.Name = Query.ParseJobName(text)),
+        new("batch", FieldType.Text, Places.Anywhere, "The name of a batch.",
+            (job, text, _) => job.Batch = Query.ParseBatch(text)),
+        new("idempotencyKey", FieldType.Text, Places.Anywhere, "Makes retries safe: send the same key with each attempt.",
+            ParseKey) { Header = JobEndpoints.KeyHeader },
+        new("proof", FieldType.Boolean, Places.Anywhere, "Keep checkpoints, so that anyone can verify the result.",
+            (job, text, _) => job.HasProof = Query.ParseProof(text)),
+        new("hash", FieldType.Text, Places.Anywhere, $"The function: {HashSetting.Choices}.",
+            (job, text, _) => job.Hash = Query.ParseHash(text).Kind),
+        new("source", FieldType.Text, Places.Query | Places.BulkQuery,
+            "What is being sent, such as a folder. Its files can safely be sent again.",
+            (job, _, context) => job.SourceKey = context.SourceKey),
+        new("path", FieldType.Text, Places.Query | Places.Json, "With a source: identifies the file, together with its content.",
+            (job, text, context) => job.Path = ParsePath(text, "path", context)),
+        new("legacyKey", FieldType.Text, Places.Json, "With a source: the key that an older CLI gave the file.",
+            (job, text, context) => job.LegacyKey = ParsePath(text, "legacyKey", context)) { IsHidden = true },
+    ];
+
+    private static readonly FrozenDictionary<string, int> Indexes =
+        All.Index().ToFrozenDictionary(entry => entry.Item.Name, entry => entry.Index, StringComparer.Ordinal);
+
+    /// <summary>Validates a field's text, which is null if the request has none, and sets the job's value.</summary>
+    /// <exception cref="ProblemException">The text is invalid.</exception>
+    public delegate void Parser(Job job, string? text, JobContext context);
+
+    public static FieldNames FormNames { get; } = new([.. In(Places.Form).Select(known => known.Name)]);
+
+    public static FieldNames JsonNames { get; } = new([.. In(Places.Json).Select(known => known.Name)]);
+
+    public string Name => name;
+
+    public FieldType Type => type;
+
+    public string Description => description;
+
+    public Parser? Parse => parse;
+
+    public bool IsData => parse is null;
+
+    public bool IsRequired { get; private init; }
+
+    /// <summary>Whether <c>/openapi.json</c> omits it.</summary>
+    public bool IsHidden { get; private init; }
+
+    /// <summary>The header that takes the place of its query parameter, if any.</summary>
+    public string? Header { get; private init; }
+
+    public static IEnumerable<JobField> In(Places place) => All.Where(field => field.IsIn(place));
+
+    /// <summary>Endpoint metadata: the query parameters that an enqueue accepts.</summary>
+    public static FieldNames ParametersOf(Places query) =>
+        new([.. In(query).Where(field => field.Header is null).Select(field => field.Name)]);
+
+    /// <param name="name">The canonical spelling.</param>
+    /// <returns>The position in <see cref="All"/>.</returns>
+    public static int IndexOf(string name) => Indexes[name];
+
+    /// <param name="name">The canonical spelling.</param>
+    public static JobField Named(string name) => All[IndexOf(name)];
+
+    public bool IsIn(Places place) => (places & place) != Places.None;
+
+    private static void ParseKey(Job job, string? text, JobContext context)
+    {
+        job.Key = Query.ParseKey(text, "enqueue", context.Part).ToBytes();
+        if (context.MayHaveOldKeys)
+        {
+            job.OldKeys.Add(LegacySpellings.KeyVariants(text, "enqueue", context.Part));
+        }
+    }
+
+    private static string ParsePath(string? text, string field, JobContext context) => text is null ? ""
+        : context.SourceKey == 0 ? throw new ProblemException(Problems.NameInvalid(
+            $"\"{field}\" identifies a file, which needs the parameter \"source\": add that, or omit \"{field}\"."))
+        : text.Length > MaxPathLength ? throw new ProblemException(Problems.NameInvalid(
+            $"\"{field}\" must have at most {MaxPathLength} characters."))
+        : text;
+}
+
+/// <summary>What the parser of a field knows besides its text.</summary>
+/// <param name="MaxIterations">This node's limit.</param>
+/// <param name="Part">The job's 1-based position if the jobs of a request share one idempotency key; otherwise 0.</param>
+/// <param name="SourceKey">Derived from the request's "source"; zero if its jobs are not files.</param>
+/// <param name="MayHaveOldKeys">See <see cref="LegacyFields.MayHaveOldKeys"/>.</param>
+internal readonly record struct JobContext(ulong MaxIterations, int Part, ulong SourceKey, bool MayHaveOldKeys);
