@@ -6,7 +6,6 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
-using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Runtime;
 using JobNode.Settings;

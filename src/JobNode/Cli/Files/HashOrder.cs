@@ -1,6 +1,5 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
-using JobNode.Hashing;
 using JobNode.Hashing.Messages;
 
 namespace JobNode.Cli.Files;

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using JobNode.Hashing.Kernels;
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 

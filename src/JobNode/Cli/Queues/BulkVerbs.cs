@@ -3,7 +3,6 @@ using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
-using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 
 namespace JobNode.Cli.Queues;

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;

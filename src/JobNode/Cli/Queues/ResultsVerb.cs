@@ -7,7 +7,6 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
-using JobNode.Jobs.Batches;
 using JobNode.Jobs.Sharing;
 using JobNode.Settings;
 
