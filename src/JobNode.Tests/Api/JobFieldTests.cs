@@ -203,7 +203,8 @@ public sealed class JobFieldTests(OneNode node) : IClassFixture<OneNode>, IDispo
         {
             "proof" => response.StatusCode == HttpStatusCode.Conflict,
             Key => cluster.JobsOf(0).Read(tables => Enumerable.Range(0, 2)
-                .Any(part => tables.FindByKey(Query.ParseKey(text, "enqueue", part)) is { } job && $"{new JobId(job.Id)}" == id)),
+                .Any(part => tables.Jobs.FindByKey(Query.ParseKey(text, "enqueue", part)) is { } job
+                    && $"{new JobId(job.Id)}" == id)),
             _ => JsonNode.Parse(await response.Content.ReadAsStringAsync())![field]?.ToString() == text,
         };
     }

@@ -206,7 +206,7 @@ public sealed class FormatTests : IDisposable
     {
         await OfflineData.RestoreAsync(Sample("0.1.backup"), DataPath);
         JobTables tables = ReadState();
-        Assert.True(tables.LegacyRules.HasOldKeys);
+        Assert.True(tables.LegacyRules.MayHaveOldKeys);
         string known = new JobId(tables.Jobs.Keys[tables.Jobs.Keys.Find(TextKey.Of("enqueue:put-0"))].Job).ToString();
         Assert.Contains(await File.ReadAllLinesAsync(Sample("0.1.jobs")), job => job.StartsWith(known, StringComparison.Ordinal));
 
