@@ -7,7 +7,6 @@ using Google.Protobuf;
 using JobNode.Api;
 using JobNode.Api.Parsing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Text;
 using JobNode.Api;
 using JobNode.Api.Parsing;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Text;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Http;

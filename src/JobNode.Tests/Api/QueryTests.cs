@@ -2,7 +2,6 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Api.Legacy;
 using JobNode.Api.Parsing;
-using JobNode.Jobs.Batches;
 using JobNode.Jobs.Text;
 using Microsoft.AspNetCore.Http;
 

@@ -1,5 +1,4 @@
 using JobNode.Api;
-using JobNode.Api.Status;
 using JobNode.Storage;
 using JobNode.Tests.Cluster;
 using JobNode.Tests.Storage;

@@ -1,4 +1,3 @@
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;

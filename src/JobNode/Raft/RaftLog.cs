@@ -1,7 +1,6 @@
 using DotNext.IO.Log;
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Storage;

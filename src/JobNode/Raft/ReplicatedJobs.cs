@@ -2,7 +2,6 @@ using System.Runtime.CompilerServices;
 using DotNext.IO;
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Protocol;

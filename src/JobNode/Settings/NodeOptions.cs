@@ -1,4 +1,3 @@
-using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
 
 namespace JobNode.Settings;

@@ -4,7 +4,6 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 using JobNode.Runtime;
 

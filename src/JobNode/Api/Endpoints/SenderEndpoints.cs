@@ -1,7 +1,6 @@
 using JobNode.Api.Parsing;
 using JobNode.Forwarding;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 using JobNode.Raft;

@@ -5,7 +5,6 @@ using System.Text.Json;
 using System.Text.Unicode;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 
 namespace JobNode.Api.Parsing;

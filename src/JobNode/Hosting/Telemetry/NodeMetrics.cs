@@ -7,7 +7,6 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;
-using JobNode.Jobs.Queries;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;

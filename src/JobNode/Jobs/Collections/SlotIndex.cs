@@ -1,5 +1,4 @@
 using System.Numerics;
-using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Snapshots;
 
 namespace JobNode.Jobs.Collections;

@@ -1,6 +1,5 @@
 using System.Numerics;
 using System.Runtime.CompilerServices;
-using JobNode.Jobs.Sharing;
 
 namespace JobNode.Jobs.Collections;
 
