@@ -70,7 +70,7 @@ public sealed class EveryFunctionTests
     public void Lists_outside_the_binary_name_every_function(string file) => Assert.All(
         HashFunction.All, function => Assert.Contains(function.Name, File.ReadAllText(Repository.PathOf(file))));
 
-    /// <summary>Such code would overlook a new function. The exceptions are switches that the compiler checks.</summary>
+    /// <summary>Such code would overlook a new function. Checked switches and code for old versions cannot.</summary>
     [Fact]
     public void Code_outside_Hashing_neither_lists_the_functions_nor_singles_out_a_later_one()
     {
@@ -81,6 +81,7 @@ public sealed class EveryFunctionTests
             RegexOptions.IgnoreCase);
         Assert.Empty(Directory.GetFiles(root, "*.cs", SearchOption.AllDirectories)
             .Where(path => Path.GetRelativePath(root, path).Split('/')[0] is not ("Hashing" or "obj"))
+            .Where(path => !path.Contains("/Legacy/", StringComparison.Ordinal))
             .SelectMany(path => File.ReadLines(path).Where(line => special.IsMatch(line)).Select(line => $"{path}: {line}")));
     }
 }

@@ -80,7 +80,7 @@ public sealed class ClientHashTests
         await using FakeNode node = await FakeNode.StartAsync(http =>
         {
             body += new StreamReader(http.Request.Body).ReadToEndAsync().GetAwaiter().GetResult();
-            return "{\"id\":\"a\"}\n";
+            return "[{\"id\":\"a\"}]";
         });
         await RunAsync(program, node.Address, code.Replace("NODE", node.Address));
         Assert.Contains("\"YWJj\"", body);
