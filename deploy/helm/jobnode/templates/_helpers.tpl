@@ -8,6 +8,38 @@
 {{ .Values.existingSecret | default (include "jobnode.fullname" .) }}
 {{- end }}
 
+{{- define "jobnode.tlsSecretName" -}}
+{{- $combined := empty .Values.tls.issuerRef | ternary .Values.existingSecret "" }}
+{{- coalesce .Values.tls.existingSecret $combined (printf "%s-tls" (include "jobnode.fullname" .)) }}
+{{- end }}
+
+{{- define "jobnode.certificateNames" -}}
+{{- $host := include "jobnode.host" . }}
+{{- $names := list "localhost" (include "jobnode.fullname" .) (trimSuffix ".svc" $host) $host }}
+{{- $names = append $names (printf "%s.%s" $host .Values.clusterDomain) }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range .Values.extraHostNames }}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- end }}
+{{- dict "dnsNames" $names "ipAddresses" $addresses | toYaml }}
+{{- end }}
+
+{{- define "jobnode.maintenanceJob" -}}
+{{ include "jobnode.fullname" . | trunc 51 | trimSuffix "-" }}-maintenance
+{{- end }}
+
+{{- define "jobnode.backupClaim" -}}
+{{ required "Backups need a volume: set backup.existingClaim." .Values.backup.existingClaim | quote }}
+{{- end }}
+
+{{- define "jobnode.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+resources: {requests: {storage: {{ .Values.voters.storage.size }}}}
+{{- with .Values.voters.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
 {{- define "jobnode.host" -}}
 {{ include "jobnode.fullname" . }}.{{ .Release.Namespace }}.svc
 {{- end }}

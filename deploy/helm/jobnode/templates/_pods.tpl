@@ -1,15 +1,15 @@
-{{/* With jobnode.containerDefaults, this meets the "restricted" Pod Security Standard. */}}
 {{- define "jobnode.podDefaults" -}}
 automountServiceAccountToken: false
 # Service links would add variables that start with JOBNODE_, like the settings.
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- $security := .Values.podSecurityContext }}
+{{- /* OpenShift assigns IDs from the namespace's range, and rejects the image's. */}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- if eq (get $security . | int) 65532 }}{{ $security = omit $security . }}{{ end }}
+{{- end }}
+{{- end }}
+securityContext: {{- toYaml $security | nindent 2 }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -18,11 +18,58 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- define "jobnode.containerDefaults" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* Takes the values of the voters or of the workers. */}}
+{{- define "jobnode.placement" -}}
+{{- with .nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .affinity }}
+affinity: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* A Job's pod template, up to its containers. It runs where the voters do, but lacks the labels that the Services select. */}}
+{{- define "jobnode.taskPod" -}}
+metadata:
+  labels: {{- toYaml .Values.podLabels | nindent 4 }}
+  annotations: {{- toYaml .Values.podAnnotations | nindent 4 }}
+spec:
+  {{- include "jobnode.podDefaults" . | nindent 2 }}
+  {{- include "jobnode.placement" (omit .Values.voters "affinity") | nindent 2 }}
+  restartPolicy: Never
+{{- end }}
+
+{{/* A container that calls the Service with the admin token. It ends with its mounts, so that more can follow. */}}
+{{- define "jobnode.clientContainer" -}}
+{{ include "jobnode.containerDefaults" . }}
+env:
+  - {name: HOME, value: /data}
+  - {name: JOBNODE_NODE, value: "https://{{ include "jobnode.host" . }}:{{ .Values.service.port }}"}
+  - {name: JOBNODE_CA, value: /tls/ca.crt}
+  - {name: JOBNODE_TOKEN_FILE, value: /secrets/admin-token}
+resources:
+  requests: {cpu: 50m, memory: 128Mi}
+  limits: {memory: 128Mi}
+volumeMounts:
+  - {name: secrets, mountPath: /secrets, readOnly: true}
+  - {name: tls, mountPath: /tls, readOnly: true}
+{{- end }}
+
+{{- define "jobnode.clientVolumes" -}}
+- name: secrets
+  secret: {secretName: {{ include "jobnode.secretName" . | quote }}, items: [{key: admin-token, path: admin-token}]}
+- name: tls
+  secret: {secretName: {{ include "jobnode.tlsSecretName" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
 {{- end }}
 
 {{/* The pod template of a node. Takes a list of the root context and the role, "voter" or "worker". */}}
@@ -32,11 +79,16 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- with first . }}
 {{- $values := $isVoter | ternary .Values.voters .Values.workers }}
 {{- $name := include "jobnode.fullname" . }}
-{{- $domain := include "jobnode.peerDomain" . -}}
+{{- $domain := include "jobnode.peerDomain" . }}
+{{- $peers := list }}
+{{- range .Values.voters.seeds }}{{ $peers = append $peers (printf "%s-%v.%s" $name . $domain) }}{{ end -}}
 metadata:
   labels:
     {{- include "jobnode.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
+    {{- with .Values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   {{- with .Values.podAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -47,29 +99,32 @@ spec:
       {{- include "jobnode.containerDefaults" . | nindent 6 }}
       args: [serve]
       env:
+        # .NET's TLS needs a home directory, and a user ID other than the image's has none.
+        - {name: HOME, value: /data}
         {{- if $isVoter }}
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: JOBNODE_ADVERTISE, value: "$(POD_NAME).{{ $domain }}"}
         {{- else }}
-        - {name: JOBNODE_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+        - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+        # Without brackets, the last group of an IPv6 address could be a port.
+        - {name: JOBNODE_ADVERTISE, value: "[$(POD_IP)]"}
         - {name: JOBNODE_COMPUTE_ONLY, value: "yes"}
         {{- end }}
-        # Always the first three voters, so that scaling restarts no pod.
-        - {name: JOBNODE_PEERS, value: "{{ $name }}-0.{{ $domain }},{{ $name }}-1.{{ $domain }},{{ $name }}-2.{{ $domain }}"}
+        - {name: JOBNODE_PEERS, value: {{ join "," $peers | quote }}}
         - {name: JOBNODE_LISTEN, value: "*:5000"}
         - {name: JOBNODE_CLUSTER_LISTEN, value: "*:5001"}
         # The volume's root belongs to root, so the node could not make it private.
         - {name: JOBNODE_DATA_DIR, value: /data/node}
-        - {name: JOBNODE_CLUSTER_CA, value: /secrets/ca.crt}
-        - {name: JOBNODE_CLUSTER_CERT, value: /secrets/tls.crt}
-        - {name: JOBNODE_CLUSTER_KEY, value: /secrets/tls.key}
+        - {name: JOBNODE_CLUSTER_CA, value: /tls/ca.crt}
+        - {name: JOBNODE_CLUSTER_CERT, value: /tls/tls.crt}
+        - {name: JOBNODE_CLUSTER_KEY, value: /tls/tls.key}
         - {name: JOBNODE_JOIN_TOKEN_FILE, value: /secrets/join-token}
-        - {name: JOBNODE_API_CERT, value: /secrets/tls.crt}
-        - {name: JOBNODE_API_KEY, value: /secrets/tls.key}
+        - {name: JOBNODE_API_CERT, value: /tls/tls.crt}
+        - {name: JOBNODE_API_KEY, value: /tls/tls.key}
         - {name: JOBNODE_API_TOKEN_FILE, value: /secrets/api-tokens}
         # For client commands under 'kubectl exec'.
         - {name: JOBNODE_NODE, value: "https://localhost:5000"}
-        - {name: JOBNODE_CA, value: /secrets/ca.crt}
+        - {name: JOBNODE_CA, value: /tls/ca.crt}
         - {name: JOBNODE_TOKEN_FILE, value: /secrets/admin-token}
         {{- if not (kindIs "invalid" $values.threads) }}
         - {name: JOBNODE_THREADS, value: {{ $values.threads | quote }}}
@@ -101,17 +156,14 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /data}
         - {name: secrets, mountPath: /secrets, readOnly: true}
+        - {name: tls, mountPath: /tls, readOnly: true}
   volumes:
-    - {name: secrets, secret: {secretName: {{ include "jobnode.secretName" . | quote }}, defaultMode: 288}} # 0440
+    - {name: tls, secret: {secretName: {{ include "jobnode.tlsSecretName" . | quote }}, defaultMode: 288}} # 0440
+    - {name: secrets, secret: {secretName: {{ include "jobnode.secretName" . | quote }}, defaultMode: 288}}
     {{- if not $isVoter }}
     - {name: data, emptyDir: {}}
     {{- end }}
-  {{- with $values.nodeSelector }}
-  nodeSelector: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with $values.tolerations }}
-  tolerations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jobnode.placement" $values | nindent 2 }}
   {{- if $isVoter }}
   topologySpreadConstraints:
     - topologyKey: topology.kubernetes.io/zone
@@ -121,6 +173,8 @@ spec:
         matchLabels:
           {{- include "jobnode.selectorLabels" . | nindent 10 }}
           app.kubernetes.io/component: voter
+  {{- end }}
+  {{- if and $isVoter (not $values.affinity) }}
   affinity:
     podAntiAffinity:
       preferredDuringSchedulingIgnoredDuringExecution:

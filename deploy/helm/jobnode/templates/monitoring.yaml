@@ -1,5 +1,4 @@
 {{- if .Values.serviceMonitor.enabled }}
-{{- $secret := include "jobnode.secretName" . | quote }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -16,9 +15,9 @@ spec:
       scheme: https
       tlsConfig:
         serverName: {{ include "jobnode.host" . }}
-        ca: {secret: {name: {{ $secret }}, key: ca.crt}}
+        ca: {secret: {name: {{ include "jobnode.tlsSecretName" . | quote }}, key: ca.crt}}
       authorization:
-        credentials: {name: {{ $secret }}, key: metrics-token}
+        credentials: {name: {{ include "jobnode.secretName" . | quote }}, key: metrics-token}
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ include "jobnode.prometheusJob" . }}}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
@@ -31,6 +30,6 @@ metadata:
   name: {{ include "jobnode.fullname" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- merge (dict) .Values.prometheusRule.labels (include "jobnode.labels" . | fromYaml) | toYaml | nindent 4 }}
-{{- /* The file is a symbolic link to deploy/prometheus, which 'helm package' resolves. */}}
+{{- /* A copy of the file in deploy/prometheus, because Flux drops symbolic links. */}}
 spec: {{- .Files.Get "files/jobnode.rules.yml" | trim | nindent 2 }}
 {{- end }}

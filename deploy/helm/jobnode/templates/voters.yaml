@@ -1,9 +1,22 @@
 {{- $name := include "jobnode.fullname" . }}
 {{- $pod := include "jobnode.pod" (list . "voter") }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $ns := .Release.Namespace }}
+{{- $size := .Values.voters.storage.size }}
+{{- with lookup "apps/v1" "StatefulSet" $ns $name }}
 {{- $isChanged := ne (dig "metadata" "annotations" "checksum/pod" "" .) (sha256sum $pod) }}
 {{- if and $isChanged (gt (int .spec.replicas) (int $.Values.voters.replicas)) }}
 {{- fail "Removing two voters while restarting a third would lose the quorum. Change voters.replicas in an upgrade of its own." }}
+{{- end }}
+{{- if ne (dig "metadata" "annotations" "jobnode/storage-size" $size .) $size }}
+{{- fail (print "Kubernetes cannot resize a StatefulSet's volumes. Run these commands, which stop no pod, and repeat the upgrade:\n"
+  (printf "kubectl -n %s get pvc -l app.kubernetes.io/instance=%s,app.kubernetes.io/component=voter -o name | " $ns $.Release.Name)
+  (printf "xargs kubectl -n %s patch -p '{\"spec\": {\"resources\": {\"requests\": {\"storage\": %q}}}}' &&\n" $ns $size)
+  (printf "kubectl -n %s delete statefulset %s --cascade=orphan" $ns $name)) }}
+{{- end }}
+{{- end }}
+{{- range .Values.voters.seeds }}
+{{- if ge (int .) (int $.Values.voters.replicas) }}
+{{- fail (printf "voters.seeds names voter %v, which does not exist. Use {0,1,2} before you reduce voters.replicas." .) }}
 {{- end }}
 {{- end }}
 apiVersion: apps/v1
@@ -14,8 +27,10 @@ metadata:
   labels: {{- include "jobnode.labels" . | nindent 4 }}
   annotations:
     checksum/pod: {{ sha256sum $pod | quote }}
+    # As it was written: the API server normalizes the size in the claim template.
+    jobnode/storage-size: {{ $size | quote }}
 spec:
-  replicas: {{ .Values.voters.replicas }}
+  replicas: {{ .Values.maintenance.enabled | ternary 0 .Values.voters.replicas }}
   serviceName: {{ $name }}-peers
   # No voter is ready without a quorum, so they must start together. Updates still go one pod at a time.
   podManagementPolicy: Parallel
@@ -28,12 +43,7 @@ spec:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: {{ .Values.voters.storage.size }}}}
-        {{- with .Values.voters.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
+      spec: {{- include "jobnode.claimSpec" . | nindent 8 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -7,7 +7,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "jobnode.labels" . | nindent 4 }}
 spec:
-  {{- if not $autoscaling.enabled }}
+  {{- if .Values.maintenance.enabled }}
+  replicas: 0
+  {{- else if not $autoscaling.enabled }}
   replicas: {{ .Values.workers.replicas }}
   {{- end }}
   selector:
@@ -15,12 +17,10 @@ spec:
       {{- include "jobnode.selectorLabels" . | nindent 6 }}
       app.kubernetes.io/component: worker
   template: {{- include "jobnode.pod" (list . "worker") | nindent 4 }}
-{{- if $autoscaling.enabled }}
+{{- if and $autoscaling.enabled (not .Values.maintenance.enabled) }}
 {{- if not (and .Values.serviceMonitor.enabled $autoscaling.prometheusUrl) }}
 {{- fail "Autoscaling reads Prometheus: set serviceMonitor.enabled and workers.autoscaling.prometheusUrl." }}
 {{- end }}
-{{- /* The metric counts every node that computes, which may include the voters. */}}
-{{- $computingVoters := eq (toString .Values.voters.threads) "0" | ternary 0 .Values.voters.replicas }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -36,7 +36,7 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: {{ $autoscaling.prometheusUrl | quote }}
-        query: clamp_min(max(jobnode_nodes_wanted{job="{{ include "jobnode.prometheusJob" . }}"}) - {{ $computingVoters }}, 0)
+        query: max(jobnode_workers_wanted{job="{{ include "jobnode.prometheusJob" . }}"})
         threshold: "1"
         # A failed scrape must not remove the workers.
         ignoreNullValues: "false"
