@@ -79,11 +79,11 @@ deb: publish ## build the Debian package, and a tar archive for other systems
 	@bash scripts/install-tools.sh lintian
 	@lintian --fail-on=error,warning --allow-root artifacts/jobnode_*.deb
 
-dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RELEASE=its download URL)
+dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RELEASE=its download URL, IMAGE=its repository)
 	@bash scripts/install-tools.sh readelf=binutils aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu qemu-aarch64=qemu-user xxd curl \
 		/usr/aarch64-linux-gnu/lib/Scrt1.o=libc6-dev-arm64-cross \
 		npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
-	@RELEASE="$(RELEASE)" bash scripts/dist.sh
+	@RELEASE="$(RELEASE)" IMAGE="$(IMAGE)" bash scripts/dist.sh
 
 ec2: deb ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 	@bash scripts/install-tools.sh ip=iproute2 python3

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds a release in artifacts/dist: packages, archives and container images for x86-64 and 64-bit Arm, the installer, the
-# clients, an SBOM and checksums. Usage: scripts/dist.sh
+# clients, the Helm chart, an SBOM and checksums. Usage: scripts/dist.sh
 # Environment: RELEASE, the URL where it will be published. If unset, users must pass the URL to install.sh.
+# IMAGE, the repository where the image will be published. If unset, users must set the chart's image.repository.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,10 +21,18 @@ mv artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz artifacts/jobnode-im
 sed "s|@RELEASE@|${RELEASE:-}|" deploy/install.sh >"$dist/install.sh"
 bash scripts/clients.sh "$dist"
 
+# A packaged chart is a plain archive of its folder, so this needs no Helm.
+version=$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')
+chart=artifacts/build/chart
+rm -rf "$chart"
+cp -r deploy/helm "$chart"
+sed -i "s|^  repository: jobnode$|  repository: ${IMAGE:-jobnode}|" "$chart/jobnode/values.yaml"
+tar -C "$chart" --sort=name --owner=0 --group=0 -czf "$dist/jobnode-chart-$version.tgz" jobnode
+
 cyclonedx=artifacts/tools/dotnet-CycloneDX
 [ -x "$cyclonedx" ] || dotnet tool install CycloneDX --version 6.3.1 --tool-path artifacts/tools >/dev/null
 "$cyclonedx" src/JobNode/JobNode.csproj --output "$dist" --filename jobnode.cdx.json --output-format Json \
-    --exclude-dev --set-version "$(artifacts/jobnode version | sed 's/jobnode \([^+]*\).*/\1/')" >/dev/null
+    --exclude-dev --set-version "$version" >/dev/null
 
 (cd "$dist" && sha256sum -- * >SHA256SUMS)
 ls -l "$dist"

@@ -7,7 +7,20 @@ on:
 permissions:
   contents: read
 jobs:
+  # The chart pulls the image by the version in the source, and the image is published under the tag.
+  version:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - name: Compare the tag with the version
+        run: |
+          version=$(sed -n 's|.*<VersionPrefix>\(.*\)</VersionPrefix>.*|\1|p' Directory.Build.props)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::The tag is $GITHUB_REF_NAME, but the version is $version. Change one of them."
+            exit 1
+          fi
   test:
+    needs: version
     uses: ./.github/workflows/test.yml
   release:
     needs: test
@@ -25,7 +38,9 @@ jobs:
       - uses: actions/setup-dotnet@v6
         with: {global-json-file: global.json}
       - run: git config --global --add safe.directory "$PWD"
-      - run: make dist RELEASE="https://github.com/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
+      - run: >-
+          make dist RELEASE="https://github.com/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
+          IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}"
       - name: Publish one image for both processors
         env: {GH_TOKEN: "${{ github.token }}"}
         run: |
