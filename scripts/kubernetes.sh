@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the Helm chart under load, against a real control plane, kube-proxy and CoreDNS. A stand-in for the kubelet runs the
 # image's processes (scripts/kubernetes/kubelet.py). Requires root. The logs are in artifacts/kubernetes.
-# Usage: scripts/kubernetes.sh [-- COMMAND...]    COMMAND replaces the tests, for example bash.
+# Usage: scripts/kubernetes.sh [-- COMMAND...]    COMMAND replaces the tests, for example bash or test_install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -66,24 +66,30 @@ refused() {
 
 # shellcheck source=scripts/kubernetes/cluster.sh
 . scripts/kubernetes/cluster.sh
+# shellcheck source=scripts/kubernetes/operations.sh
+. scripts/kubernetes/operations.sh
 
-secret() { kubectl get secret $name -o "jsonpath={.data.$1}" | base64 -d; }
-secret_version() { kubectl get secret $name -o 'jsonpath={.metadata.uid} {.metadata.resourceVersion}'; }
-addresses() { kubectl get pods -o 'jsonpath={range .items[*]}{.status.podIP}{"\n"}{end}'; }
+# secret KEY [SECRET]
+secret() { kubectl get secret "${2:-$name}" -o "jsonpath={.data.$1}" | base64 -d; }
+secret_version() { kubectl get secret "$@" -o 'custom-columns=:metadata.uid,:metadata.resourceVersion'; }
+pods() { kubectl get pods -l app.kubernetes.io/instance=queue "$@"; }
+addresses() { pods -o 'jsonpath={range .items[*]}{.status.podIP}{"\n"}{end}'; }
 upgrade() { quietly helm upgrade queue $chart --reset-then-reuse-values --wait "$@"; }
-api() { curl -fsS --max-time 5 --cacert "$work/ca.crt" -H "Authorization: Bearer $(cat "$work/metrics-token")" "$url/$1"; }
+# call CLIENT PATH [CURL-ARGUMENT...]
+call() { curl -fsS --max-time 5 --cacert "$work/ca.crt" -H "Authorization: Bearer $(cat "$work/$1-token")" "$url/$2" "${@:3}"; }
+api() { call metrics "$1"; }
 evict() {
     echo "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$1\"}}" |
         kubectl create --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" -f -
 }
-has_no_pods() { [ -z "$(kubectl get pods -o name)" ]; }
+has_no_pods() { [ -z "$(pods -o name)" ]; }
 leader() { api status | jq -er '.nodes[] | select(.role == "leader") | .address | split(".")[0]'; }
 
 # has_nodes VOTERS WORKERS: whether jobnode and Kubernetes agree on that, with no dead voter and no pod that is not ready.
 has_nodes() {
     api status | jq -e --argjson want "[$1, $1, $2]" '.nodes | map(select(.role != "worker")) as $voters
         | [$voters, ($voters | map(select(.alive))), map(select(.role == "worker" and .alive))] | map(length) | debug == $want' &&
-        kubectl get pods -o json | jq -e --argjson want $(($1 + $2)) '.items | length == $want
+        pods -o json | jq -e --argjson want $(($1 + $2)) '.items | length == $want
             and all(.metadata.deletionTimestamp == null and any(.status.conditions[]?; .type == "Ready" and .status == "True"))'
 }
 
@@ -100,25 +106,28 @@ loaded_step() {
     [ ! -e "$work/failures" ] || fail "a process failed:"
 }
 
-# Clients outside the pods find the Service in /etc/hosts.
-resolve_service() {
+# connect SECRET: gives clients outside the pods the Service's address, their tokens, and the CA in that Secret.
+connect() {
     printf '127.0.0.1 localhost\n%s %s\n' "$(kubectl get service $name -o 'jsonpath={.spec.clusterIP}')" \
         $name.$namespace.svc >/run/hosts
     mount --bind /run/hosts /etc/hosts
+    secret 'ca\.crt' "$1" >"$work/ca.crt"
+    secret client-token >"$work/client-token"
+    secret metrics-token >"$work/metrics-token"
 }
 
-test_install() {
+create_namespace() {
     quietly kubectl create namespace $namespace
     quietly kubectl label namespace $namespace pod-security.kubernetes.io/enforce=restricted
     until_true kubectl get serviceaccount default
     refused PodSecurity kubectl run unrestricted --image none --dry-run=server
+}
+
+test_install() {
     refused schema helm install queue $chart --set voters.replicas=2
     # Without the delay for DNS caches, only the readiness probe protects the rolling upgrade.
     quietly helm install queue $chart --wait --set voters.dnsTtlSeconds=0
-    resolve_service
-    secret 'ca\.crt' >"$work/ca.crt"
-    secret client-token >"$work/client-token"
-    secret metrics-token >"$work/metrics-token"
+    connect $name-tls
     until_true has_nodes 3 1
     [ "$(kubectl get pods -l app.kubernetes.io/component=voter -o 'jsonpath={.items[*].spec.nodeName}' |
         grep -o '[abc]' | sort | tr -d '\n')" = abc ] || fail "the voters are not spread over the zones"
@@ -149,14 +158,14 @@ test_notes() {
 
 test_upgrade() {
     local secret_before
-    secret_before=$(secret_version)
+    secret_before=$(secret_version $name{,-ca,-tls})
     addresses >"$work/addresses"
     upgrade --set image.tag=next
     quietly kubectl rollout status statefulset/$name --timeout 5m
     until_true has_nodes 3 1
-    [ "$(secret_version)" = "$secret_before" ] || fail "the upgrade changed the Secret"
+    [ "$(secret_version $name{,-ca,-tls})" = "$secret_before" ] || fail "the upgrade changed a Secret"
     ! addresses | grep -qFxf "$work/addresses" || fail "the upgrade did not replace every pod"
-    loaded_step "rolling upgrade: same Secret, new pod addresses, stale DNS"
+    loaded_step "rolling upgrade: same Secrets, new pod addresses, stale DNS"
 }
 
 test_leader_deletion() {
@@ -206,26 +215,27 @@ test_monitoring() {
     kubectl get prometheusrule $name -o 'jsonpath={.spec}' >"$work/jobnode.rules.yml"
     cp deploy/prometheus/jobnode.rules.test.yml "$work/"
     quietly promtool test rules "$work/jobnode.rules.test.yml"
-    api metrics | grep '^jobnode_nodes_wanted' >/dev/null || fail "the metrics token cannot read jobnode_nodes_wanted"
+    api metrics | grep '^jobnode_workers_wanted' >/dev/null || fail "the metrics token cannot read jobnode_workers_wanted"
     step "the PrometheusRule passes the alerts' tests, and the metrics token works (no operator or KEDA runs)"
 }
 
 test_reinstall() {
     local secret_before pulled
-    secret_before=$(secret_version)
+    secret_before=$(secret_version $name{,-ca,-tls})
     pulled=$(api status | jq -e .queue.pulled)
     quietly helm uninstall queue
     until_true has_no_pods
     quietly helm install queue $chart --wait --set voters.replicas=5
-    resolve_service
+    connect $name-tls
     until_true has_nodes 5 1
-    [ "$(secret_version)" = "$secret_before" ] || fail "the Secret was replaced"
+    [ "$(secret_version $name{,-ca,-tls})" = "$secret_before" ] || fail "a Secret was replaced"
     [ "$(api status | jq .queue.pulled)" = "$pulled" ] || fail "jobs were lost"
-    step "an uninstall and a new install kept the jobs and the Secret"
+    step "an uninstall and a new install kept the jobs and the Secrets"
 }
 
 quietly helm lint --strict $chart
 start_cluster
+create_namespace
 step "$(kube-apiserver --version) with kube-proxy and CoreDNS; Helm $(helm version --template '{{.Version}}')"
 step "no real kubelet: each pod's command runs in a network namespace of its own, with its environment, mounts and probes"
 [ "${1:-}" != -- ] || { "${@:2}"; exit; }
@@ -245,6 +255,12 @@ wait $load || fail "$(tail "$work/load.log")"
 step "$(tail -n 1 "$work/load.log")"
 test_monitoring
 test_reinstall
+follow Uninstalling
+test_old_release
+test_volume_growth
+test_restore
+test_recovery
+test_full_queue
 [ ! -e "$work/failures" ] || fail "a process failed:"
 [ -z "${paused:-}" ] || fail "enqueues paused for more than 2 s:$paused. The load average is $(cut -d' ' -f1-3 /proc/loadavg)."
 echo "kubernetes: passed"

@@ -52,7 +52,7 @@ YAML
 }
 
 add_nodes() {
-    local node
+    local node volume
     {
         cat <<YAML
 apiVersion: storage.k8s.io/v1
@@ -60,6 +60,7 @@ kind: StorageClass
 metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
+allowVolumeExpansion: true
 YAML
         for node in {a,b,c}{1,2}; do
             cat <<YAML
@@ -71,18 +72,23 @@ status:
   capacity: {cpu: 4, memory: 8Gi, pods: 20}
   addresses: [{type: InternalIP, address: $gateway}]
   conditions: [{type: Ready, status: "True"}]
+YAML
+            # A volume is not reused after its claim has been deleted.
+            for volume in "$node"-{1..5}; do
+                cat <<YAML
 ---
 apiVersion: v1
 kind: PersistentVolume
-metadata: {name: $node}
+metadata: {name: $volume}
 spec:
   storageClassName: local
   accessModes: [ReadWriteOnce]
-  capacity: {storage: 5Gi}
-  hostPath: {path: "$work/volumes/$node"}
+  capacity: {storage: 100Gi}
+  hostPath: {path: "$work/volumes/$volume"}
   nodeAffinity:
     required: {nodeSelectorTerms: [{matchExpressions: [{key: topology.kubernetes.io/zone, operator: In, values: [${node%?}]}]}]}
 YAML
+            done
         done
     } | kubectl create -f - >/dev/null
 }

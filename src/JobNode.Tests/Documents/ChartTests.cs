@@ -16,6 +16,11 @@ public sealed class ChartTests
     }
 
     [Fact]
+    public void The_chart_has_no_symbolic_links_because_Flux_drops_them() => Assert.All(
+        new DirectoryInfo(Repository.PathOf("deploy/helm")).EnumerateFileSystemInfos("*", SearchOption.AllDirectories),
+        entry => Assert.Null(entry.LinkTarget));
+
+    [Fact]
     public void The_chart_has_the_same_alert_rules_as_other_deployments() => Assert.Equal(
         File.ReadAllText(Repository.PathOf("deploy/prometheus/jobnode.rules.yml")),
         File.ReadAllText(Repository.PathOf("deploy/helm/jobnode/files/jobnode.rules.yml")));
