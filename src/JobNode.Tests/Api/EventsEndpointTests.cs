@@ -69,7 +69,8 @@ public sealed class EventsEndpointTests
         string[] addresses = [name, cluster.OptionsOf(2).ClusterListen.ToString()];
         await cluster.SkipUntilAsync(
             () => Task.FromResult(cluster.Running.All(node => cluster.Log.Lines.Skip(logged).Any(line =>
-                line.Node == node && line.Text.EndsWith("is unreachable") && addresses.Any(line.Text.Contains)))),
+                line.Node == node && line.Text.EndsWith("is unreachable", StringComparison.Ordinal)
+                && addresses.Any(line.Text.Contains)))),
             () => $"both notice again that it is unreachable:\n{string.Join('\n', cluster.Log.Lines)}");
         await cluster.StartAsync(2);
         await UntilListedAsync(cluster, $"{name} is back");

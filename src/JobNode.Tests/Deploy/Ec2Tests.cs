@@ -320,7 +320,8 @@ public sealed class Ec2Tests : IDisposable
             request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromSubjectKeyIdentifier([1]));
         }
 
-        using X509Certificate2 old = request.CreateSelfSigned(DateTime.UtcNow.AddDays(-2), DateTime.UtcNow.AddDays(days));
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        using X509Certificate2 old = request.CreateSelfSigned(now.AddDays(-2), now.AddDays(days));
         await File.WriteAllTextAsync($"{_directory}/node.pem", old.ExportCertificatePem());
         Shell run = await RunAsync($"{account} deploy/deploy.sh");
 

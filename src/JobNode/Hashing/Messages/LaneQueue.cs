@@ -36,7 +36,7 @@ internal sealed class LaneQueue(LanePlan<MessageKernel> plan, WorkQueue pool) : 
     public int Lanes => plan.Lanes;
 
     /// <inheritdoc cref="MessageLanes.AppendAsync"/>
-    public ValueTask<BodyHasher> AppendAsync(in BodyHasher message, in ReadOnlySequence<byte> bytes, bool mayBlock)
+    public ValueTask<BodyHasher> AppendAsync(BodyHasher message, in ReadOnlySequence<byte> bytes, bool mayBlock)
     {
         var chunk = new Chunk(message, bytes);
         if (!chunk.SeekNextBlock())
