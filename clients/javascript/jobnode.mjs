@@ -1456,14 +1456,14 @@ export class Cluster {
       }
       // 501 means that the cluster has an older node, so retrying does not help.
       if (response && failure.status !== 429 && (failure.status < 500 || failure.status === 501)) throw failure;
-      if (performance.now() > end) {
-        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
-      }
       if (error && this.#advertised.length === 0 && !this.#hasWarned) {
         this.#hasWarned = true;
         const { message, code = "" } = error.cause ?? error;
         const hint = /UNABLE_TO_|SELF_SIGNED/.test(code) && !this.#ca ? CA_HINT : "";
         console.warn(`jobnode: ${node} is unreachable (${message}).${hint} Retrying.`);
+      }
+      if (performance.now() > end) {
+        throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
       }
       this.#failOver(node, Boolean(response));
       const delayMs = response ? retryDelayMs(response.headers.get("Retry-After") ?? "1") : 200;
