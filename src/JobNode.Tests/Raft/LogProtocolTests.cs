@@ -151,7 +151,7 @@ public sealed class LogProtocolTests
     public async Task Leases_proofs_and_functions_are_rejected_until_all_voters_are_known_to_support_them()
     {
         await using var cluster = new ClusterUnderTest(3);
-        cluster.Network.BrokenPath = "/jobnode.Nodes/Work";
+        (cluster.Network.BrokenPath, cluster.Network.HidesProtocols) = ("/jobnode.Nodes/Work", true);
         await cluster.StartAsync();
         HttpResponseMessage response = new();
         foreach ((HttpMethod method, string path) in (IEnumerable<(HttpMethod, string)>)[
