@@ -950,7 +950,9 @@ export class Cluster {
   constructor(nodes = variable("JOBNODE_NODE") || "127.0.0.1:5000", options = {}) {
     const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
       checked("Cluster", options, ["token", "caFile", "retryTimeout", "patience"]);
-    if (patience !== undefined) console.warn("jobnode: the option patience is now called retryTimeout.");
+    if (patience !== undefined && variable("NODE_PENDING_DEPRECATION") === "1") {
+      console.warn("jobnode: the option patience is now called retryTimeout.");
+    }
     if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
     if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");

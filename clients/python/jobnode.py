@@ -38,6 +38,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from concurrent import futures
 from dataclasses import dataclass
@@ -254,7 +255,7 @@ class Cluster:
         ca_file: str | os.PathLike[str] | None = None, retry_timeout: float = 60, patience: float | None = None,
     ) -> None:
         if patience is not None:
-            _log.warning("jobnode: the argument patience is now called retry_timeout.")
+            warnings.warn("patience is now called retry_timeout.", PendingDeprecationWarning, stacklevel=2)
             retry_timeout = patience
         node = _variable("JOBNODE_NODE") or "127.0.0.1:5000" if node is None else node
         token = _find_token() if token is None else token

@@ -64,7 +64,8 @@ public sealed class ClientConnectionTests : IAsyncLifetime, IDisposable
     [InlineData("js", """await new Cluster("NODE", { patience: 0 }).status()""", "retryTimeout")]
     public async Task Mistakes_and_old_names_get_their_remedy(string language, string code, string successor)
     {
-        string untrusted = await RunAsync(language, code.Replace("NODE", $"https://{Node}"));
+        string untrusted = await RunAsync(
+            language, code.Replace("NODE", $"https://{Node}"), "PYTHONWARNINGS=default NODE_PENDING_DEPRECATION=1");
         Assert.Contains($"patience is now called {successor}", untrusted);
         Assert.Contains("set JOBNODE_CA", untrusted);
 
