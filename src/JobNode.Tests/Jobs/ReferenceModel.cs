@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using JobNode.Jobs;
-using JobNode.Jobs.Queries;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 

@@ -1,6 +1,5 @@
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
 
 namespace JobNode.Scheduler;

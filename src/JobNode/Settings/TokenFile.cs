@@ -2,7 +2,6 @@ using System.Text;
 using System.Text.RegularExpressions;
 using JobNode.Hashing;
 using JobNode.Jobs;
-using JobNode.Jobs.Sharing;
 
 namespace JobNode.Settings;
 

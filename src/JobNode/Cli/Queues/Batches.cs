@@ -1,7 +1,6 @@
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
-using JobNode.Jobs.Sharing;
 using JobNode.Jobs.Text;
 using JobNode.Settings;
 
