@@ -7,6 +7,12 @@ SHELL := /bin/bash
 PORT ?= 5000
 CLUSTER_PORT ?= 5001
 DATA ?= artifacts/data
+PREFIX ?= $(HOME)/.local
+
+# Only Linux has a native binary. Everything here that a Mac needs must work with its make 3.81 and bash 3.2.
+SYSTEM := $(shell uname -s)
+override PORTABLE := $(if $(filter Linux,$(SYSTEM)),$(filter-out 0,$(PORTABLE)),1)
+export PORTABLE
 
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
@@ -14,11 +20,11 @@ export DOTNET_NOLOGO := 1
 export DOTNET_CLI_USE_MSBUILD_SERVER := 0
 export MSBUILDDISABLENODEREUSE := 1
 
-SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 *.props global.json -type f \
+SOURCES := $(shell find src/JobNode src/JobNode.Kernel512 docs/http.md *.props global.json -type f \
 	-not -path '*/obj/*' -not -path '*/bin/*')
 
 .PHONY: help run test test-tools promise reference chaos upgrade journeys siege bench publish kernels deb dist ec2 kubernetes \
-	alerts lint clean
+	alerts lint clean install uninstall windows linux native
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' Makefile
@@ -26,13 +32,22 @@ help: ## list the targets
 run: publish ## start one node on port 5000 (PORT=, CLUSTER_PORT=, DATA=)
 	@bash scripts/run.sh "$(PORT)" "$(CLUSTER_PORT)" "$(DATA)"
 
-test: publish test-tools ## run the tests (FILTER=, for example FILTER=Hashing)
+test: publish test-tools ## run the tests (FILTER=, for example FILTER=Hashing; PORTABLE=1)
 	@bash scripts/test.sh "$(FILTER)"
 
+# Elsewhere, a test that lacks a tool is skipped.
 test-tools:
+ifeq ($(SYSTEM),Linux)
 	@command -v chromium >/dev/null || bash scripts/install-tools.sh chromium-headless-shell
 	@bash scripts/install-tools.sh curl python3 node=nodejs ip=iproute2 promtool=prometheus readelf=binutils \
 		busybox git npm zsh /usr/bin/pip3=python3-pip /usr/lib/python3/dist-packages/hatchling=python3-hatchling
+endif
+
+install: publish ## install jobnode with its man page and shell completions (PREFIX=~/.local, DESTDIR=)
+	@bash scripts/install-build.sh install "$(PREFIX)" "$(DESTDIR)"
+
+uninstall: ## remove what 'make install' has installed (PREFIX=~/.local, DESTDIR=)
+	@bash scripts/install-build.sh uninstall "$(PREFIX)" "$(DESTDIR)"
 
 promise: ## add new commands, flags, routes, fields and metrics to the compatibility promise
 	@PROMISE=add bash scripts/test.sh PromiseTests
@@ -40,27 +55,27 @@ promise: ## add new commands, flags, routes, fields and metrics to the compatibi
 reference: ## regenerate docs/reference.md from the program
 	@REFERENCE=write bash scripts/test.sh ReferenceTests
 
-chaos: publish ## inject node, disk and network faults into a loaded cluster (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
+chaos: linux publish ## inject node, disk and network faults into a loaded cluster (TIME=10m, SEED=, NODES=3, VOTERS=, FAULTS=all)
 	@bash scripts/install-tools.sh ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" FAULTS="$(FAULTS)" bash scripts/chaos.sh "$(or $(TIME),10m)"
 
-upgrade: ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
+upgrade: linux ## test a rolling upgrade under load from an earlier commit (FROM=, or FROM_BINARY=; SEED=, NODES=3, VOTERS=)
 	@bash scripts/install-tools.sh git ip=iproute2 gcc /usr/include/stdio.h=libc6-dev
 	@FROM_BINARY="$(FROM_BINARY)" SEED="$(SEED)" NODES="$(NODES)" VOTERS="$(VOTERS)" bash scripts/upgrade.sh "$(FROM)"
 
-siege: publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
+siege: linux publish ## run hostile clients against three nodes alongside a well-behaved one (TIME=600, in seconds)
 	@HANG_AFTER=2h SIEGE_SECONDS="$(or $(TIME),600)" bash scripts/test.sh SiegeTests "console;verbosity=detailed"
 
 journeys: ## test scaling out, scaling in and moving to new addresses and machines, with jobs queued
 	@bash scripts/test.sh JourneyTests "console;verbosity=detailed"
 
-publish: artifacts/jobnode ## build the native binary artifacts/jobnode
+publish: artifacts/jobnode ## build artifacts/jobnode: the native binary on Linux, or the portable build (PORTABLE=1)
 
-lint: ## run static checks on the code, scripts and docs
+lint: linux ## run static checks on the code, scripts and docs
 	@bash scripts/install-tools.sh shellcheck flake8 mypy npx=npm
 	@bash scripts/lint.sh
 
-bench: publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=, ROUNDS=, VERSUS=other/jobnode, PEER="command {port}")
+bench: linux publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=, ROUNDS=, VERSUS=other/jobnode, PEER="command {port}")
 	@[[ "$(or $(ONLY),folder)" != *folder* ]] || bash scripts/install-tools.sh /usr/bin/python3=python3
 	@[[ "$(or $(ONLY),whole)" != *whole* ]] || bash scripts/install-tools.sh wrk /usr/bin/gunicorn=gunicorn \
 		/usr/lib/python3/dist-packages/flask=python3-flask
@@ -74,22 +89,26 @@ bench: publish ## run the benchmarks (QUICK=1, ONLY="whole order", KILLS=, ROUND
 kernels: ## regenerate the hash kernels (tools/KernelGenerator)
 	@dotnet run --project tools/KernelGenerator -- src/JobNode/Hashing/Kernels/Generated
 
-deb: publish ## build the Debian package, and a tar archive for other systems
+deb: native ## build the Debian package, and a tar archive for other Linux distributions
 	@bash scripts/deb.sh
 	@bash scripts/install-tools.sh lintian
 	@lintian --fail-on=error,warning --allow-root artifacts/jobnode_*.deb
 
-dist: publish ## build a release for x86-64 and 64-bit Arm in artifacts/dist (RELEASE=its download URL, IMAGE=its repository)
+dist: native ## build a release for Linux, Windows and macOS in artifacts/dist (RELEASE=its download URL, IMAGE=its repository)
 	@bash scripts/install-tools.sh readelf=binutils aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu qemu-aarch64=qemu-user xxd curl \
 		/usr/aarch64-linux-gnu/lib/Scrt1.o=libc6-dev-arm64-cross \
-		npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
+		zip npm /usr/lib/python3/dist-packages/hatchling=python3-hatchling
 	@RELEASE="$(RELEASE)" IMAGE="$(IMAGE)" bash scripts/dist.sh
+
+windows: linux publish ## test the Windows build under Wine, also in a cluster with Linux nodes
+	@bash scripts/install-tools.sh wine /usr/lib/wine/wine64=wine64
+	@bash scripts/windows.sh
 
 ec2: deb ## follow docs/ec2.md on simulated hosts, with a mock of AWS
 	@bash scripts/install-tools.sh ip=iproute2 python3
 	@bash scripts/ec2-rehearsal.sh
 
-kubernetes: publish ## test the Helm chart under load, against a real control plane
+kubernetes: native ## test the Helm chart under load, against a real control plane
 	@bash scripts/install-tools.sh ip=iproute2 iptables python3 curl jq openssl socat readelf=binutils promtool=prometheus
 	@bash scripts/kubernetes.sh
 
@@ -101,5 +120,20 @@ clean: ## delete all build output, but keep the data of 'make run'
 	@find src tools -type d \( -name bin -o -name obj \) -prune -exec rm -rf {} +
 	@[ ! -d artifacts ] || find artifacts -mindepth 1 -maxdepth 1 -not -name data -exec rm -rf {} +
 
+linux:
+	@[ "$(SYSTEM)" = Linux ] || { echo "make: '$(MAKECMDGOALS)' needs Linux. See docs/installing.md." >&2; exit 1; }
+
+ifeq ($(PORTABLE),)
+native: publish
+else
+native: linux
+	@echo "make: '$(MAKECMDGOALS)' needs the native binary. Run it without PORTABLE." >&2; exit 1
+endif
+
+# The file artifacts/jobnode.portable marks a portable build, also for the tests. The wrong kind of build is out of date.
+ifneq ($(if $(PORTABLE),artifacts/jobnode.portable),$(wildcard artifacts/jobnode.portable))
+.PHONY: artifacts/jobnode
+endif
 artifacts/jobnode: $(SOURCES)
 	@bash scripts/publish.sh "$@"
+	@$(if $(PORTABLE),touch,rm -f) artifacts/jobnode.portable

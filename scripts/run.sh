@@ -7,9 +7,12 @@ cluster=127.0.0.1:${2:?the cluster port is missing}
 data=${3:?the data directory is missing}
 cd "$(dirname "$0")/.."
 
-for address in "$api" "$cluster"; do
-    if (exec 3<>"/dev/tcp/${address/:/\/}") 2>/dev/null; then
-        echo "run: port ${address#*:} is in use. Choose others: make run PORT=5100 CLUSTER_PORT=5101" >&2
+for port in "$1" "$2"; do
+    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
+        echo "run: port $port is in use. Choose others: make run PORT=5100 CLUSTER_PORT=5101" >&2
+        if [ "$port" = 5000 ] && [ "$(uname -s)" = Darwin ]; then
+            echo "On a Mac, AirPlay Receiver listens on that port, unless it is turned off in System Settings." >&2
+        fi
         exit 1
     fi
 done

@@ -81,7 +81,7 @@ public sealed class PublishTests
     {
         Shell run = await Shell.TryAsync($"""
             {Folder}
-            program uname 'echo aarch64'
+            program uname 'echo Linux aarch64'
             program dotnet 'echo "dotnet $*"; [ "$1" = --version ]'
             bash scripts/publish.sh "$folder/jobnode"
             """);
