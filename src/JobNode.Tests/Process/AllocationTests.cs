@@ -28,7 +28,7 @@ public sealed class AllocationTests
         }
 
         double minBytes = double.PositiveInfinity;
-        for (int round = 0; round < 3; round++)
+        for (int round = 0; round < 3 && minBytes >= 1.1 * bytes; round++)
         {
             // Sequentially, because concurrent commands share a log entry.
             long begin = Stopwatch.GetTimestamp();

@@ -36,6 +36,9 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
     /// <summary>The number of random subsets of unsynced changes to try at each crash point.</summary>
     private const int Samples = 12;
 
+    /// <summary>Each sample is a copy of the files. On a real disk, that would take most of the time.</summary>
+    private static readonly string Memory = Directory.Exists("/dev/shm") ? "/dev/shm" : Path.GetTempPath();
+
     private readonly HashSet<UInt128> _checked = [];
 
     /// <summary>Returns a description of the first data loss, or null if there is none.</summary>
@@ -43,7 +46,7 @@ internal sealed class CrashPoints(Func<DiskWorkload> create, Predicate<SyncReque
     {
         for (int syncs = 0; ; syncs++)
         {
-            string scratch = Directory.CreateTempSubdirectory("jobnode").FullName;
+            string scratch = Directory.CreateDirectory(Path.Combine(Memory, $"jobnode-{Guid.NewGuid():N}")).FullName;
             try
             {
                 // Only keeps the syncs of the setup and the checks off the real disk.
