@@ -1,7 +1,7 @@
 using System.Runtime;
 using JobNode.Cli;
-using JobNode.Cli.Output;
 using JobNode.Hosting;
+using JobNode.Platform;
 
 ProcessEnvironment.Normalize();
 StandardOutput.Install(throwOnError: args is not ["serve", ..]);

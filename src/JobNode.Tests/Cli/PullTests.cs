@@ -62,30 +62,6 @@ public sealed partial class PullTests
             (await node.RunAsync("pull --follow --count 1 --batch b")).Errors);
     }
 
-    [Fact]
-    public void Standard_output_detects_a_broken_pipe()
-    {
-        using var reader = new AnonymousPipeServerStream(PipeDirection.In);
-        using var output = new StandardOutput((int)reader.ClientSafePipeHandle.DangerousGetHandle());
-        output.Write("ab"u8);
-        Assert.Equal('a', reader.ReadByte());
-        Assert.True(output.HasReader());
-
-        reader.Dispose();
-        Assert.False(output.HasReader());
-        Assert.Throws<IOException>(() => output.Write("c"u8));
-    }
-
-    [Fact]
-    public void Standard_output_does_not_wait_for_the_reader_of_a_file()
-    {
-        using var file = File.OpenHandle("/dev/null", FileMode.Open, FileAccess.Write);
-        using var output = new StandardOutput((int)file.DangerousGetHandle());
-        long begin = Stopwatch.GetTimestamp();
-        Assert.True(output.HasReader(TimeSpan.FromMinutes(5)));
-        Assert.InRange(Stopwatch.GetElapsedTime(begin), TimeSpan.Zero, TimeSpan.FromMinutes(4));
-    }
-
     [GeneratedRegex(@"jobnode pull --idempotency-key (?<key>once:cli-\w+) --batch (?<batch>.*)")]
     private static partial Regex Advice();
 

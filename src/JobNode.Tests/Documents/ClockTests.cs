@@ -11,8 +11,8 @@ namespace JobNode.Tests.Documents;
 /// <c>WaitAsync</c> counts as a duration if its name suggests one.</remarks>
 public sealed partial class ClockTests
 {
-    /// <summary>These files measure or share real CPU time.</summary>
-    private static readonly string[] Exempt = ["Hashing/", "Worker/HashPool.cs", "Cli/Chains/LocalHasher.cs"];
+    /// <summary>These files measure or share real CPU time, or wait for the operating system.</summary>
+    private static readonly string[] Exempt = ["Platform/", "Hashing/", "Worker/HashPool.cs", "Cli/Chains/LocalHasher.cs"];
 
     [Fact]
     public void The_product_takes_its_delays_and_timeouts_from_a_TimeProvider()

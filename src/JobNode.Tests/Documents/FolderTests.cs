@@ -8,8 +8,8 @@ public sealed partial class FolderTests
     /// <summary>The order in ARCHITECTURE.md. A folder may only depend on those before it.</summary>
     private static readonly string[] Folders =
     [
-        "Protocol", "Jobs", "Hashing", "Settings", "Runtime", "Storage", "Security", "Transport", "Raft", "Forwarding",
-        "Membership", "Health", "Scheduler", "Worker", "Api", "Cli", "Hosting",
+        "Protocol", "Jobs", "Platform", "Hashing", "Settings", "Runtime", "Storage", "Security", "Transport", "Raft",
+        "Forwarding", "Membership", "Health", "Scheduler", "Worker", "Api", "Cli", "Hosting",
     ];
 
     private static readonly string Root = Repository.PathOf("src/JobNode");
@@ -43,6 +43,12 @@ public sealed partial class FolderTests
             .Order(StringComparer.Ordinal));
 
     [Fact]
+    public void Only_Platform_knows_which_system_it_runs_on() => Assert.Equal(
+        "",
+        string.Join('\n', Folders.Except(["Platform"]).SelectMany(FilesIn)
+            .SelectMany(file => SystemSpecific().Matches(Read(file)).Select(use => $"{file}: {use}"))));
+
+    [Fact]
     public void Legacy_files_say_which_versions_need_them()
     {
         string[] files = [.. Folders.SelectMany(FilesIn).Where(file => file.Contains("/Legacy/"))];
@@ -56,6 +62,12 @@ public sealed partial class FolderTests
             .Select(path => Path.GetRelativePath(Root, path));
 
     private static string Read(string file) => File.ReadAllText(Path.Combine(Root, file));
+
+    [GeneratedRegex("""
+        OperatingSystem\.Is | JobNode\.Platform\. | Import\("(?!jobnode-) | UnixFileMode | RawSocketOption | File\.Move\(
+        | \(\$?"/(proc|sys|dev|etc|bin)/
+        """, RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture)]
+    private static partial Regex SystemSpecific();
 
     [GeneratedRegex(@"^using JobNode\.(?<folder>\w+)[\w.]*;", RegexOptions.Multiline)]
     private static partial Regex Usings();

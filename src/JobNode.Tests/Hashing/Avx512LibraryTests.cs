@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
+using JobNode.Platform;
 
 namespace JobNode.Tests.Hashing;
 
@@ -22,11 +23,11 @@ public sealed class Avx512LibraryTests
     [Fact]
     public void A_library_over_the_file_size_limit_is_not_written() => Assert.Equal(
         $"{Disabled}its 2000 bytes exceed the file size limit: see 'ulimit -f')",
-        WarningOf(() => Avx512Library.LoadFromMemory(new byte[2000], maxFileBytes: 1024)));
+        WarningOf(() => NativeCode.LoadLibrary("a", new byte[2000], maxFileBytes: 1024)));
 
     [Fact]
     public void A_library_that_the_dynamic_linker_refuses_is_only_a_warning() =>
-        Assert.Contains("/proc/self/fd/", WarningOf(() => Avx512Library.LoadFromMemory(new byte[2000], ulong.MaxValue)));
+        Assert.Contains("/proc/self/fd/", WarningOf(() => NativeCode.LoadLibrary("a", new byte[2000], long.MaxValue)));
 
     [Fact]
     public void A_missing_export_is_only_a_warning() =>

@@ -58,10 +58,9 @@ public sealed class FileLimitTests : IDisposable
             limit => Assert.Contains($"| {limit.Noun} | {limit.Size} |", manual, StringComparison.Ordinal));
     }
 
-    /// <summary>RawPaths reads the process's own command line, which the kernel limits.</summary>
     [Fact]
     public void No_command_reads_a_whole_file_without_a_limit() => Assert.DoesNotContain(
         CheckedFolders.SelectMany(
             folder => Directory.GetFiles(Repository.PathOf($"src/JobNode/{folder}"), "*.cs", SearchOption.AllDirectories)),
-        file => Path.GetFileName(file) != "RawPaths.cs" && UnlimitedReads.Any(File.ReadAllText(file).Contains));
+        file => UnlimitedReads.Any(File.ReadAllText(file).Contains));
 }

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
+using JobNode.Platform;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
@@ -41,8 +42,8 @@ public sealed class DataDirectoryTests
         string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         string backup = Path.GetTempFileName();
         DurableFile.Write(backup, new JobSnapshot(new JobStateMachine().Tables).Write);
-        new UnixFile(User: 65534, Group: 65534, Mode: 0).ChownTree(directory);
-        uint owner = UnixFile.Of(directory).User;
+        new FileOwner(User: 65534, Group: 65534).ChownTree(directory);
+        uint owner = FileOwner.Of(directory).User;
 
         string data = $"{directory}/new/data";
         foreach (string command in (string[])
@@ -52,15 +53,15 @@ public sealed class DataDirectoryTests
             Assert.Equal((0, ""), (run.Code, run.Errors));
             Assert.All(
                 Directory.EnumerateFileSystemEntries(directory, "*", SearchOption.AllDirectories),
-                path => Assert.Equal((path, owner), (path, UnixFile.Of(path).User)));
+                path => Assert.Equal((path, owner), (path, FileOwner.Of(path).User)));
         }
 
         // If root names some other directory by mistake, its ownership must not change.
         File.Delete($"{data}/node-id");
         await File.WriteAllTextAsync($"{data}/of-another-user", "");
-        uint other = UnixFile.Of($"{data}/of-another-user").User;
+        uint other = FileOwner.Of($"{data}/of-another-user").User;
         Assert.Equal(1, (await CliRun.OfAsync($"check {data}")).Code);
-        Assert.Equal(other, UnixFile.Of($"{data}/of-another-user").User);
+        Assert.Equal(other, FileOwner.Of($"{data}/of-another-user").User);
 
         Directory.Delete(directory, recursive: true);
         File.Delete(backup);

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
+using JobNode.Platform;
 using JobNode.Storage;
 using Microsoft.Win32.SafeHandles;
 
@@ -26,7 +27,7 @@ internal sealed partial class SimulatedDisk : IDisposable
 
     /// <summary>Guards all state. Hung syncs wait on it.</summary>
     private readonly object _lock = new();
-    private readonly Dictionary<string, Inode> _inodes = [];
+    private readonly Dictionary<ulong, Inode> _inodes = [];
     private bool _isHung;
     private int _hungSyncs;
     private long _syncsLeft = long.MaxValue;
@@ -254,7 +255,7 @@ internal sealed partial class SimulatedDisk : IDisposable
         }
 
         var handle = new SafeFileHandle(descriptor, ownsHandle: true);
-        string number = UnixFile.FingerprintOf(PathOf(handle))[..(2 * sizeof(long))];
+        ulong number = FileSystem.Current.Stat(PathOf(handle)).Inode;
         if (_inodes.TryGetValue(number, out Inode? known))
         {
             handle.Dispose();

@@ -1,4 +1,4 @@
-using System.Net.Sockets;
+using JobNode.Platform;
 using Microsoft.AspNetCore.Connections.Features;
 
 namespace JobNode.Api;
@@ -24,14 +24,8 @@ internal static class HttpContextExtensions
     /// </summary>
     public static void ThrowIfDisconnected(this HttpContext http)
     {
-        // The first byte of Linux's struct tcp_info is the connection state.
-        const int TcpInfo = 11;
-        const byte Established = 1;
         http.RequestAborted.ThrowIfCancellationRequested();
-        Span<byte> info = stackalloc byte[sizeof(int)];
-        if (http.Features.Get<IConnectionSocketFeature>()?.Socket is { } socket
-            && socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, info) > 0
-            && info[0] != Established)
+        if (http.Features.Get<IConnectionSocketFeature>()?.Socket is { } socket && Tcp.IsClosedByPeer(socket))
         {
             throw new OperationCanceledException(http.RequestAborted);
         }

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.ComponentModel;
 using JobNode.Cli.Legacy;
-using JobNode.Cli.Output;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli;

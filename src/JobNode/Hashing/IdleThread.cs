@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using JobNode.Hashing.Kernels;
+using JobNode.Platform;
 
 namespace JobNode.Hashing;
 
@@ -13,7 +14,7 @@ namespace JobNode.Hashing;
 /// On a busy machine such a thread can starve for many seconds, so it must not be a managed thread. If the GC tries to suspend it
 /// in managed code, it sends signals faster than the thread can handle them, and the whole node stalls until the machine is idle
 /// (dotnet/runtime#121623). The thread is therefore written in C and exists only in Native AOT builds. Other builds hash on the
-/// calling thread.
+/// calling thread, and lower its priority where that is safe.
 /// </remarks>
 internal sealed unsafe partial class IdleThread : IDisposable
 {
@@ -34,6 +35,10 @@ internal sealed unsafe partial class IdleThread : IDisposable
             Error = _thread != 0
                 ? error
                 : throw new IOException("jobnode cannot start its hash threads: " + Marshal.GetPInvokeErrorMessage(error));
+        }
+        else
+        {
+            Threads.LowerPriority();
         }
     }
 

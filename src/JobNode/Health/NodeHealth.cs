@@ -1,5 +1,6 @@
 using JobNode.Forwarding;
 using JobNode.Membership;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Runtime;
@@ -180,7 +181,7 @@ internal sealed partial class NodeHealth(
 
     private void MeasureFreeSpace()
     {
-        FreeBytes = new DriveInfo(directory.Root).AvailableFreeSpace;
+        FreeBytes = FileSystem.Current.GetFreeBytes(directory.Root);
         IsDiskLow = !options.ComputeOnly && FreeBytes < options.MinFreeDiskBytes;
     }
 

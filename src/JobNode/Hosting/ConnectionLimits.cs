@@ -1,6 +1,6 @@
 using System.Net;
 using JobNode.Api;
-using JobNode.Hashing;
+using JobNode.Platform;
 using JobNode.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;

@@ -1,8 +1,8 @@
 using DotNext.IO.Log;
 using JobNode.Forwarding;
-using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Membership;
+using JobNode.Platform;
 using JobNode.Raft;
 using JobNode.Runtime;
 using JobNode.Settings;
@@ -21,9 +21,9 @@ internal static partial class NodeHost
 
     public static async Task<int> RunAsync(NodeOptions options, CancellationToken stop)
     {
-        DurableFile.RestrictUmask();
+        ProcessEnvironment.RestrictUmask();
         using var signals = new ShutdownSignals(stop);
-        ProcessEnvironment.RequireLimits();
+        ResourceLimits.RequireEnough();
         using var directory = new DataDirectory(options.DataDirectory);
         Ports.RequireUsable(options);
 
@@ -109,6 +109,8 @@ internal static partial class NodeHost
 
             if (lifetime.WillArchiveLog)
             {
+                // Windows cannot move a directory with open files.
+                await app.DisposeAsync();
                 await ArchiveAsync(directory, lifetime, time, signals.Stop);
             }
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
@@ -48,14 +49,17 @@ internal static class Ports
     private static IPAddress FindAddress(string host) =>
         IPAddress.TryParse(host, out IPAddress? address) ? address : Dns.GetHostAddresses(host)[0];
 
+    private static string SuggestPort(string flag, HostPort endpoint) => $"choose another port, such as {flag} "
+        + $"{endpoint with { Port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10 }}";
+
     private static string Explain(string flag, HostPort endpoint, SocketException error) => error.SocketErrorCode switch
     {
-        SocketError.AddressAlreadyInUse =>
-            $"the port is already in use. Stop that process ('ss -ltnp' shows it), or choose another port, such as {flag} "
-            + $"{endpoint with { Port = endpoint.Port < 60_000 ? endpoint.Port + 10 : endpoint.Port - 10 }}",
+        var code when Tcp.FindPortOwner(endpoint.Port, code) is { } owner => $"{owner}, or {SuggestPort(flag, endpoint)}",
+        SocketError.AddressAlreadyInUse => "the port is already in use. Stop that process "
+            + $"('{Shell.ListPortsCommand}' shows it), or {SuggestPort(flag, endpoint)}",
         SocketError.AddressNotAvailable =>
-            "this machine has no such address. Use one that 'ip address' shows, or 0.0.0.0 for all of them. In a cloud, the "
-            + "public address is usually not assigned to the machine",
+            $"this machine has no such address. Use one that '{Shell.ListAddressesCommand}' shows, or 0.0.0.0 for all of them. "
+            + "In a cloud, the public address is usually not assigned to the machine",
         SocketError.AccessDenied =>
             "only root may use this port. Choose one above 1023, or give the service AmbientCapabilities=CAP_NET_BIND_SERVICE",
         SocketError.HostNotFound or SocketError.NoData or SocketError.TryAgain =>

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
@@ -181,7 +182,7 @@ internal sealed class Certificates(
                 : DateTime.Now > own.NotAfter
                 ? $"it expired on {own.NotAfter:yyyy-MM-dd}. Create a new one with 'jobnode certs node'." : null;
             return rejection is null
-                ? new Credentials(SslStreamCertificateContext.Create(own, chain, offline: true), trusted, files)
+                ? new(SslStreamCertificateContext.Create(Crypto.PrepareForTls(own), chain, offline: true), trusted, files)
                 : throw new IOException($"{files.Certificate}: {rejection}");
         }
         catch (CryptographicException)

@@ -1,4 +1,4 @@
-using JobNode.Storage;
+using JobNode.Platform;
 
 namespace JobNode.Security;
 
@@ -65,7 +65,8 @@ internal sealed partial class WatchedFiles<T>(
         }
     }
 
-    private static string FingerprintOf(string[] paths) => string.Join('|', paths.Select(UnixFile.FingerprintOf));
+    /// <summary>Follows symlinks, because Kubernetes and Nix update files by swapping them.</summary>
+    private static string FingerprintOf(string[] paths) => string.Join('|', paths.Select(FileSystem.Current.Stat));
 
     [LoggerMessage(5002, LogLevel.Information, "Reloaded the changed {Subject}", EventName = "LogRead")]
     private partial void LogRead(string subject);

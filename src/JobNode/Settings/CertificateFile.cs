@@ -1,6 +1,6 @@
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Platform;
 
 namespace JobNode.Settings;
 
@@ -66,19 +66,6 @@ internal static class CertificateFile
         }
     }
 
-    /// <summary>Checks for OpenSSL up front, because .NET aborts the process if it is missing on first use.</summary>
-    /// <exception cref="IOException">OpenSSL is missing. The message names the package to install.</exception>
-    public static void RequireOpenSsl()
-    {
-        if (!NativeLibrary.TryLoad("libssl.so.3", out _) && !NativeLibrary.TryLoad("libssl.so.1.1", out _))
-        {
-            throw new IOException(
-                "TLS needs OpenSSL (libssl.so.3), which is not installed; install it with: "
-                + "apt-get install libssl3 (Debian, Ubuntu), dnf install openssl-libs (Fedora, Amazon Linux), "
-                + "apk add libssl3 (Alpine)");
-        }
-    }
-
     private static X509Certificate2Collection Import(string path, string pem)
     {
         var found = new X509Certificate2Collection();
@@ -115,7 +102,7 @@ internal static class CertificateFile
 
     private static string ReadPem(string path)
     {
-        RequireOpenSsl();
+        Crypto.RequireTls();
         byte[] bytes = TextFile.ReadBytes(path, FileLimit.Certificates);
 
         // DER starts with a SEQUENCE that has a long-form length or begins with an INTEGER. Anything else is treated as PEM,

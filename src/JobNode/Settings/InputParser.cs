@@ -169,7 +169,7 @@ internal static partial class InputParser
             return true;
         }
 
-        if (InvalidPathRegex().Match(path) is { Success: true } invalid)
+        if (InvalidPathRegex().Match(path.Replace(Path.DirectorySeparatorChar, '/')) is { Success: true } invalid)
         {
             string name = char.IsControl(invalid.Value[0]) ? "a control character" : invalid.Value.Trim();
             hint = $"it contains {name}, so write the plain path";

@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using DotNext.IO.Log;
+using JobNode.Platform;
 using JobNode.Storage.Legacy;
 
 namespace JobNode.Storage;
@@ -36,14 +37,13 @@ internal sealed class DataDirectory : IDisposable
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            const int IsLocked = 11;
             if (Directory.Exists(path))
             {
-                UnixFile.RequireUsable(path);
+                FileOwner.RequireUsable(path);
             }
 
             throw new IOException(
-                error.HResult == IsLocked
+                FileSystem.Current.IsLocked(error)
                     ? $"The data directory {path} is in use by another jobnode. Stop that one, or choose another directory with "
                         + "--data-dir."
                     : $"The data directory {path} cannot be used: {error.Message.TrimEnd('.')}. Choose another one with "
@@ -53,7 +53,7 @@ internal sealed class DataDirectory : IDisposable
 
         try
         {
-            UnixFile.RequireUsable(path);
+            FileOwner.RequireUsable(path);
             LegacyVoters.DeleteIfTorn(SavedVoters);
             FinishArchive();
             NodeId = ReadOrCreateId();

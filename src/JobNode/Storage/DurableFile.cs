@@ -1,11 +1,12 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Storage;
 
 /// <summary>Atomic, crash-safe file writes, and the fsync calls behind them.</summary>
-internal static partial class DurableFile
+internal static class DurableFile
 {
     private const string TempSuffix = ".new";
 
@@ -24,7 +25,7 @@ internal static partial class DurableFile
                 Sync(stream);
             }
 
-            File.Move(tempPath, path, overwrite: true);
+            FileSystem.Current.Replace(tempPath, path);
             SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
         }
         catch (Exception error)
@@ -43,17 +44,11 @@ internal static partial class DurableFile
         }
     }
 
-    /// <summary>Creates or truncates a file. A new file gets mode 0600.</summary>
-    public static FileStream Create(string path) => new(path, new FileStreamOptions
-    {
-        Mode = FileMode.Create,
-        Access = FileAccess.Write,
-        BufferSize = 1 << 16,
-        UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-    });
+    /// <summary>Creates or truncates a file. A new file is private.</summary>
+    public static FileStream Create(string path) => FileSystem.Current.CreatePrivate(path, FileMode.Create);
 
     /// <summary>
-    /// Creates a directory with mode 0700, along with any missing parents, and syncs the new directory entries.
+    /// Creates a private directory, along with any missing parents, and syncs the new directory entries.
     /// </summary>
     public static void CreateDirectory(string path)
     {
@@ -61,10 +56,10 @@ internal static partial class DurableFile
         string existing = path;
         while (!Directory.Exists(existing))
         {
-            existing = Path.GetDirectoryName(existing)!;
+            existing = Path.GetDirectoryName(existing) ?? throw new DirectoryNotFoundException($"{existing} does not exist");
         }
 
-        Directory.CreateDirectory(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        FileSystem.Current.CreatePrivateDirectory(path);
         while (path != existing)
         {
             SyncDirectory(path = Path.GetDirectoryName(path)!);
@@ -74,9 +69,6 @@ internal static partial class DurableFile
     public static void WriteText(string path, string text) =>
         Write(path, stream => stream.Write(System.Text.Encoding.UTF8.GetBytes(text)));
 
-    /// <summary>Sets the umask to 077, so that new files are private to their owner. .NET has no API for this.</summary>
-    public static void RestrictUmask() => _ = Umask(Convert.ToUInt32("077", 8));
-
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void Sync(FileStream file, [CallerMemberName] string caller = "")
     {
@@ -84,7 +76,7 @@ internal static partial class DurableFile
         Sync(file.SafeFileHandle, file.Name, caller);
     }
 
-    /// <summary>Calls fsync. Always use this instead of the framework's flush to disk: .NET 10 ignores fsync errors.</summary>
+    /// <summary>Syncs a file. Always use this instead of the framework's flush to disk: .NET 10 ignores fsync errors.</summary>
     /// <exception cref="SyncFailedException">
     /// The sync failed. Linux may never write the dirty pages, although they remain readable and the next sync succeeds. Rewrite
     /// the data before trusting it.
@@ -93,7 +85,7 @@ internal static partial class DurableFile
         Sync(new SyncRequest(SyncKind.File, file, path, caller));
 
     /// <summary>
-    /// Calls fdatasync, which persists only content and size. Persisting the mtime as well would cost another write, or a whole
+    /// Syncs only the content and size. Persisting the mtime as well would cost another write, or a whole
     /// file system transaction.
     /// </summary>
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
@@ -104,53 +96,26 @@ internal static partial class DurableFile
     /// <inheritdoc cref="Sync(SafeFileHandle, string, string)"/>
     public static void SyncDirectory(string directory, [CallerMemberName] string caller = "")
     {
-        const int ReadOnly = 0;
-        int descriptor = Open(directory, ReadOnly);
-        if (descriptor < 0)
-        {
-            throw new SyncFailedException(directory, Marshal.GetLastPInvokeError());
-        }
-
-        using var opened = new SafeFileHandle(descriptor, ownsHandle: true);
         try
         {
+            using SafeFileHandle opened =
+                FileSystem.Current.OpenDirectory(directory, out int error) ?? throw new SyncFailedException(directory, error);
             Sync(new SyncRequest(SyncKind.Directory, opened, directory, caller));
         }
         catch (SyncFailedException error) when (error.IsUnsupported)
         {
-            // Some network file systems neither support nor need directory syncs.
+            // Some file systems neither support nor need directory syncs.
         }
     }
 
     private static void Sync(SyncRequest request)
     {
-        if (Simulator?.Invoke(request) == true)
+        if (Simulator?.Invoke(request) != true
+            && FileSystem.Current.Sync(request.File, isDataOnly: request.Kind == SyncKind.Data) is not 0 and int error)
         {
-            return;
-        }
-
-        const int Interrupted = 4;
-        while ((request.Kind == SyncKind.Data ? FDataSync(request.File) : FSync(request.File)) != 0)
-        {
-            int error = Marshal.GetLastPInvokeError();
-            if (error != Interrupted)
-            {
-                throw new SyncFailedException(request.Path, error);
-            }
+            throw new SyncFailedException(request.Path, error);
         }
     }
-
-    [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    private static partial int FSync(SafeFileHandle file);
-
-    [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
-    private static partial int FDataSync(SafeFileHandle file);
-
-    [LibraryImport("libc", EntryPoint = "umask")]
-    private static partial uint Umask(uint mask);
 }
 
 internal enum SyncKind
@@ -167,6 +132,5 @@ internal readonly record struct SyncRequest(SyncKind Kind, SafeFileHandle File, 
 internal sealed class SyncFailedException(string path, int error) : IOException(
     $"{path} could not be written to disk: {Marshal.GetPInvokeErrorMessage(error)}.")
 {
-    /// <summary>Whether the file system does not support the operation (EINVAL).</summary>
-    public bool IsUnsupported => error == 22;
+    public bool IsUnsupported => FileSystem.Current.IsSyncUnsupported(error);
 }

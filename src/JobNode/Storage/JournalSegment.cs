@@ -59,7 +59,12 @@ internal sealed class JournalSegment : IDisposable
     /// <exception cref="IntegrityException">The segment is corrupt.</exception>
     public void Read(Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {
-        byte[] bytes = File.ReadAllBytes(_path);
+        byte[] bytes = new byte[_length];
+        for (int at = 0, read; at < bytes.Length; at += read)
+        {
+            read = RandomAccess.Read(_handle, bytes.AsSpan(at), at) is > 0 and int count ? count : throw Truncated();
+        }
+
         int end = 0;
         try
         {
@@ -97,7 +102,7 @@ internal sealed class JournalSegment : IDisposable
         byte[] last = new byte[Size - _lastBlock];
         if (RandomAccess.Read(_handle, last, _lastBlock) != last.Length)
         {
-            throw new IntegrityException($"{_path} was truncated while it was being read");
+            throw Truncated();
         }
 
         RandomAccess.Write(_handle, last, _lastBlock);
@@ -138,6 +143,8 @@ internal sealed class JournalSegment : IDisposable
     public void Delete() => File.Delete(_path);
 
     public void Dispose() => _handle.Dispose();
+
+    private IntegrityException Truncated() => new($"{_path} was truncated while it was being read");
 
     private void Read(JournalRecord record, Action<JournalEntry> onEntry, Action<JournalRecord> onMetadata)
     {

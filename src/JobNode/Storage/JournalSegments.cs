@@ -31,6 +31,8 @@ internal sealed class JournalSegments(string directory, FileAccess access) : IDi
     {
         if (_segments is [.., { Size: 0 } unfinished])
         {
+            // Its name is about to be reused, which Windows may refuse while it is open.
+            unfinished.Dispose();
             unfinished.Delete();
             _segments.Remove(unfinished);
         }

@@ -5,6 +5,7 @@ using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
 using JobNode.Jobs;
 using JobNode.Jobs.Snapshots;
+using JobNode.Platform;
 using JobNode.Runtime;
 
 namespace JobNode.Storage;
@@ -41,7 +42,7 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     public static SnapshotFile Adopt(string file, string directory, long index, long term)
     {
         string path = Path.Combine(directory, $"{Prefix}{index}-{term}");
-        System.IO.File.Move(file, path, overwrite: true);
+        FileSystem.Current.Replace(file, path);
         DurableFile.SyncDirectory(directory);
         return new SnapshotFile(new FileInfo(path), index, term).RecordChecksum();
     }
@@ -118,7 +119,8 @@ internal sealed class SnapshotFile(FileInfo file, long index, long term) : ISnap
     public async ValueTask WriteToAsync<TWriter>(TWriter writer, CancellationToken token)
         where TWriter : IAsyncBinaryWriter
     {
-        await using FileStream stream = file.OpenRead();
+        // A newer snapshot may delete this one while it is being sent.
+        await using FileStream stream = file.Open(FileMode.Open, FileAccess.Read, FileShare.Read | FileShare.Delete);
         var checksum = new XxHash3();
         byte[] bytes = new byte[ChunkBytes];
         for (long left = file.Length; left > 0;)

@@ -1,5 +1,6 @@
 using System.Net.Security;
 using System.Net.Sockets;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Runtime;
 using JobNode.Security;
@@ -27,7 +28,7 @@ internal sealed class PeerDialer(
             using CancellationTokenRegistration abort = timeout.Token.Register(socket.Dispose);
             string joinToken = peers.AuthenticateAsync(uri, timeout.Token).AsTask().GetAwaiter().GetResult();
             socket.Connect(uri.DnsSafeHost, uri.Port);
-            PeerListener.EnableKeepAlive(socket);
+            Tcp.EnableKeepAlive(socket);
             Stream connection = new NetworkStream(socket, ownsSocket: true);
             connection.WriteByte(PeerListener.Preface);
             if (certificates.ClientOptions is { } options)

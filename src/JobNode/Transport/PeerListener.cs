@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Security;
 using JobNode.Settings;
@@ -38,17 +39,6 @@ internal sealed partial class PeerListener(
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
         ValueTask.FromResult<IConnectionListener>(new Listener(this, endpoint, logger));
 
-    /// <summary>Makes the connection fail within three seconds if the peer's machine disappears.</summary>
-    public static void EnableKeepAlive(Socket socket)
-    {
-        const int UserTimeout = 18;
-        socket.NoDelay = true;
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 1);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 1);
-        socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(3_000));
-    }
-
     private bool TryServe(Socket socket)
     {
         byte[] first = [byte.MaxValue];
@@ -68,7 +58,7 @@ internal sealed partial class PeerListener(
             using Socket owned = socket;
             if (Interlocked.Increment(ref _connections) <= MaxConnections)
             {
-                EnableKeepAlive(socket);
+                Tcp.EnableKeepAlive(socket);
                 using var connection = new NetworkStream(socket);
                 Serve(connection, socket);
             }
@@ -121,54 +111,44 @@ internal sealed partial class PeerListener(
     /// <summary>Mirrors Kestrel's socket listener, but diverts framed connections.</summary>
     private sealed class Listener : IConnectionListener
     {
-        private const int Backlog = 512;
-
         private readonly PeerListener _owner;
         private readonly Socket _socket;
+        private readonly DeferredAcceptor _acceptor;
         private readonly SocketConnectionContextFactory _connections;
 
         public Listener(PeerListener owner, EndPoint endpoint, ILogger logger)
         {
-            const int DeferAccept = 9;
             _owner = owner;
 
             // Saves two thread switches per forwarded command. Only HTTP/2 framing and TLS run inline: Kestrel still dispatches
             // each stream to the thread pool.
             _connections = new(new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true }, logger);
             _socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
-
-            // TCP_DEFER_ACCEPT: the kernel completes an accept only once the first bytes have arrived.
-            _socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, DeferAccept, BitConverter.GetBytes(1));
-            _socket.Listen(Backlog);
+            _acceptor = DeferredAcceptor.Listen(_socket);
         }
 
         public EndPoint EndPoint => _socket.LocalEndPoint!;
 
         public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
         {
-            while (true)
+            while (await _acceptor.AcceptAsync(cancellationToken) is { } socket)
             {
-                Socket? socket = null;
                 try
                 {
-                    socket = await _socket.AcceptAsync(cancellationToken);
                     socket.NoDelay = true;
                     if (!_owner.TryServe(socket))
                     {
                         return _connections.Create(socket);
                     }
                 }
-                catch (Exception error) when (error is ObjectDisposedException
-                    or SocketException { SocketErrorCode: SocketError.OperationAborted })
+                catch (Exception error) when (error is SocketException or ObjectDisposedException)
                 {
-                    return null;
-                }
-                catch (SocketException)
-                {
-                    // The connection was reset while in the backlog.
-                    socket?.Dispose();
+                    // The connection was reset, or the node is stopping.
+                    socket.Dispose();
                 }
             }
+
+            return null;
         }
 
         public ValueTask UnbindAsync(CancellationToken cancellationToken = default)

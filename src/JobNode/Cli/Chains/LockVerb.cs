@@ -3,6 +3,7 @@ using System.Text;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
+using JobNode.Platform;
 using JobNode.Settings;
 using Spectre.Console;
 
@@ -149,11 +150,7 @@ internal static class LockVerb
     {
         // Round up to a multiple of the lane count so that all lanes finish together.
         int count = (MinChains + lanes - 1) / lanes * lanes;
-
-        // RandomNumberGenerator requires OpenSSL, which may not be installed.
-        using FileStream random = File.OpenRead("/dev/urandom");
-        byte[] bytes = new byte[count * Digest512.SizeBytes];
-        random.ReadExactly(bytes);
+        byte[] bytes = Crypto.GetRandomBytes(count * Digest512.SizeBytes);
         Digest512[] starts = [.. bytes.Chunk(Digest512.SizeBytes).Select(start => Digest512.From(start))];
         return new LockBuilder(starts, IterationsPerChain(duration, count), copies);
     }

@@ -7,6 +7,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Cli.Queues;
 using JobNode.Jobs.Sharing;
+using JobNode.Platform;
 using JobNode.Runtime;
 using JobNode.Settings;
 using Spectre.Console;

@@ -48,7 +48,7 @@ internal sealed class FileRun(ParseResult parsed, ApiClient client, JobOptions o
                     .OrNullAsync();
 
             // Only for the bar, since it takes a system call per file.
-            long bytes = Terminal.IsTerminal(parsed.Error) ? files.Sum(file => RawPaths.SizeOf(file.Path)) : 0;
+            long bytes = Terminal.IsTerminal(parsed.Error) ? files.Sum(file => file.Size) : 0;
             bar.MaxValue = Math.Max(1, bytes + ((long)files.Count * BytesPerFile));
             long submitted = 0;
             await foreach (List<HashedFile> chunk in chunks.WithCancellation(cancellation))

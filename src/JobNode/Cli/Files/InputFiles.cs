@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using System.Text;
 using JobNode.Hashing;
+using JobNode.Platform;
 using JobNode.Settings;
 using Microsoft.Win32.SafeHandles;
 
@@ -15,7 +15,11 @@ internal sealed record InputFile(byte[] Path, string? Identity)
 
     public bool IsStream => Identity is null;
 
-    public SafeFileHandle Open() => Name == InputFiles.StandardInput ? new(0, ownsHandle: false) : RawPaths.Open(Path);
+    /// <summary>Takes a system call, and may be wrong for files in /proc.</summary>
+    public long Size => FileSystem.Current.Stat(Path).Size;
+
+    public SafeFileHandle Open() =>
+        Name == InputFiles.StandardInput ? FileSystem.Current.Open(StandardStream.Input) : FileSystem.Current.OpenRead(Path);
 }
 
 /// <summary>The files given on the command line, with directories expanded recursively.</summary>
@@ -24,7 +28,7 @@ internal sealed class InputFiles
     public const string StandardInput = "-";
 
     /// <summary>The files that this command writes to. Their sums would be wrong as soon as they were printed.</summary>
-    private readonly string?[] _outputs = [IdentityOf("/dev/stdout"u8.ToArray()), IdentityOf("/dev/stderr"u8.ToArray())];
+    private readonly string?[] _outputs = [IdentityOf(StandardStream.Output), IdentityOf(StandardStream.Error)];
 
     /// <exception cref="CliException">A path does not exist, or no files were found.</exception>
     public InputFiles(string[] arguments)
@@ -32,7 +36,7 @@ internal sealed class InputFiles
         List<string> sources = [];
         foreach (byte[] path in ToPaths(arguments))
         {
-            FileType type = RawPaths.TypeOf(path);
+            FileType type = FileSystem.Current.Stat(path).Type;
             string name = StoredName.Escape(path);
             string? identity = name == StandardInput ? null : type switch
             {
@@ -40,7 +44,7 @@ internal sealed class InputFiles
                     throw new CliException(ExitCode.Usage, "the FILE argument is empty. Specify a path. Nothing was sent."),
                 FileType.Unknown => throw new CliException(ExitCode.Usage, $"{name} does not exist. Nothing was sent."),
                 FileType.Directory => IdentityOf(path) ?? name,
-                FileType.Regular => IdentityInDirectory(path),
+                FileType.Regular => IdentityOfFile(path),
                 _ => null,
             };
             sources.Add(identity ?? name);
@@ -79,31 +83,34 @@ internal sealed class InputFiles
     public List<string> Skipped { get; } = [];
 
     /// <summary>Returns the escaped absolute path without symbolic links, or null if the path leads to no file.</summary>
-    public static string? IdentityOf(byte[] path) => RawPaths.Resolve(path) is { } real ? StoredName.Escape(real) : null;
+    public static string? IdentityOf(byte[] path) =>
+        FileSystem.Current.Resolve(path) is { } real ? StoredName.Escape(real) : null;
+
+    /// <summary>The same for the file that a standard stream is redirected to.</summary>
+    public static string? IdentityOf(StandardStream stream) =>
+        FileSystem.Current.Resolve(stream) is { } real ? StoredName.Escape(real) : null;
 
     /// <summary>A link that is given as an argument keeps its own name, since its sum is printed under that.</summary>
-    private static string IdentityInDirectory(byte[] path)
+    private static string IdentityOfFile(byte[] path)
     {
         int name = Array.LastIndexOf(path, (byte)'/') + 1;
-        return IdentityOf([.. path[..name], (byte)'.']) is { } parent ? Join(parent, path[name..]) : StoredName.Escape(path);
+        string? identity = FileSystem.Current.Stat(path, followsLinks: false).Type != FileType.Link ? IdentityOf(path)
+            : IdentityOf([.. path[..name], (byte)'.']) is { } parent ? Join(parent, path[name..])
+            : null;
+        return identity ?? StoredName.Escape(path);
     }
 
     private static string Join(string directory, byte[] name) => directory.TrimEnd('/') + StoredName.Escape([(byte)'/', .. name]);
 
-    /// <summary>Recovers the names that are not UTF-8 or end in a carriage return, as a shell's wildcard passes them.</summary>
-    private static IEnumerable<byte[]> ToPaths(string[] arguments)
+    private static List<byte[]> ToPaths(string[] arguments)
     {
-        ILookup<string, byte[]> raw = RawPaths.ReadArguments();
-        Dictionary<string, Queue<byte[]>> unused = [];
-        foreach (string argument in arguments)
+        try
         {
-            string key = RawPaths.LossyKey(argument);
-            if (!unused.TryGetValue(key, out Queue<byte[]>? paths))
-            {
-                unused[key] = paths = new(raw[key].Where(path => RawPaths.TypeOf(path) != FileType.Unknown));
-            }
-
-            yield return paths.TryDequeue(out byte[]? path) ? path : Encoding.UTF8.GetBytes(argument);
+            return [.. FileSystem.Current.ToPaths(arguments)];
+        }
+        catch (FileNotFoundException error)
+        {
+            throw new CliException(ExitCode.Usage, $"{error.Message}. Nothing was sent.");
         }
     }
 
@@ -131,10 +138,10 @@ internal sealed class InputFiles
     {
         try
         {
-            foreach ((byte[] name, FileType type) in RawPaths.List(directory))
+            foreach ((byte[] name, FileType type) in FileSystem.Current.List(directory))
             {
                 byte[] path = directory[^1] == '/' ? [.. directory, .. name] : [.. directory, (byte)'/', .. name];
-                switch (type == FileType.Unknown ? RawPaths.TypeOf(path, followsLinks: false) : type)
+                switch (type == FileType.Unknown ? FileSystem.Current.Stat(path, followsLinks: false).Type : type)
                 {
                     case FileType.Directory:
                         AddDirectory(path, Join(identity, name));

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Http;
@@ -34,7 +35,7 @@ internal sealed class ConnectionFlags(Verb verb)
         Uri address = NodeAddress.Parse(ValueOf(flags => flags._node) ?? "127.0.0.1:5000", ca is null ? "http" : "https")!;
         if (address.Scheme == Uri.UriSchemeHttps)
         {
-            CertificateFile.RequireOpenSsl();
+            Crypto.RequireTls();
         }
 
         string? token = ValueOf(flags => flags._tokenFile) is { } file

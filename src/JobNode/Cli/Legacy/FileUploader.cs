@@ -3,6 +3,7 @@ using System.Collections.Concurrent;
 using System.CommandLine;
 using System.IO.Pipelines;
 using System.Net.Http.Headers;
+using System.Text;
 using JobNode.Api;
 using JobNode.Api.Endpoints;
 using JobNode.Api.Parsing;
@@ -10,6 +11,7 @@ using JobNode.Cli.Files;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Messages;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft.Legacy;
 using JobNode.Settings;
@@ -97,7 +99,8 @@ internal sealed class FileUploader(
             {
                 jobs[file.Index] = await parsed.RetryAsync(() => SendAsync(file, token), token);
             }
-            catch (Exception error) when (error is IOException or CliException { Problem.Status: 413 or 422 })
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException
+                or CliException { Problem.Status: 413 or 422 })
             {
                 lock (inputs)
                 {
@@ -107,7 +110,7 @@ internal sealed class FileUploader(
         });
 
     private SafeFileHandle Reopen(int index) => !inputs.Files[index].IsStream ? inputs.Files[index].Open()
-        : _copies.TryGetValue(index, out FileStream? copy) ? File.OpenHandle(copy.Name, share: FileShare.ReadWrite)
+        : _copies.TryGetValue(index, out FileStream? copy) ? FileSystem.Current.OpenRead(Encoding.UTF8.GetBytes(copy.Name))
         : throw new IOException("it cannot be read a second time");
 
     private async Task<EnqueuedJob> SendAsync(HashedFile hashed, CancellationToken cancellation)

@@ -109,7 +109,7 @@ internal sealed class LegacyRun(ParseResult parsed, ApiClient client, JobOptions
         [
             .. inputs.Files.Index()
                 .Where(file => names.Contains(Path.GetFileName(file.Item.Name)))
-                .OrderBy(file => RawPaths.SizeOf(file.Item.Path))
+                .OrderBy(file => file.Item.Size)
                 .Take(MaxProbes)
                 .Select(file => file.Index),
         ];

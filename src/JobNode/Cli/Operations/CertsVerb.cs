@@ -2,7 +2,9 @@ using System.CommandLine;
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Operations;
@@ -78,7 +80,7 @@ internal static class CertsVerb
 
     private static async Task InitAsync(ParseResult parsed, string dir, int days)
     {
-        CertificateFile.RequireOpenSsl();
+        Crypto.RequireTls();
         System.IO.Directory.CreateDirectory(dir);
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
@@ -206,24 +208,33 @@ internal static class CertsVerb
                 : $"{path}.pem already exists: add --replace to replace it.");
         }
 
-        Write($"{path}-key.pem", key.ExportPkcs8PrivateKeyPem(), UnixFileMode.None);
-        Write($"{path}.pem", certificate.ExportCertificatePem(), UnixFileMode.GroupRead | UnixFileMode.OtherRead);
+        Write($"{path}-key.pem", key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+        Write($"{path}.pem", certificate.ExportCertificatePem(), isSecret: false);
+    }
 
-        static void Write(string path, string pem, UnixFileMode extraMode)
+    private static void Write(string path, string pem, bool isSecret)
+    {
+        FileSystem files = FileSystem.Current;
+        string temporary = $"{path}.new";
+        File.Delete(temporary);
+        try
         {
-            File.Delete($"{path}.new");
-            var options = new FileStreamOptions
+            using (var file = isSecret ? files.CreatePrivate(temporary, FileMode.CreateNew) : files.CreatePublic(temporary))
             {
-                Mode = FileMode.CreateNew,
-                Access = FileAccess.Write,
-                UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite | extraMode,
-            };
-            using (var file = new StreamWriter($"{path}.new", options))
-            {
-                file.WriteLine(pem);
+                if (isSecret && !files.IsPrivate(file))
+                {
+                    throw new CliException(
+                        $"{path} was not written: its file system would let other users read the key. Choose another --dir.");
+                }
+
+                file.Write(Encoding.ASCII.GetBytes($"{pem}\n"));
             }
 
-            File.Move($"{path}.new", path, overwrite: true);
+            files.Replace(temporary, path);
+        }
+        finally
+        {
+            File.Delete(temporary);
         }
     }
 }

@@ -3,6 +3,7 @@ using System.Net.Http.Headers;
 using JobNode.Api.Endpoints;
 using JobNode.Cli.Http;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 using JobNode.Storage;
 
 namespace JobNode.Cli.Operations;
@@ -91,7 +92,7 @@ internal static class DataVerbs
                 throw new CliException(ExitCode.Usage, "a backup is binary data: specify a file, or redirect the output.");
             }
 
-            await StreamAsync(new StandardOutput(), client, cancellation);
+            await StreamAsync(StandardOutput.Open(), client, cancellation);
             return;
         }
 
@@ -102,7 +103,7 @@ internal static class DataVerbs
                 ExitCode.Usage, $"{path} is a directory. Add a file name, such as {path}/jobs.backup, or --keep N.");
         }
 
-        if (Path.Exists(path) && !UnixFile.Of(path).IsRegular)
+        if (FileSystem.Current.Stat(path).Type is not (FileType.Regular or FileType.Unknown))
         {
             await StreamAsync(
                 new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite), client, cancellation);
@@ -148,7 +149,7 @@ internal static class DataVerbs
                 DurableFile.Sync(file);
             }
 
-            File.Move(tempPath, path, overwrite: true);
+            FileSystem.Current.Replace(tempPath, path);
             DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
             string? GetHeader(string name) => headers.TryGetValues(name, out IEnumerable<string>? values) ? values.First() : null;
             return new SavedBackup(
@@ -183,15 +184,16 @@ internal static class DataVerbs
         string existing = root;
         while (!Directory.Exists(existing))
         {
-            (root, existing) = (existing, Path.GetDirectoryName(existing)!);
+            root = existing;
+            existing = Path.GetDirectoryName(root) ?? throw new IOException($"{root} does not exist.");
         }
 
         if (existing == root)
         {
-            UnixFile.RequireAccess(existing);
+            FileOwner.RequireAccess(existing);
         }
 
-        UnixFile owner = UnixFile.Of(existing);
+        FileOwner owner = FileOwner.Of(existing);
         try
         {
             await parsed.WriteDetailAsync(await action(dir));

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.CommandLine;
 using System.Text;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Output;
@@ -12,6 +13,8 @@ namespace JobNode.Cli.Output;
 internal sealed class Sums(ParseResult parsed)
 {
     private static readonly SearchValues<byte> Escaped = SearchValues.Create("\\\n\r"u8);
+
+    private static bool s_hasWarned;
 
     private readonly ArrayBufferWriter<byte> _lines = new();
 
@@ -58,6 +61,11 @@ internal sealed class Sums(ParseResult parsed)
         {
             parsed.EraseBar();
             parsed.WriteOrThrow(lines);
+            if (!s_hasWarned && !Ascii.IsValid(lines) && Shell.EncodingWarning is { } warning)
+            {
+                s_hasWarned = true;
+                parsed.WriteNotice(warning);
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using JobNode.Api;
+using JobNode.Platform;
 using JobNode.Settings;
 using Spectre.Console;
 using Spectre.Console.Rendering;
@@ -77,7 +78,7 @@ internal static class Terminal
         {
             if (parsed.Out == Console.Out)
             {
-                new StandardOutput().Write(bytes);
+                StandardOutput.Open().Write(bytes);
             }
             else
             {

@@ -1,12 +1,12 @@
 using System.CommandLine;
 using System.Diagnostics;
-using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
+using JobNode.Platform;
 
 namespace JobNode.Cli.Queues;
 
@@ -15,16 +15,16 @@ namespace JobNode.Cli.Queues;
 /// Leases one result at a time, leaving the rest to other consumers. If the command fails, the lease is left to expire and the
 /// result is redelivered.
 /// </remarks>
-internal sealed partial class PullExec(
+internal sealed class PullExec(
     PullVerb pull, PullNotices notices, PullOptions options, ParseResult parsed, ApiClient client)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(500);
 
     private readonly TimeSpan _lease = TimeSpan.FromSeconds(options.LeaseSeconds ?? 60);
+    private readonly ProcessStartInfo _shell = Shell.Prepare(options.Command!);
 
     public async Task RunAsync(CancellationToken cancellation)
     {
-        RestoreSigPipe();
         long remaining = options.Count ?? long.MaxValue;
         while (remaining > 0 && !cancellation.IsCancellationRequested)
         {
@@ -58,38 +58,17 @@ internal sealed partial class PullExec(
         }
     }
 
-    /// <summary>
-    /// .NET ignores SIGPIPE and children inherit that, so a loop piped into 'head -1' would never end. A handled signal is reset
-    /// to its default on exec, so install a harmless function as the handler.
-    /// </summary>
-    private static void RestoreSigPipe()
-    {
-        const int SigPipe = 13;
-        _ = SetHandler(SigPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getppid"));
-    }
-
-    [LibraryImport("libc", EntryPoint = "signal")]
-    private static partial nint SetHandler(int signal, nint handler);
-
     /// <returns>The exit code.</returns>
     private async Task<int> RunCommandAsync(PulledJob job, string key)
     {
-        // Ctrl-C goes to the whole foreground process group. The child ignores it so that it can finish.
-        using Process command = Process.Start(
-            new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {options.Command}"])
-            {
-                UseShellExecute = false,
-                RedirectStandardInput = true,
-                Environment =
-                {
-                    ["JOB_ID"] = job.Id,
-                    ["JOB_RESULT"] = job.Result,
-                    ["JOB_ITERATIONS"] = $"{job.Iterations}",
-                    ["JOB_COMPLETED_AT"] = job.CompletedAt,
-                    ["JOB_NAME"] = job.Name ?? "",
-                    ["JOB_DELIVERIES"] = $"{job.Deliveries}",
-                },
-            })!;
+        _shell.RedirectStandardInput = true;
+        _shell.Environment["JOB_ID"] = job.Id;
+        _shell.Environment["JOB_RESULT"] = job.Result;
+        _shell.Environment["JOB_ITERATIONS"] = $"{job.Iterations}";
+        _shell.Environment["JOB_COMPLETED_AT"] = job.CompletedAt;
+        _shell.Environment["JOB_NAME"] = job.Name ?? "";
+        _shell.Environment["JOB_DELIVERIES"] = $"{job.Deliveries}";
+        using Process command = Process.Start(_shell)!;
 
         // A second Ctrl-C exits immediately and kills the child.
         bool isExiting = false;

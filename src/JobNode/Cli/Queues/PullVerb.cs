@@ -6,6 +6,7 @@ using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Delivery;
 using JobNode.Jobs.Sharing;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
@@ -30,9 +31,12 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     private static readonly TimeSpan ReaderExitTimeout = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Null if the command does not write to the process's standard output.</summary>
-    private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? new StandardOutput() : null;
+    private readonly StandardOutput? _stdout = parsed.Out == Console.Out ? StandardOutput.Open() : null;
 
     private readonly JobScope _scope = new(parsed, client, options.Selection);
+
+    /// <summary>The last pull whose output may not have been read.</summary>
+    private string? _doubtedKey;
 
     public static Verb Create()
     {
@@ -284,19 +288,17 @@ internal sealed class PullVerb(ParseResult parsed, ApiClient client, PullOptions
     /// </summary>
     private bool HasReader(int count = 0, string key = "", TimeSpan timeout = default)
     {
-        if (_stdout?.HasReader(count > 1 ? timeout : TimeSpan.Zero) != false)
+        bool? isOpen = _stdout is null ? true : _stdout.HasReader(count > 1 ? timeout : TimeSpan.Zero);
+        if (isOpen != true && count > 1 && key != _doubtedKey)
         {
-            return true;
+            _doubtedKey = key;
+            string doubt = isOpen is null
+                ? $"this system cannot tell whether all of these {count} results were read."
+                : $"the output was closed, possibly before all of these {count} results were read.";
+            parsed.Error.WriteLine($"jobnode: {doubt} {RetryHint(key)}");
         }
 
-        if (count > 1)
-        {
-            parsed.Error.WriteLine(
-                $"jobnode: the output was closed, possibly before all of these {count} results were read. "
-                + RetryHint(key));
-        }
-
-        return false;
+        return isOpen != false;
     }
 
     public string RetryHint(string key) =>

@@ -8,6 +8,7 @@ using JobNode.Cli.Http;
 using JobNode.Cli.Legacy;
 using JobNode.Cli.Output;
 using JobNode.Jobs.Sharing;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Cli.Queues;
@@ -19,8 +20,8 @@ internal sealed class ResultsVerb(ParseResult parsed, ApiClient client, JobSelec
     private const int PageSize = 1000;
 
     private readonly Sums _output = new(parsed);
-    private readonly string? _outputFile = InputFiles.IdentityOf("/dev/stdout"u8.ToArray());
-    private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? "/";
+    private readonly string? _outputFile = InputFiles.IdentityOf(StandardStream.Output);
+    private readonly string _directory = InputFiles.IdentityOf("."u8.ToArray()) ?? Path.GetFullPath("/");
 
     /// <summary>A hash of the first result for each hash of a path, since a batch may have millions.</summary>
     private readonly Dictionary<ulong, ulong> _resultsByPath = [];

@@ -3,16 +3,17 @@ using System.Runtime.InteropServices;
 using System.Text;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
+using JobNode.Platform;
 
 namespace JobNode.Hashing.Diagnostics;
 
-/// <param name="Core">The CPU number, as in /proc/cpuinfo.</param>
+/// <param name="Core">The system's number of the CPU.</param>
 /// <param name="Chains">The number of chains computed.</param>
 /// <param name="Wrong">The number of chains with a wrong result.</param>
 internal sealed record TestedCore(int Core, long Chains, long Wrong);
 
 /// <summary>Runs known-answer tests on every core to detect faulty hardware.</summary>
-internal static partial class BurnIn
+internal static class BurnIn
 {
     /// <summary>Further lanes repeat the seeds. The count is odd, so that no two registers hold the same chains.</summary>
     public const int Seeds = 17;
@@ -21,8 +22,6 @@ internal static partial class BurnIn
 
     /// <summary>Steps between cancellation checks, a few milliseconds of work. Must divide <see cref="Steps"/>.</summary>
     private const ulong StepsPerCall = 10_000;
-    private const int MaskWords = 128;   // for 8,192 cores
-    private const int WordBits = 64;
 
     /// <summary>
     /// Runs until the duration elapses or a core fails, with at least one round per core and function. Cancellation abandons
@@ -32,7 +31,7 @@ internal static partial class BurnIn
     public static async Task<TestedCore[]> RunAsync(KernelCatalog kernel, TimeSpan duration, CancellationToken token)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(token);
-        return await Task.WhenAll(GetAllowedCores().Select(core => Task.Factory.StartNew(
+        return await Task.WhenAll(Threads.GetAllowedCores().Select(core => Task.Factory.StartNew(
             () => Test(core, [.. HashFunction.All.Select(kernel.CreateLanes)], duration, stop, token),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
@@ -49,7 +48,7 @@ internal static partial class BurnIn
     private static TestedCore Test(
         int core, ChainLanes[] functions, TimeSpan duration, CancellationTokenSource stop, CancellationToken token)
     {
-        int error = PinToCore(core);
+        int error = Threads.PinTo(core);
         if (error != 0)
         {
             stop.Cancel();
@@ -109,27 +108,4 @@ internal static partial class BurnIn
             return lanes.Function.Format(digest) != ExpectedOf(lane, lanes.Function);
         });
     }
-
-    /// <summary>Returns the cores in the affinity mask.</summary>
-    private static IEnumerable<int> GetAllowedCores()
-    {
-        ulong[] mask = new ulong[MaskWords];
-        return GetAffinity(0, MaskWords * sizeof(ulong), mask) == 0
-            ? Enumerable.Range(0, MaskWords * WordBits).Where(core => (mask[core / WordBits] >> (core % WordBits) & 1) != 0)
-            : throw new IOException($"cannot read the CPU affinity mask: {Marshal.GetLastPInvokeErrorMessage()}");
-    }
-
-    /// <summary>Pins the calling thread to a core. Returns 0 on success, otherwise errno.</summary>
-    private static int PinToCore(int core)
-    {
-        ulong[] mask = new ulong[MaskWords];
-        mask[core / WordBits] = 1UL << (core % WordBits);
-        return SetAffinity(0, MaskWords * sizeof(ulong), mask) == 0 ? 0 : Marshal.GetLastPInvokeError();
-    }
-
-    [LibraryImport("libc", EntryPoint = "sched_getaffinity", SetLastError = true)]
-    private static partial int GetAffinity(int thread, nuint bytes, ulong[] mask);
-
-    [LibraryImport("libc", EntryPoint = "sched_setaffinity", SetLastError = true)]
-    private static partial int SetAffinity(int thread, nuint bytes, ulong[] mask);
 }

@@ -1,4 +1,7 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics.X86;
+using System.Text;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Protocol;
@@ -150,8 +153,16 @@ internal static unsafe class HashBenchmark
     }
 
     /// <summary>Returns an empty string on Arm, which reports no name.</summary>
-    private static string ReadCpuName() => File.ReadLines("/proc/cpuinfo")
-        .FirstOrDefault(line => line.StartsWith("model name", StringComparison.Ordinal))?.Split(':', 2)[^1].Trim() ?? "";
+    private static string ReadCpuName()
+    {
+        const int FirstLeaf = unchecked((int)0x8000_0002);
+        int[] name = !X86Base.IsSupported ? [] :
+        [
+            .. Enumerable.Range(FirstLeaf, 3).Select(leaf => X86Base.CpuId(leaf, 0))
+                .SelectMany(words => new[] { words.Eax, words.Ebx, words.Ecx, words.Edx }),
+        ];
+        return Encoding.ASCII.GetString(MemoryMarshal.AsBytes(name.AsSpan())).Trim('\0', ' ');
+    }
 
     private static void HashChunksInLanes(MessageKernel kernel, ulong chunks)
     {

@@ -2,7 +2,7 @@ using System.IO.Compression;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Runtime.Intrinsics.X86;
-using Microsoft.Win32.SafeHandles;
+using JobNode.Platform;
 
 namespace JobNode.Hashing.Kernels;
 
@@ -11,13 +11,10 @@ namespace JobNode.Hashing.Kernels;
 /// (src/JobNode.Kernel512), which is loaded from a memfd and never written to disk.
 /// </summary>
 /// <param name="load">Returns the library's handle, or null if it is not needed.</param>
-internal sealed partial class Avx512Library(Func<nint?> load)
+internal sealed class Avx512Library(Func<nint?> load)
 {
     /// <summary>If set, the library is loaded even where it cannot run, so that any CPU can test a failure to load it.</summary>
     public const string TestVariable = "JOBNODE_TEST_LOAD_AVX512";
-
-    private const uint CloseOnExec = 1;
-    private const uint Executable = 16;
 
     /// <summary>AVX-512 F, DQ, CD, BW and VL, in EBX of CPUID leaf 7.</summary>
     private const uint Subsets = (1u << 16) | (1u << 17) | (1u << 28) | (1u << 30) | (1u << 31);
@@ -27,7 +24,7 @@ internal sealed partial class Avx512Library(Func<nint?> load)
     public static Avx512Library Embedded { get; } = new(() =>
         X86Base.IsSupported && !RuntimeFeature.IsDynamicCodeSupported
         && (IsSupported || Environment.GetEnvironmentVariable(TestVariable) is not null)
-            ? LoadFromMemory(Unpack(), (ulong)ResourceLimits.FileBytes)
+            ? NativeCode.LoadLibrary("jobnode-kernel512", Unpack(), ResourceLimits.FileBytes)
             : null);
 
     /// <summary>Whether the CPU supports the required AVX-512 subsets and the OS has enabled their registers.</summary>
@@ -73,28 +70,6 @@ internal sealed partial class Avx512Library(Func<nint?> load)
         }
     }
 
-    internal static nint LoadFromMemory(ReadOnlySpan<byte> library, ulong maxFileBytes)
-    {
-        // The limit applies to a memfd too. Exceeding it raises SIGXFSZ, which kills a process that does not handle it.
-        if ((ulong)library.Length > maxFileBytes)
-        {
-            throw new DllNotFoundException($"its {library.Length} bytes exceed the file size limit: see 'ulimit -f'");
-        }
-
-        // Hardened systems require MFD_EXEC, but Linux rejects that flag before 6.3.
-        int descriptor = CreateMemoryFile("jobnode-kernel512", CloseOnExec | Executable);
-        descriptor = descriptor >= 0 ? descriptor : CreateMemoryFile("jobnode-kernel512", CloseOnExec);
-        if (descriptor < 0)
-        {
-            throw new DllNotFoundException($"memfd_create: {Marshal.GetLastPInvokeErrorMessage()}");
-        }
-
-        // The library stays mapped after the file is closed.
-        using var file = new SafeFileHandle(descriptor, ownsHandle: true);
-        RandomAccess.Write(file, library, fileOffset: 0);
-        return NativeLibrary.Load($"/proc/self/fd/{descriptor}");
-    }
-
     private static ReadOnlySpan<byte> Unpack()
     {
         using Stream packed = typeof(Avx512Library).Assembly.GetManifestResourceStream("jobnode-kernel512.so.gz")
@@ -104,8 +79,4 @@ internal sealed partial class Avx512Library(Func<nint?> load)
         unpacking.CopyTo(library);
         return library.GetBuffer().AsSpan(0, (int)library.Length);
     }
-
-    [LibraryImport(
-        "libc", EntryPoint = "memfd_create", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int CreateMemoryFile(string name, uint flags);
 }

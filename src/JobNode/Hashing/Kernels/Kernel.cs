@@ -7,7 +7,7 @@ namespace JobNode.Hashing.Kernels;
 /// <remarks>
 /// Managed kernels are invoked through unmanaged function pointers, even from a thread unknown to the runtime (see
 /// <see cref="IdleThread"/>). This is safe because they touch no managed objects and make no calls, and because the managed and
-/// native calling conventions are the same on Linux.
+/// native calling conventions are the same for pointers and integers.
 /// </remarks>
 /// <param name="function">The hash function.</param>
 /// <param name="lanes">The number of parallel hashes: at most 17 with 64-bit words, or 32 with 32-bit words.</param>

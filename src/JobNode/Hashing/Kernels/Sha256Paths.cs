@@ -7,7 +7,7 @@ namespace JobNode.Hashing.Kernels;
 /// <summary>The SHA-256 kernels of each instruction set.</summary>
 internal static unsafe class Sha256Paths
 {
-    private static readonly KernelPath s_scalar = AdvSimd.Arm64.IsSupported
+    private static readonly KernelPath s_scalar = !Avx2.IsSupported
         ? new("scalar", Chains(1, 1, &ScalarSha256Kernels.Advance1))
         {
             MessageKernels = [Messages(1, 1, &ScalarSha256Kernels.Absorb1)],
@@ -39,7 +39,7 @@ internal static unsafe class Sha256Paths
                 MessageKernels = [Messages(4, 4, &NeonSha256MessageKernels.Absorb4)],
             });
         }
-        else
+        else if (Avx2.IsSupported)
         {
             paths.Add(new("avx2", Chains(8, 8, &Avx2Sha256Kernels.Advance8))
             {
@@ -70,6 +70,7 @@ internal static unsafe class Sha256Paths
             paths.Add(path);
         }
 
+        warnings.AddRange(X86Sha256.Warning is { } warning ? [warning] : []);
         return s_dedicated is null ? paths : [.. paths, s_dedicated];
     }
 

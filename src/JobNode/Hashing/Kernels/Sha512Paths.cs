@@ -8,20 +8,22 @@ namespace JobNode.Hashing.Kernels;
 internal static unsafe class Sha512Paths
 {
     /// <summary>The fastest single-message kernel, not yet self-tested.</summary>
-    public static readonly MessageKernel Stream = AdvSimd.Arm64.IsSupported
+    public static readonly MessageKernel Stream = !Avx2.IsSupported
         ? ArmSha512.FindPath()?.MessageKernels[0] ?? Messages(1, 1, &ArmMessageKernels.Absorb1)
         : Messages(1, 1, &StreamKernels.Absorb1);
 
     public static List<KernelPath> Find(List<string> warnings)
     {
-        if (AdvSimd.Arm64.IsSupported)
+        if (!Avx2.IsSupported)
         {
-            return
+            // Arm's scalar kernels are plain C#. They also serve the portable build on older x86 processors and in emulators.
+            KernelPath scalar = new("scalar", Chains(1, 1, &ArmKernels.Advance1))
+            {
+                MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)],
+            };
+            return !AdvSimd.Arm64.IsSupported ? [scalar] :
             [
-                new("scalar", Chains(1, 1, &ArmKernels.Advance1))
-                {
-                    MessageKernels = [Messages(1, 1, &ArmMessageKernels.Absorb1)],
-                },
+                scalar,
                 new("neon", Chains(2, 2, &ArmKernels.Advance2), Chains(4, 2, &ArmKernels.Advance4))
                 {
                     MessageKernels = [Messages(2, 2, &ArmMessageKernels.Absorb2), Messages(4, 2, &ArmMessageKernels.Absorb4)],

@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Threading.Channels;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
+using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Hashing.Messages;

@@ -2,17 +2,16 @@ using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using JobNode.Hashing.Kernels;
 using JobNode.Jobs;
+using JobNode.Platform;
 using Microsoft.Win32.SafeHandles;
 using static JobNode.Hashing.HashFunction;
 
 namespace JobNode.Hashing.Messages;
 
 /// <summary>A file that is being hashed: its handle, buffer and hash value. It is reused for one file after another.</summary>
-internal sealed unsafe partial class FileLane
+internal sealed unsafe class FileLane
 {
     private const int CacheLineBytes = 64;
-    private const int Interrupted = 4;
-    private const int WouldBlock = 11;
 
     private readonly HashFunction _function;
     private readonly ulong[] _state = new ulong[StateWords];
@@ -103,12 +102,18 @@ internal sealed unsafe partial class FileLane
         _next = (byte*)((Marshal.UnsafeAddrOfPinnedArrayElement(_buffer, 0) + CacheLineBytes - 1) & -CacheLineBytes);
         int filled = 0;
 
-        // Only an empty read marks the end: pipes and files in /proc also return short ones.
-        for (nint read = -1; filled < _capacity && read != 0 && _error is null; filled += (int)Math.Max(0, read))
+        try
         {
-            cancellation.ThrowIfCancellationRequested();
-            read = Read(_file, _next + filled, _capacity - filled);
-            _error = read < 0 ? HandleReadError(_file) : null;
+            // Only an empty read marks the end: pipes and files in /proc also return short ones.
+            for (int read = -1; filled < _capacity && read != 0; filled += read)
+            {
+                cancellation.ThrowIfCancellationRequested();
+                read = FileSystem.Current.Read(_file, new Span<byte>(_next + filled, _capacity - filled));
+            }
+        }
+        catch (IOException error)
+        {
+            _error = error.Message;
         }
 
         _length += filled;
@@ -126,26 +131,6 @@ internal sealed unsafe partial class FileLane
         _file?.Dispose();
         _file = null;
     }
-
-    /// <summary>Returns the reason for the failure, or null if the read should be retried.</summary>
-    private static string? HandleReadError(SafeFileHandle file)
-    {
-        int error = Marshal.GetLastPInvokeError();
-        if (error == WouldBlock)
-        {
-            // An inherited pipe or terminal may be non-blocking. This is a struct pollfd that waits for POLLIN.
-            int* request = stackalloc int[] { (int)file.DangerousGetHandle(), 1 };
-            _ = Poll(request, 1, Timeout.Infinite);
-        }
-
-        return error is Interrupted or WouldBlock ? null : Marshal.GetPInvokeErrorMessage(error);
-    }
-
-    [LibraryImport("libc", EntryPoint = "read", SetLastError = true)]
-    private static partial nint Read(SafeFileHandle file, byte* buffer, nint count);
-
-    [LibraryImport("libc", EntryPoint = "poll")]
-    private static partial int Poll(int* requests, nuint count, int timeoutMs);
 
     /// <summary>Appends the padding, so that the last blocks also run in a lane.</summary>
     /// <returns>The new number of buffered bytes.</returns>

@@ -3,10 +3,10 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using JobNode.Api;
 using JobNode.Api.Status;
-using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Health;
 using JobNode.Hosting.Telemetry.Legacy;
+using JobNode.Platform;
 using JobNode.Protocol;
 using JobNode.Raft;
 using JobNode.Raft.DotNext;
@@ -257,7 +257,7 @@ internal sealed class NodeMetrics : IDisposable
         double maxFiles = limit == long.MaxValue ? double.PositiveInfinity : limit;
         _meter.CreateObservableGauge("process.start_time_seconds", () => started);
         _meter.CreateObservableGauge("process.max_fds", () => maxFiles);
-        _meter.CreateObservableGauge("process.open_fds", () => Directory.EnumerateFileSystemEntries("/proc/self/fd").Count());
+        _meter.CreateObservableGauge("process.open_fds", ResourceLimits.CountOpenFiles);
         _meter.CreateObservableGauge("process.resident_memory_bytes", () => Environment.WorkingSet);
         _meter.CreateObservableCounter("process.cpu_seconds", () => Environment.CpuUsage.TotalTime.TotalSeconds);
     }

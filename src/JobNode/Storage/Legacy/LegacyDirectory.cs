@@ -1,6 +1,7 @@
 // Needed for data directories of version 0.1, including those that 0.2 to 0.4 have modified.
 using System.Text;
 using System.Text.RegularExpressions;
+using JobNode.Platform;
 using JobNode.Settings;
 
 namespace JobNode.Storage.Legacy;
@@ -84,7 +85,7 @@ internal static partial class LegacyDirectory
         {
             archive = data.Archive();
             DurableFile.WriteText(file, IdLine(self.Id) + "\n");
-            UnixFile.Of(path).ChownTree(path);
+            FileOwner.Of(path).ChownTree(path);
         }
 
         return $"{path} is a jobnode 0.1 data directory again. Start that version there, and save the jobs with 'jobnode "

@@ -1,21 +1,22 @@
 using System.Runtime.InteropServices;
+using JobNode.Platform.Posix;
 
-namespace JobNode.Hosting;
+namespace JobNode.Platform;
 
 /// <summary>
 /// Handles the signals that would otherwise kill the process before the node has drained. SIGTERM and Ctrl-C already cancel every
-/// command (<see cref="Cli.CommandLine"/>).
+/// command.
 /// </summary>
 internal sealed class ShutdownSignals : IDisposable
 {
-    // Linux signal numbers, for which .NET has no names.
+    // .NET has no names for these. macOS has other numbers for the first two, and its runtime uses one of them itself.
     private const PosixSignal Sigusr1 = (PosixSignal)10;
     private const PosixSignal Sigusr2 = (PosixSignal)12;
     private const PosixSignal Sigxcpu = (PosixSignal)24;
     private const PosixSignal Sigxfsz = (PosixSignal)25;
 
     private readonly CancellationTokenSource _stop;
-    private readonly PosixSignalRegistration[] _handlers;
+    private readonly List<PosixSignalRegistration> _handlers;
 
     /// <param name="stop">Canceled by SIGTERM and Ctrl-C.</param>
     public ShutdownSignals(CancellationToken stop)
@@ -23,16 +24,21 @@ internal sealed class ShutdownSignals : IDisposable
         _stop = CancellationTokenSource.CreateLinkedTokenSource(stop);
 
         // Without a terminal, SIGHUP conventionally means "reload". The node reloads changed files anyway.
-        bool hasTerminal = File.ReadAllText("/proc/self/stat").Split(") ")[^1].Split(' ')[4] != "0";
         _handlers =
         [
-            Handle(PosixSignal.SIGHUP, hasTerminal ? "its terminal was closed (SIGHUP)" : null),
-            Handle(PosixSignal.SIGQUIT, "it got SIGQUIT"),
-            Handle(Sigxcpu, "it has used up its CPU time (SIGXCPU): see 'ulimit -t', or LimitCPU= in systemd"),
-            Handle(Sigxfsz, null), // The write fails with EFBIG instead.
-            Handle(Sigusr1, null),
-            Handle(Sigusr2, null),
+            Handle(PosixSignal.SIGHUP, HasTerminal() ? "its terminal was closed (SIGHUP)" : null),
+            Handle(PosixSignal.SIGQUIT, OperatingSystem.IsWindows() ? "it got Ctrl-Break" : "it got SIGQUIT"),
         ];
+        if (!OperatingSystem.IsWindows())
+        {
+            _handlers.Add(Handle(Sigxcpu, "it has used up its CPU time (SIGXCPU): see 'ulimit -t', or LimitCPU= in systemd"));
+            _handlers.Add(Handle(Sigxfsz, null)); // The write fails with EFBIG instead.
+        }
+
+        if (OperatingSystem.IsLinux())
+        {
+            _handlers.AddRange(Handle(Sigusr1, null), Handle(Sigusr2, null));
+        }
     }
 
     /// <summary>Canceled when the node should stop.</summary>
@@ -49,6 +55,9 @@ internal sealed class ShutdownSignals : IDisposable
 
         _stop.Dispose();
     }
+
+    private static bool HasTerminal() => OperatingSystem.IsWindows()
+        || (Libc.Open("/dev/tty\0"u8, Libc.ReadOnlyCloseOnExec) is >= 0 and int terminal && Libc.Close(terminal) == 0);
 
     /// <summary>A null reason ignores the signal.</summary>
     private PosixSignalRegistration Handle(PosixSignal signal, string? reason) => PosixSignalRegistration.Create(

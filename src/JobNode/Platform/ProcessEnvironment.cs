@@ -1,38 +1,24 @@
 using System.Runtime.InteropServices;
-using JobNode.Hashing;
+using JobNode.Platform.Posix;
 
-namespace JobNode.Hosting;
+namespace JobNode.Platform;
 
-/// <summary>Normalizes inherited process state that .NET does not expect.</summary>
+/// <summary>Normalizes inherited process state that .NET does not expect, as init scripts and containers leave it.</summary>
 internal static partial class ProcessEnvironment
 {
     /// <summary>Must run before anything uses the console, local time or a child process.</summary>
     public static void Normalize()
     {
-        ReopenStandardStreams();
-        ResetSignals();
-        ReadTimeZone();
-    }
-
-    /// <summary>Checks the resource limits below which the runtime eventually fails without a diagnostic.</summary>
-    /// <exception cref="IOException">A limit is too low. The message says how to raise it.</exception>
-    public static void RequireLimits()
-    {
-        foreach ((string name, long limit, long min, string remedy) in ((string, long, long, string)[])
-        [
-            ("Max address space", ResourceLimits.AddressSpaceBytes, 3_000_000_000,
-                "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
-            ("Max open files", ResourceLimits.OpenFiles, 64, "'ulimit -n', or LimitNOFILE= in systemd"),
-            ("Max file size", ResourceLimits.FileBytes, 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
-        ])
+        if (OperatingSystem.IsLinux())
         {
-            if (limit < min)
-            {
-                throw new IOException(
-                    $"The process limit \"{name}\" is {limit}, but a node needs at least {min}. Raise it: {remedy}.");
-            }
+            ReopenStandardStreams();
+            ResetSignals();
+            ReadTimeZone();
         }
     }
+
+    /// <summary>Makes new files private to their owner. On Windows, they inherit that from the data directory.</summary>
+    public static void RestrictUmask() => _ = OperatingSystem.IsWindows() ? 0 : Libc.Umask(Convert.ToUInt32("077", 8));
 
     /// <summary>
     /// Init scripts may close the standard streams. The next files opened would reuse their descriptors, and log output would be
@@ -49,10 +35,10 @@ internal static partial class ProcessEnvironment
         for (int stream = 0; stream <= 2; stream++)
         {
             // An inherited descriptor is open and has FD_CLOEXEC clear.
-            if (Fcntl(stream, GetFlags) != 0)
+            if (Libc.Fcntl(stream, GetFlags) != 0)
             {
                 // Open stdin and stdout in the wrong direction, so that reading input or printing results still fails.
-                int devNull = Open("/dev/null", stream switch { 0 => WriteOnly, 1 => ReadOnly, _ => ReadAndWrite });
+                int devNull = Libc.Open("/dev/null\0"u8, stream switch { 0 => WriteOnly, 1 => ReadOnly, _ => ReadAndWrite });
                 if (devNull < 0 || Dup2(devNull, stream) < 0)
                 {
                     return;
@@ -60,7 +46,7 @@ internal static partial class ProcessEnvironment
 
                 if (devNull != stream)
                 {
-                    _ = Close(devNull);
+                    _ = Libc.Close(devNull);
                 }
 
                 hasOpened = true;
@@ -85,7 +71,7 @@ internal static partial class ProcessEnvironment
         const int Unblock = 1;
         byte[] all = new byte[128];
         all.AsSpan().Fill(byte.MaxValue);
-        _ = SetHandler(Sigchld, Default);
+        _ = Libc.SetSignalHandler(Sigchld, Default);
         _ = SetSignalMask(Unblock, all, 0);
     }
 
@@ -108,24 +94,12 @@ internal static partial class ProcessEnvironment
         }
     }
 
-    [LibraryImport("libc", EntryPoint = "fcntl")]
-    private static partial int Fcntl(int descriptor, int command);
-
-    [LibraryImport("libc", EntryPoint = "open", StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "dup2")]
+    [LibraryImport(Libc.Name, EntryPoint = "dup2")]
     private static partial int Dup2(int descriptor, int copy);
 
-    [LibraryImport("libc", EntryPoint = "close")]
-    private static partial int Close(int descriptor);
-
-    [LibraryImport("libc", EntryPoint = "execv", StringMarshalling = StringMarshalling.Utf8)]
+    [LibraryImport(Libc.Name, EntryPoint = "execv", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Execute(string path, string?[] arguments);
 
-    [LibraryImport("libc", EntryPoint = "signal")]
-    private static partial nint SetHandler(int signal, nint handler);
-
-    [LibraryImport("libc", EntryPoint = "pthread_sigmask")]
+    [LibraryImport(Libc.Name, EntryPoint = "pthread_sigmask")]
     private static partial int SetSignalMask(int how, byte[] signals, nint previous);
 }

@@ -1,0 +1,105 @@
+using System.Text;
+using JobNode.Platform.Posix;
+using JobNode.Platform.Windows;
+using Microsoft.Win32.SafeHandles;
+
+namespace JobNode.Platform;
+
+/// <summary>The file operations that .NET lacks, or that differ between systems.</summary>
+/// <remarks>
+/// A user's paths are bytes, as sha512sum has them, because .NET cannot name a file whose name is not UTF-8. The message of an
+/// exception about such a path is only the reason, without the path.
+/// </remarks>
+internal abstract class FileSystem
+{
+    public static FileSystem Current { get; } =
+        OperatingSystem.IsWindows() ? new WindowsFileSystem()
+        : OperatingSystem.IsMacOS() ? new MacFileSystem()
+        : new LinuxFileSystem();
+
+    /// <summary>Returns the paths that command-line arguments stand for, with forward slashes.</summary>
+    /// <exception cref="FileNotFoundException">A pattern matches nothing.</exception>
+    public virtual IEnumerable<byte[]> ToPaths(string[] arguments) => arguments.Select(Encoding.UTF8.GetBytes);
+
+    /// <returns>The default value if there is no such file, or it is out of reach.</returns>
+    public abstract FileStatus Stat(byte[] path, bool followsLinks = true);
+
+    /// <inheritdoc cref="Stat(byte[], bool)"/>
+    public FileStatus Stat(string path) => Stat(Encoding.UTF8.GetBytes(path));
+
+    /// <summary>Returns the absolute path without symbolic links, or null if the path does not lead to a file.</summary>
+    public abstract byte[]? Resolve(byte[] path);
+
+    /// <summary>The same for the file that a standard stream is redirected to.</summary>
+    public abstract byte[]? Resolve(StandardStream stream);
+
+    /// <summary>Lists a directory. An entry's type may be unknown.</summary>
+    /// <exception cref="IOException">It cannot be read.</exception>
+    public virtual List<(byte[] Name, FileType Type)> List(byte[] directory)
+    {
+        try
+        {
+            var all = new EnumerationOptions { AttributesToSkip = FileAttributes.None, IgnoreInaccessible = false };
+            return
+            [
+                .. new DirectoryInfo(Encoding.UTF8.GetString(directory)).EnumerateFileSystemInfos("*", all)
+                    .Select(entry => (Encoding.UTF8.GetBytes(entry.Name), TypeOf(entry))),
+            ];
+        }
+        catch (UnauthorizedAccessException error)
+        {
+            throw new IOException("Permission denied", error);
+        }
+    }
+
+    /// <summary>Opens a file without a lock. .NET takes one, and so fails on a file that another program has locked.</summary>
+    /// <exception cref="FileNotFoundException">There is no such file.</exception>
+    /// <exception cref="UnauthorizedAccessException">This user may not read it.</exception>
+    /// <exception cref="IOException">It cannot be opened for another reason.</exception>
+    public abstract SafeFileHandle OpenRead(byte[] path);
+
+    /// <summary>Returns a handle that does not close the stream.</summary>
+    public abstract SafeFileHandle Open(StandardStream stream);
+
+    /// <summary>Reads at the current position of a file, pipe or device, and waits for data.</summary>
+    /// <returns>The number of bytes; 0 only at the end.</returns>
+    /// <exception cref="IOException">The read failed.</exception>
+    public abstract int Read(SafeFileHandle file, Span<byte> buffer);
+
+    /// <summary>Opens a file for writing. If that creates it, only this user gets access.</summary>
+    public abstract FileStream CreatePrivate(string path, FileMode mode);
+
+    /// <summary>Creates a directory that only this user can access, and any missing parents.</summary>
+    public abstract void CreatePrivateDirectory(string path);
+
+    /// <summary>Whether other users have no access. File systems such as FAT ignore the permissions of a new file.</summary>
+    public abstract bool IsPrivate(FileStream file);
+
+    /// <summary>Creates a new file that others may read, as far as the umask or the directory allows.</summary>
+    public abstract FileStream CreatePublic(string path);
+
+    /// <summary>Renames a file over another one, atomically.</summary>
+    public virtual void Replace(string source, string destination) => File.Move(source, destination, overwrite: true);
+
+    /// <summary>Writes a file through all caches to the disk. .NET 10 ignores the errors of its own flush.</summary>
+    /// <param name="file">A file, or the result of <see cref="OpenDirectory"/>.</param>
+    /// <param name="isDataOnly">Whether the timestamps may be left out.</param>
+    /// <returns>The system's error code, or 0.</returns>
+    public abstract int Sync(SafeFileHandle file, bool isDataOnly);
+
+    /// <summary>Opens a directory for <see cref="Sync"/>.</summary>
+    /// <returns>Null on failure, with the system's error code.</returns>
+    public abstract SafeFileHandle? OpenDirectory(string path, out int error);
+
+    /// <summary>Whether an error code means that this directory neither supports nor needs a sync.</summary>
+    public abstract bool IsSyncUnsupported(int error);
+
+    /// <summary>Whether opening a file failed because another process has opened it with <see cref="FileShare.None"/>.</summary>
+    public abstract bool IsLocked(Exception error);
+
+    /// <summary>Returns the space that this user has left on a directory's volume.</summary>
+    public virtual long GetFreeBytes(string directory) => new DriveInfo(directory).AvailableFreeSpace;
+
+    /// <summary>.NET does not tell pipes and devices from regular files.</summary>
+    protected virtual FileType TypeOf(FileSystemInfo entry) => FileType.Unknown;
+}

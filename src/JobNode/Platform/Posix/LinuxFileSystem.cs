@@ -1,0 +1,111 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using System.Text;
+using Microsoft.Win32.SafeHandles;
+
+namespace JobNode.Platform.Posix;
+
+[UnsupportedOSPlatform("windows")]
+internal sealed unsafe partial class LinuxFileSystem : PosixFileSystem
+{
+    /// <summary>Recovers the names that are not UTF-8 or end in a carriage return, as a shell's wildcard passes them.</summary>
+    public override IEnumerable<byte[]> ToPaths(string[] arguments)
+    {
+        ILookup<string, byte[]> raw = ReadArguments();
+        Dictionary<string, Queue<byte[]>> unused = [];
+        foreach (string argument in arguments)
+        {
+            string key = LossyKey(argument);
+            if (!unused.TryGetValue(key, out Queue<byte[]>? paths))
+            {
+                unused[key] = paths = new(raw[key].Where(path => Stat(path).Type != FileType.Unknown));
+            }
+
+            yield return paths.TryDequeue(out byte[]? path) ? path : Encoding.UTF8.GetBytes(argument);
+        }
+    }
+
+    public override FileStatus Stat(byte[] path, bool followsLinks = true)
+    {
+        const int CurrentDirectory = -100;
+        const int NoFollow = 0x100;
+        const uint BasicStats = 0x7ff;
+
+        // struct statx has the same layout on every architecture.
+        Span<byte> stat = stackalloc byte[256];
+        return Statx(CurrentDirectory, [.. path, 0], followsLinks ? 0 : NoFollow, BasicStats, stat) != 0 ? default : new(
+            TypeOf(BitConverter.ToUInt16(stat[28..])),
+            Size: BitConverter.ToInt64(stat[40..]),
+            new FileOwner(BitConverter.ToUInt32(stat[20..]), BitConverter.ToUInt32(stat[24..])),
+            Device: BitConverter.ToUInt64(stat[136..]),
+            Inode: BitConverter.ToUInt64(stat[32..]),
+            ModifiedAt: ReadTime(stat[112..]),
+            ChangedAt: ReadTime(stat[96..]));
+    }
+
+    public override byte[]? Resolve(StandardStream stream) =>
+        Resolve(Encoding.UTF8.GetBytes($"{Libc.Descriptors}/{(int)stream}"));
+
+    public override List<(byte[] Name, FileType Type)> List(byte[] directory)
+    {
+        // In struct dirent, on every 64-bit architecture.
+        const int TypeOffset = 18;
+        const int NameOffset = 19;
+        nint stream = OpenDirectoryStream([.. directory, 0]) is not 0 and var opened ? opened : throw LastError();
+        try
+        {
+            List<(byte[], FileType)> entries = [];
+            for (byte* entry; (entry = ReadDirectoryStream(stream)) is not null;)
+            {
+                ReadOnlySpan<byte> name = MemoryMarshal.CreateReadOnlySpanFromNullTerminated(entry + NameOffset);
+                if (!name.SequenceEqual("."u8) && !name.SequenceEqual(".."u8))
+                {
+                    entries.Add((name.ToArray(), (FileType)entry[TypeOffset]));
+                }
+            }
+
+            return Marshal.GetLastPInvokeError() == 0 ? entries : throw LastError();
+        }
+        finally
+        {
+            _ = CloseDirectoryStream(stream);
+        }
+    }
+
+    protected override bool TrySync(SafeFileHandle file, bool isDataOnly) =>
+        (isDataOnly ? FDataSync(file) : Libc.FSync(file)) == 0;
+
+    /// <summary>Returns the process's arguments as they were before .NET decoded them, by <see cref="LossyKey"/>.</summary>
+    private static ILookup<string, byte[]> ReadArguments()
+    {
+        const string Path = "/proc/self/cmdline";
+        byte[] line = File.Exists(Path) ? File.ReadAllBytes(Path) : [];
+        List<byte[]> arguments = [];
+        foreach (Range argument in line.AsSpan().Split((byte)0))
+        {
+            arguments.Add(line[argument]);
+        }
+
+        return arguments.ToLookup(argument => LossyKey(Encoding.UTF8.GetString(argument)));
+    }
+
+    /// <summary>Decoders differ in how many replacement characters they write for invalid bytes.</summary>
+    private static string LossyKey(string argument) => argument.TrimEnd('\r').Replace("\uFFFD", "", StringComparison.Ordinal);
+
+    private static IOException LastError() => new(Marshal.GetLastPInvokeErrorMessage());
+
+    [LibraryImport(Libc.Name, EntryPoint = "statx", SetLastError = true)]
+    private static partial int Statx(int directory, ReadOnlySpan<byte> path, int flags, uint wanted, Span<byte> stat);
+
+    [LibraryImport(Libc.Name, EntryPoint = "fdatasync", SetLastError = true)]
+    private static partial int FDataSync(SafeFileHandle file);
+
+    [LibraryImport(Libc.Name, EntryPoint = "opendir", SetLastError = true)]
+    private static partial nint OpenDirectoryStream(ReadOnlySpan<byte> path);
+
+    [LibraryImport(Libc.Name, EntryPoint = "readdir", SetLastError = true)]
+    private static partial byte* ReadDirectoryStream(nint stream);
+
+    [LibraryImport(Libc.Name, EntryPoint = "closedir")]
+    private static partial int CloseDirectoryStream(nint stream);
+}

@@ -1,0 +1,49 @@
+using System.Diagnostics;
+using JobNode.Platform.Posix;
+
+namespace JobNode.Platform;
+
+/// <summary>This process's soft limits, as set by <c>ulimit</c>. <see cref="long.MaxValue"/> means unlimited.</summary>
+internal static unsafe class ResourceLimits
+{
+    public static long FileBytes => Read(resource: 1);
+
+    /// <summary>.NET has already raised this one to the hard limit.</summary>
+    public static long OpenFiles => Read(resource: OperatingSystem.IsMacOS() ? 8 : 7);
+
+    private static long AddressSpaceBytes => Read(resource: OperatingSystem.IsMacOS() ? 5 : 9);
+
+    public static int CountOpenFiles()
+    {
+        using Process? self = OperatingSystem.IsWindows() ? Process.GetCurrentProcess() : null;
+        return self?.HandleCount ?? Directory.EnumerateFileSystemEntries(Libc.Descriptors).Count();
+    }
+
+    /// <summary>Checks the limits below which a node's runtime eventually fails without a diagnostic.</summary>
+    /// <exception cref="IOException">A limit is too low. The message says how to raise it.</exception>
+    public static void RequireEnough()
+    {
+        foreach ((string name, long limit, long min, string remedy) in ((string, long, long, string)[])
+        [
+            ("Max address space", AddressSpaceBytes, 3_000_000_000,
+                "'ulimit -v', or LimitAS= in systemd; use --max-memory to limit a node instead"),
+            ("Max open files", OpenFiles, 64, "'ulimit -n', or LimitNOFILE= in systemd"),
+            ("Max file size", FileBytes, 1_000_000, "'ulimit -f', or LimitFSIZE= in systemd"),
+        ])
+        {
+            if (limit < min)
+            {
+                throw new IOException(
+                    $"The process limit \"{name}\" is {limit}, but a node needs at least {min}. Raise it: {remedy}.");
+            }
+        }
+    }
+
+    private static long Read(int resource)
+    {
+        ulong* softAndHard = stackalloc ulong[2];
+        return !OperatingSystem.IsWindows() && Libc.GetLimit(resource, softAndHard) == 0
+            ? long.CreateSaturating(softAndHard[0])
+            : long.MaxValue;
+    }
+}

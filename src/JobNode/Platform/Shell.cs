@@ -1,0 +1,71 @@
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using System.Text.RegularExpressions;
+using JobNode.Platform.Posix;
+using JobNode.Platform.Windows;
+
+namespace JobNode.Platform;
+
+/// <summary>The user's shell: a POSIX one, or PowerShell and cmd.exe.</summary>
+internal static partial class Shell
+{
+    /// <summary>The command that shows which process listens on a port.</summary>
+    public static string ListPortsCommand =>
+        OperatingSystem.IsWindows() ? "netstat -ano" : OperatingSystem.IsMacOS() ? "lsof -iTCP -sTCP:LISTEN" : "ss -ltnp";
+
+    /// <summary>The command that shows this machine's addresses.</summary>
+    public static string ListAddressesCommand =>
+        OperatingSystem.IsWindows() ? "ipconfig" : OperatingSystem.IsMacOS() ? "ifconfig" : "ip address";
+
+    /// <summary>Says how to keep the shell from garbling text that is not ASCII on standard output. Null if it cannot.</summary>
+    public static string? EncodingWarning => OperatingSystem.IsWindows() && WindowsOutput.MayBeMisread
+        ? "some names are not ASCII. If PowerShell garbles them, first run: [Console]::OutputEncoding = [Text.Encoding]::UTF8"
+        : null;
+
+    /// <summary>Returns the command that removes an environment variable.</summary>
+    public static string UnsetCommand(string variable) =>
+        OperatingSystem.IsWindows() ? $"Remove-Item Env:{variable}" : $"unset {variable}";
+
+    /// <summary>Quotes a word of a command that the user may copy, if necessary.</summary>
+    public static string Quote(string word) =>
+        OperatingSystem.IsWindows() ? QuoteForWindows(word)
+        : PosixSafe().IsMatch(word) ? word
+        : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+
+    /// <summary>Prepares a user's command. It gets its input from variables, and ignores Ctrl-C so that it can finish.</summary>
+    /// <exception cref="PlatformNotSupportedException">There is no POSIX shell.</exception>
+    public static ProcessStartInfo Prepare(string command)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            // cmd.exe expands variables before it parses a line, so a job's name could run commands.
+            throw new PlatformNotSupportedException(
+                "--exec needs a POSIX shell, which Windows lacks. Use a client library, or read the results in PowerShell: "
+                + "jobnode pull --follow --json | ForEach-Object { $_ | ConvertFrom-Json }");
+        }
+
+        // .NET ignores SIGPIPE and children inherit that, so a loop piped into 'head -1' would never end. A handled signal is
+        // reset to its default on exec, so install a harmless function as the handler.
+        const int SigPipe = 13;
+        _ = Libc.SetSignalHandler(SigPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getppid"));
+        return new ProcessStartInfo("/bin/sh", ["-c", $"trap '' INT; {command}"]) { UseShellExecute = false };
+    }
+
+    /// <summary>Both shells understand double quotes, but expand variables in them. Single quotes are PowerShell's.</summary>
+    internal static string QuoteForWindows(string word) =>
+        WindowsSafe().IsMatch(word) ? word
+        : !UnsafeInDoubleQuotes().IsMatch(word) ? $"\"{word}\""
+        : $"'{SingleQuotes().Replace(word, "$0$0")}'";
+
+    [GeneratedRegex(@"^[\w@%+=:,./-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    private static partial Regex PosixSafe();
+
+    [GeneratedRegex(@"^[\w+:./\\-]+\z", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    private static partial Regex WindowsSafe();
+
+    [GeneratedRegex("""[$`%"“”„]|\\\z""", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    private static partial Regex UnsafeInDoubleQuotes();
+
+    [GeneratedRegex("['‘’‚‛]", RegexOptions.None, matchTimeoutMilliseconds: 60_000)]
+    private static partial Regex SingleQuotes();
+}

@@ -1,0 +1,56 @@
+using System.Net.Sockets;
+using JobNode.Platform.Posix;
+using JobNode.Platform.Windows;
+
+namespace JobNode.Platform;
+
+/// <summary>The socket operations that differ between systems.</summary>
+internal static class Tcp
+{
+    /// <summary>Makes the connection fail within about three seconds if the peer's machine disappears.</summary>
+    public static void EnableKeepAlive(Socket socket)
+    {
+        const int UserTimeout = 18;
+        socket.NoDelay = true;
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 1);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 1);
+        if (OperatingSystem.IsLinux())
+        {
+            // This also covers a connection with unacknowledged data.
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, UserTimeout, BitConverter.GetBytes(3_000));
+        }
+        else
+        {
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 3);
+        }
+    }
+
+    /// <summary>Whether the peer has closed or reset the connection, even if some of its data is still unread.</summary>
+    public static bool IsClosedByPeer(Socket socket)
+    {
+        if (OperatingSystem.IsWindows())
+        {
+            // WSAPOLLFD: the socket, then 16 bits each of requested and returned events.
+            const int ReadNormal = 0x100;
+            const int ErrorOrHangUp = 3;
+            Span<nint> request = [socket.Handle, ReadNormal];
+            return Win32.Poll(request, 1, timeoutMs: 0) > 0 && ((request[1] >> 16) & ErrorOrHangUp) != 0;
+        }
+
+        // macOS reports the end of the input as a hangup, and Linux as an event of its own.
+        const short ReadHangUp = 0x2000;
+        int events = Libc.Poll(socket.SafeHandle, OperatingSystem.IsMacOS() ? Libc.PollIn : ReadHangUp, timeoutMs: 0);
+        return (events & (ReadHangUp | Libc.PollHangUp | Libc.PollError)) != 0;
+    }
+
+    /// <summary>Names the usual reason on this system why a port cannot be bound. Null if there is none.</summary>
+    public static string? FindPortOwner(int port, SocketError error) => error switch
+    {
+        SocketError.AddressAlreadyInUse when OperatingSystem.IsMacOS() && port is 5000 or 7000 =>
+            "macOS uses this port for its AirPlay Receiver. Turn that off in System Settings",
+        SocketError.AccessDenied when OperatingSystem.IsWindows() =>
+            "Windows has reserved this port, usually for Hyper-V or WSL, or another program has. Free it",
+        _ => null,
+    };
+}
