@@ -146,14 +146,11 @@ INLINE void absorb(uint32_t *values, const uint32_t *constants, const uint8_t *c
 DEFINE_ABSORB(1)
 DEFINE_ABSORB(2)
 
-// Returns the chain kernel for one to four lanes.
-void *jobnode_x86_advance(int lanes)
+// Returns the chain kernel for one to four lanes, or the message kernel for one or two: more would spill registers, and are
+// slower on Zen 3. flat.ld puts this section first.
+__attribute__((section(".text.entry"))) void *jobnode_x86_kernel(int is_for_messages, int lanes)
 {
+    if (is_for_messages)
+        return lanes == 1 ? absorb_1 : absorb_2;
     return lanes == 1 ? advance_1 : lanes == 2 ? advance_2 : lanes == 3 ? advance_3 : advance_4;
-}
-
-// Returns the message kernel for one or two lanes. More would spill registers, and are slower on Zen 3.
-void *jobnode_x86_absorb(int lanes)
-{
-    return lanes == 1 ? absorb_1 : absorb_2;
 }
