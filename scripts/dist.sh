@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds a release in artifacts/dist: packages, archives and container images for x86-64 and 64-bit Arm, the installer, the
-# clients, the Helm chart, an SBOM and checksums. Usage: scripts/dist.sh
+# Builds a release in artifacts/dist: packages, archives and container images for Linux, archives for Windows and macOS, the .NET
+# tool, the installer, the clients, the Helm chart, an SBOM and checksums. Usage: scripts/dist.sh
 # Environment: RELEASE, the URL where it will be published. If unset, users must pass the URL to install.sh.
 # IMAGE, the repository where the image will be published. If unset, users must set the chart's image.repository.
 set -euo pipefail
@@ -19,6 +19,9 @@ rm -rf "$dist"
 mkdir -p "$dist"
 mv artifacts/jobnode_*.deb artifacts/jobnode-linux-*.tar.gz artifacts/jobnode-image-*.tar.gz "$dist/"
 sed "s|@RELEASE@|${RELEASE:-}|" deploy/install.sh >"$dist/install.sh"
+bash scripts/portable.sh "$dist"
+bash scripts/tool.sh "$dist" linux-x64 artifacts/jobnode
+bash scripts/tool.sh "$dist" linux-arm64 artifacts/jobnode-arm64
 bash scripts/clients.sh "$dist"
 
 # A packaged chart is a plain archive of its folder, so this needs no Helm.

@@ -1,5 +1,6 @@
 # For each version tag, such as v0.3.0, whose tests pass: publishes the output of 'make dist' as a GitHub release, and its
 # images as ghcr.io/OWNER/REPOSITORY:0.3.0. A package on GHCR is private until its owner makes it public.
+# If the secret NUGET_API_KEY is set, it also pushes the .NET tool to nuget.org.
 name: release
 on:
   push:
@@ -63,3 +64,11 @@ jobs:
           skopeo copy --all oci:$image "docker://ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" artifacts/dist/* --generate-notes
         env: {GH_TOKEN: "${{ github.token }}"}
+      - name: Publish the .NET tool
+        env: {NUGET_API_KEY: "${{ secrets.NUGET_API_KEY }}"}
+        if: env.NUGET_API_KEY != ''
+        run: |
+          # The package that names the others comes last: an installation fails while one of them is missing.
+          for package in artifacts/dist/jobnode.[a-z]*.nupkg artifacts/dist/jobnode.[0-9]*.nupkg; do
+            dotnet nuget push "$package" --source https://api.nuget.org/v3/index.json --api-key "$NUGET_API_KEY" --skip-duplicate
+          done
