@@ -4,7 +4,8 @@
 # Uninstall it, but keep its data:                  curl -fsSL RELEASE/install.sh | sudo sh -s -- --uninstall
 #
 # With sudo, this also installs a systemd service but does not start it: configure /etc/jobnode/jobnode.env first. To upgrade,
-# install the new release the same way, which restarts the service. Without systemd, root gets only the binary, in ~/.local/bin.
+# install the new release the same way, which restarts the service. Without systemd, root gets only the binary, in ~/.local/bin,
+# or on a Mac in /usr/local/bin.
 set -eu
 
 # The braces prevent a truncated download from running partway.
@@ -21,6 +22,7 @@ fail() {
 
 # The per-user install directory.
 bin=${HOME:-/root}/.local/bin
+[ "$(id -u) $(uname -s)" != "0 Darwin" ] || bin=/usr/local/bin
 list=/usr/lib/jobnode/files
 
 if [ "${1:-}" = --uninstall ]; then
@@ -46,10 +48,14 @@ if [ "${1:-}" = --uninstall ]; then
     exit 0
 fi
 
+debian='' member=usr/bin/jobnode needs="glibc 2.34 or later, which Alpine Linux does not have"
 case $(uname -sm) in
-    "Linux x86_64") debian=amd64 linux=x64 ;;
-    "Linux aarch64") debian=arm64 linux=arm64 ;;
-    *) fail "jobnode runs on Linux, on x86_64 and aarch64, not on $(uname -sm)." ;;
+    "Linux x86_64") system=linux-x64 debian=amd64 ;;
+    "Linux aarch64") system=linux-arm64 debian=arm64 ;;
+    "Darwin x86_64") system=osx-x64 member=jobnode needs="macOS 14 or later" ;;
+    "Darwin arm64") system=osx-arm64 member=jobnode needs="macOS 14 or later" ;;
+    MINGW* | MSYS* | CYGWIN*) fail "on Windows, unpack the release's jobnode-win-x64.zip or jobnode-win-arm64.zip instead." ;;
+    *) fail "there is no binary for $(uname -sm). If .NET 10 runs there, try the .NET tool: see docs/installing.md." ;;
 esac
 
 fetch() {
@@ -69,17 +75,18 @@ trap 'rm -rf "$folder" "$bin/.jobnode.new" 2>/dev/null' EXIT
 chmod 755 "$folder"
 cd "$folder"
 fetch SHA256SUMS
-package=jobnode-linux-$linux.tar.gz
-if [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
+package=jobnode-$system.tar.gz
+if [ "$(id -u)" -eq 0 ] && [ -n "$debian" ] && command -v apt-get >/dev/null; then
     bin=/usr/bin
     package=$(sed -n "s/.*  \(jobnode_.*_$debian\.deb\)/\1/p" SHA256SUMS)
 elif [ "$(id -u)" -eq 0 ] && command -v systemd-sysusers >/dev/null; then
     bin=/usr/bin
 fi
 fetch "$package"
-grep "  $package\$" SHA256SUMS | sha256sum -c >/dev/null 2>&1 || fail "the checksum of $package is wrong. Try again."
+sum=$(if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi <"$package")
+grep -qxF "${sum%% *}  $package" SHA256SUMS || fail "the checksum of $package is wrong. Try again."
 
-if [ "$package" != "jobnode-linux-$linux.tar.gz" ]; then
+if [ "$package" != "jobnode-$system.tar.gz" ]; then
     # stdin is this script, so nothing may prompt: keep the existing configuration. Wait for the dpkg lock, because a freshly
     # booted machine may still be installing updates.
     DEBIAN_FRONTEND=noninteractive apt-get install -y -q --reinstall --allow-downgrades -o DPkg::Lock::Timeout=300 \
@@ -87,11 +94,10 @@ if [ "$package" != "jobnode-linux-$linux.tar.gz" ]; then
 else
     # Test the binary in the target directory, because the temporary one may be mounted noexec.
     new=$bin/.jobnode.new
-    if ! { mkdir -p "$bin" && tar -xzOf "$package" usr/bin/jobnode >"$new" && chmod 755 "$new"; }; then
+    if ! { mkdir -p "$bin" && tar -xzOf "$package" "$member" >"$new" && chmod 755 "$new"; }; then
         fail "cannot write to $bin."
     fi
-    "$new" version >/dev/null ||
-        fail "jobnode does not run on this machine. It needs glibc 2.34 or later, which Alpine Linux does not have."
+    "$new" version >/dev/null || fail "jobnode does not run on this machine. It needs $needs."
     if [ "$bin" != /usr/bin ]; then
         mv -f "$new" "$bin/jobnode"
     else

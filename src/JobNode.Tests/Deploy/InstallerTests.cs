@@ -15,6 +15,7 @@ public sealed class InstallerTests
                 cd "$folder/release"
                 tar -czf jobnode-linux-x64.tar.gz usr/bin/jobnode
                 cp jobnode-linux-x64.tar.gz jobnode-linux-arm64.tar.gz
+                tar -czf jobnode-osx-arm64.tar.gz -C usr/bin jobnode
                 sha256sum *.gz >SHA256SUMS
             )
         }
@@ -41,11 +42,27 @@ public sealed class InstallerTests
         Assert.EndsWith("Start a node with: jobnode serve\nnew works\n", output);
     }
 
+    [Fact]
+    public async Task A_Mac_gets_its_own_archive_although_it_has_no_sha256sum()
+    {
+        string output = await Shell.RunAsync($"""
+            {Machine}
+            rm "$folder"/release/jobnode-linux-* "$folder/tools/sha256sum"
+            program tools/uname $'#!/bin/sh\necho Darwin arm64'
+            program tools/shasum $'#!/bin/sh\n[ "$*" = "-a 256" ] && busybox sha256sum'
+            ln -sf "$busybox" "$folder/tools/busybox"
+            installer "$folder/release"
+            "$folder/home/.local/bin/jobnode" works
+            """);
+        Assert.EndsWith("Start a node with: jobnode serve\nnew works\n", output);
+    }
+
     [Theory]
     [InlineData("echo >>\"$folder/release/jobnode-linux-x64.tar.gz\"", "the checksum of jobnode-linux-x64.tar.gz is wrong")]
     [InlineData("release '#!/lib/ld-of-another-libc'", "jobnode does not run on this machine")]
     [InlineData("rm -r \"$folder/home\"; touch \"$folder/home\"", "cannot write to")]
-    [InlineData("program tools/uname $'#!/bin/sh\\necho Darwin arm64'", "jobnode runs on Linux")]
+    [InlineData("program tools/uname $'#!/bin/sh\\necho MINGW64_NT-10.0 x86_64'", "on Windows, unpack")]
+    [InlineData("program tools/uname $'#!/bin/sh\\necho FreeBSD amd64'", "there is no binary for FreeBSD amd64")]
     public async Task A_failed_check_installs_nothing(string fault, string reason)
     {
         string output = await Shell.RunAsync($"""
