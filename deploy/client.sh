@@ -102,7 +102,7 @@ write_env() {
         {
             printf 'export JOBNODE_NODE=%q JOBNODE_TOKEN=%q TOKEN=%q\n' "$node" "$TOKEN" "$TOKEN"
             if [ -n "$ca" ]; then printf 'export JOBNODE_CA=%q\n' "$ca"; else echo "unset JOBNODE_CA"; fi
-            [ ! -x "$artifacts/jobnode" ] || [ "$(uname -s)" != Linux ] || echo "export PATH=\"\$PATH:$artifacts\""
+            ! "$artifacts/jobnode" version >/dev/null 2>&1 || echo "export PATH=\"\$PATH:$artifacts\""
         } >"$secrets/env"
     )
 }
@@ -132,10 +132,6 @@ print_usage() {
         printf '\nThere is no load balancer. When nodes are replaced, deploy/connect.sh prints their new addresses.\n'
     fi
     [ -z "$site" ] || printf '\nIn the DNS, make %s an alias (CNAME) of %s.\n' "$site" "$balancer"
-    if [ "$(uname -s)" != Linux ]; then
-        printf "\nThe jobnode command runs only on Linux. To manage the cluster, run 'sudo -i' and 'jobnode status' on a node.\n"
-    elif [ -n "$path" ]; then
-        printf '\nManage the cluster:\n    . %q\n    jobnode status\n' "$secrets/env"
-    fi
+    [ -z "$path" ] || printf '\nManage the cluster:\n    . %q\n    jobnode status\n' "$secrets/env"
     printf '\nGet a shell on a node:\n    aws ssm start-session --region %s --target %s\n' "$AWS_REGION" "${nodes%%[[:space:]]*}"
 }

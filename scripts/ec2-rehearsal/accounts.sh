@@ -19,7 +19,6 @@ play_student() {
     step "an earlier attempt's keys with explicit curves were replaced, by an openssl that defaults to them"
 
     run_printed_lines 3
-    ! grep -q '^ *jobnode ' "$work/lines" || fail "a Mac cannot run jobnode"
     is_refused POST pullCompleted || fail "the earlier cluster's anonymous access is still there"
     step "every command that it printed works, with the token and over TLS, and anonymous calls are refused"
 

@@ -39,7 +39,6 @@ use_a_mac() {
 [[ \$* != *ec_paramgen_curve* || \$* = *ec_param_enc* ]] || set -- "\$@" -pkeyopt ec_param_enc:explicit
 exec $(command -v openssl) "\$@"
 OPENSSL
-    printf '#!/bin/sh\necho Darwin\n' | install /dev/stdin "$work/bin/uname"
     hash -r
 }
 
