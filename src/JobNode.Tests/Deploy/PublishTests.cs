@@ -8,8 +8,18 @@ public sealed class PublishTests
         folder=$(mktemp -d)
         trap 'rm -r "$folder"' EXIT
         export PATH=$folder:$PATH
+        unset PORTABLE MAKEFLAGS MAKELEVEL
         program() { install /dev/stdin "$folder/$1" <<<"#!/bin/sh"$'\n'"$2"; }
 
+        """;
+
+    /// <summary>Enters a copy of the build scripts, where dotnet builds a program that prints how it was built.</summary>
+    private const string Checkout = """
+        mkdir -p "$folder"/checkout/{docs,src/JobNode,src/JobNode.Kernel512}
+        cp -r --parents Makefile scripts docs/http.md *.props global.json "$folder/checkout"
+        cd "$folder/checkout"
+        program dotnet '[ $1 = --version ] && exit
+            mkdir -p ${10} && printf "#!/bin/sh\necho built with $5 $6 ${12}\n" | install /dev/stdin ${10}/jobnode'
         """;
 
     [Fact]
@@ -87,5 +97,62 @@ public sealed class PublishTests
             """);
         Assert.Contains("dotnet publish src/JobNode -c Release -r linux-arm64 ", run.Output);
         Assert.DoesNotContain("gcc", run.Output);
+    }
+
+    [Fact]
+    public async Task A_Mac_builds_the_portable_build_installs_no_tools_and_refuses_what_needs_Linux()
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            program uname '[ $1 = -s ] && echo Darwin || echo Darwin arm64'
+            make publish test-tools
+            artifacts/jobnode
+            make deb || make chaos || make -n test-tools
+            """);
+        Assert.Contains("\nbuilt with -r osx-arm64 -p:PublishAot=false\n", output);
+        Assert.Contains("make: 'deb' needs Linux.", output);
+        Assert.Contains("make: 'chaos' needs Linux.", output);
+        Assert.DoesNotContain("install-tools", output);
+    }
+
+    [Fact]
+    public async Task Switching_between_the_native_and_the_portable_build_rebuilds()
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            for portable in "" 0 1 1 ""; do
+                make -s publish PORTABLE=$portable 2>&1 | grep -c compiling || true
+                artifacts/jobnode | grep -o PublishAot=false || echo native
+            done | xargs
+            """);
+        Assert.Equal("1 native 0 native 1 PublishAot=false 0 PublishAot=false 1 native\n", output);
+    }
+
+    [Fact]
+    public async Task Uninstalling_removes_all_that_was_installed_and_says_if_there_is_nothing()
+    {
+        string output = await Shell.RunAsync($"""
+            {Folder}
+            {Checkout}
+            export HOME="$folder/my home"
+            make -s install 'PREFIX=~/opt' >/dev/null 2>&1
+            find "$HOME" -type f -printf '%m %P\n' | sort
+            make -s uninstall 2>&1 | grep -o 'Pass the same PREFIX'
+            make -s uninstall PREFIX="$HOME/opt" >/dev/null
+            find "$HOME" -type f
+            """);
+        Assert.Equal(
+            """
+            644 opt/share/bash-completion/completions/jobnode
+            644 opt/share/fish/vendor_completions.d/jobnode.fish
+            644 opt/share/man/man1/jobnode.1
+            644 opt/share/zsh/site-functions/_jobnode
+            755 opt/bin/jobnode
+            Pass the same PREFIX
+
+            """,
+            output);
     }
 }
