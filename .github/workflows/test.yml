@@ -1,4 +1,5 @@
-# Runs the linters and all tests on every push to a branch. release.yml calls it for tags.
+# On every push to a branch, runs the linters and all tests, and smoke-tests the builds for Windows and macOS on those systems.
+# release.yml calls it for tags.
 name: test
 on:
   push:
@@ -22,3 +23,54 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v6
         with: {name: test-logs, path: "artifacts/test*", if-no-files-found: ignore}
+  # As in a release, the builds for Windows and macOS are made on Linux.
+  portable:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - run: scripts/portable.sh artifacts/portable
+      - uses: actions/upload-artifact@v6
+        with: {name: portable, path: artifacts/portable, retention-days: 3}
+  smoke:
+    needs: portable
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {runner: windows-latest, unpack: 7z x jobnode-win-x64.zip}
+          - {runner: windows-11-arm, unpack: 7z x jobnode-win-arm64.zip}
+          - {runner: macos-latest, unpack: tar -xzf jobnode-osx-arm64.tar.gz}
+          - {runner: macos-15-intel, unpack: tar -xzf jobnode-osx-x64.tar.gz}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    defaults:
+      run: {shell: bash}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - uses: actions/download-artifact@v7
+        with: {name: portable, path: artifacts/portable}
+      - name: The archive
+        run: (cd artifacts/portable && ${{ matrix.unpack }}) && bash scripts/smoke.sh artifacts/portable/jobnode
+      - name: The .NET tool
+        if: ${{ !cancelled() }}
+        run: bash scripts/smoke.sh artifacts/portable
+  # The README's test commands. They have yet to pass on these systems, so a failure is shown but blocks nothing.
+  source:
+    continue-on-error: true
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {runner: windows-latest, test: dotnet test -c Release src/JobNode.Tests}
+          - {runner: macos-latest, test: make test}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-dotnet@v6
+        with: {global-json-file: global.json}
+      - run: ${{ matrix.test }}
