@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using JobNode.Api;
 using JobNode.Hashing.Messages;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -79,6 +80,7 @@ public sealed class BatchTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task A_client_may_send_all_lines_before_reading_any_response()
     {
+        Needs.Linux();
         const int Lines = 10_000;
         const int Tcp = 6;
         const int TcpMaxSeg = 2;

@@ -7,6 +7,7 @@ using JobNode.Forwarding;
 using JobNode.Jobs;
 using JobNode.Protocol;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -80,7 +81,7 @@ public sealed class OneNode : IAsyncLifetime
 
     internal static async Task<string> CurlAsync(params string[] arguments)
     {
-        var start = new ProcessStartInfo("curl", ["-sS", "--max-time", "240", .. arguments])
+        var start = new ProcessStartInfo(Needs.Program("curl"), ["-sS", "--max-time", "240", .. arguments])
         {
             UseShellExecute = false,
             RedirectStandardOutput = true,

@@ -5,6 +5,7 @@ using System.Text;
 using JobNode.Api;
 using JobNode.Jobs;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Api;
 
@@ -55,6 +56,7 @@ public sealed class ResultEndpointsTests(OneNode node) : IClassFixture<OneNode>
     [Fact]
     public async Task A_pull_whose_client_has_already_disconnected_takes_no_result()
     {
+        Needs.Linux();
         const int Cork = 3;
         const int Calls = 20;
         string id = await node.EnqueueAsync("g", "iterations=1&batch=gone");

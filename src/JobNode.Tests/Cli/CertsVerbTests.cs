@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;
 
@@ -10,6 +11,7 @@ public sealed class CertsVerbTests : IDisposable
     [Fact]
     public async Task Certificates_are_signed_by_the_ca_and_never_overwritten_by_default()
     {
+        Needs.Unix();
         Assert.Contains("jobnode certs init", (await RunAsync("node a", 1)).Errors, StringComparison.Ordinal);
         await RunAsync("init", 0);
         Assert.Contains("lock out", (await RunAsync("init", 1)).Errors, StringComparison.Ordinal);

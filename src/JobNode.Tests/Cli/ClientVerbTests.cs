@@ -216,6 +216,7 @@ public sealed class ClientVerbTests
     [Fact]
     public async Task Only_its_owner_can_read_a_backup()
     {
+        Needs.Unix();
         string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
         Assert.Equal(0, (await node.RunAsync($"backup {directory}/jobs.backup")).Code);
@@ -253,6 +254,7 @@ public sealed class ClientVerbTests
     [Fact]
     public async Task A_backup_can_go_into_a_pipe_or_through_a_link()
     {
+        Needs.Unix();
         string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         await using FakeNode node = await FakeNode.StartAsync(_ => "results");
         using (var make = System.Diagnostics.Process.Start("mkfifo", $"{directory}/pipe"))

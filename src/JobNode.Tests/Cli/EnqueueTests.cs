@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Tests.Deploy;
+using JobNode.Tests.Support;
 using static JobNode.Tests.Cli.SharedNode;
 
 namespace JobNode.Tests.Cli;
@@ -110,6 +111,8 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
     [Fact]
     public async Task A_file_that_cannot_be_read_leaves_the_batch_incomplete_until_that_is_accepted()
     {
+        Needs.Linux();
+
         // Even root cannot read the start of this file.
         Make("a");
         CliRun run = await EnqueueAsync($"/proc/self/mem {_directory} -i 1 -b unreadable --wait");
@@ -148,6 +151,7 @@ public sealed class EnqueueTests(SharedNode node) : IClassFixture<SharedNode>
     [Fact]
     public async Task A_file_that_is_locked_or_reports_no_size_is_read_in_full()
     {
+        Needs.Linux();
         Make("a");
         string sum = SumOf(PathOf("a"));
         await using FileStream locked = File.Open(PathOf("a"), FileMode.Open, FileAccess.ReadWrite, FileShare.None);

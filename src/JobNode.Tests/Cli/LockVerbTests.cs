@@ -139,10 +139,10 @@ public sealed class LockVerbTests : IDisposable
         Assert.Equal([Locked], Directory.GetFiles(_directory));
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task A_lock_and_a_token_may_come_from_standard_input()
     {
-        string program = Repository.PathOf("artifacts/jobnode");
+        string program = Needs.Binary();
         string secret = await Shell.RunAsync(
             $"cd {_directory}; '{program}' unlock - <'{Vectors.PathOf("locks/good.json")}' 2>/dev/null");
         Assert.Equal(Vectors.ReadJson("locks.json").Get<string>("secret"), secret);
@@ -166,6 +166,7 @@ public sealed class LockVerbTests : IDisposable
     [Fact]
     public async Task Unlock_recomputes_a_wrong_chain_and_keeps_its_checkpoint_private()
     {
+        Needs.Unix();
         File.Copy(Vectors.PathOf("locks/forged-next.json"), Locked);
         CliRun run = await CliRun.OfAsync($"unlock {Locked}");
         Assert.Equal((1, ""), (run.Code, run.Output));

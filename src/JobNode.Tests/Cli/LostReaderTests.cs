@@ -7,23 +7,23 @@ namespace JobNode.Tests.Cli;
 /// <summary>How commands behave when their terminal closes, their reader exits, or they are killed.</summary>
 public sealed class LostReaderTests
 {
-    private static readonly string _program = Repository.PathOf("artifacts/jobnode");
+    private static string Binary => Needs.Binary();
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("")]
     [InlineData("--json")]
     public async Task A_watching_command_exits_with_its_reader(string flag)
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => null);
         Assert.Equal((0, ""), await RunAsync(
-            $"timeout 240 '{_program}' status --watch 1 {flag} --node {node.Address} | head -c 9; exit ${{PIPESTATUS[0]}}"));
+            $"timeout 240 '{Binary}' status --watch 1 {flag} --node {node.Address} | head -c 9; exit ${{PIPESTATUS[0]}}"));
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task An_unwritable_stderr_does_not_change_the_exit_code() => Assert.Equal(
-        (3, ""), await RunAsync($"'{_program}' status --node 127.0.0.1:1 2>/dev/full"));
+        (3, ""), await RunAsync($"'{Binary}' status --node 127.0.0.1:1 2>/dev/full"));
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("pull", "jobnode pull --idempotency-key once:cli-")]
     [InlineData("wait a", "jobnode wait a")]
     public async Task When_the_terminal_is_closed_a_command_says_how_to_get_the_result_later(string line, string advice)
@@ -36,7 +36,7 @@ public sealed class LostReaderTests
             return null;
         });
         using Process program = Start(
-            "env", ["--default-signal=HUP", _program, .. line.Split(' '), "--node", node.Address]);
+            "env", ["--default-signal=HUP", Binary, .. line.Split(' '), "--node", node.Address]);
         await called.Task;
         using Process kill = Process.Start("kill", ["-HUP", $"{program.Id}"]);
         Assert.Contains(advice, await program.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
@@ -44,11 +44,11 @@ public sealed class LostReaderTests
         Assert.Equal(130, program.ExitCode);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task A_command_that_is_killed_leaves_the_terminal_as_it_was()
     {
         await using FakeNode node = await FakeNode.StartAsync(_ => "{\"jobs\":[]}");
-        string command = $"echo pid $$; TERM=xterm exec '{_program}' top --node {node.Address}";
+        string command = $"echo pid $$; TERM=xterm exec '{Binary}' top --node {node.Address}";
         using Process terminal = Start("script", ["--quiet", "--flush", "--log-out", "/dev/stderr", "--command", command]);
         string shown = "";
         while (!shown.Contains("All is well", StringComparison.Ordinal))
@@ -80,6 +80,7 @@ public sealed class LostReaderTests
     /// <summary>Starts a process detached from the test runner's terminal, discarding its standard output.</summary>
     private static Process Start(string program, string[] arguments)
     {
+        Needs.Linux();
         Process process = Process.Start(new ProcessStartInfo(program, arguments)
         {
             RedirectStandardInput = true,

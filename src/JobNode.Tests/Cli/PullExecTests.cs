@@ -45,6 +45,8 @@ public sealed class PullExecTests : IDisposable
     [Fact]
     public async Task A_loop_in_the_command_ends_on_a_broken_pipe()
     {
+        Needs.Linux();
+
         // The loop would run forever if SIGPIPE (bit 12 of the mask) were ignored.
         var results = new FakeResults(1);
         await using FakeNode node = await FakeNode.StartAsync(results.Answer);
@@ -117,7 +119,7 @@ public sealed class PullExecTests : IDisposable
         Assert.Empty(node.Calls);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task Ctrl_C_lets_the_command_finish_and_acknowledges_its_result()
     {
         var results = new FakeResults(2);
@@ -132,7 +134,7 @@ public sealed class PullExecTests : IDisposable
         Assert.Equal(["1"], results.Acknowledged);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task A_second_Ctrl_C_ends_the_command_too()
     {
         var results = new FakeResults(1);
@@ -153,15 +155,19 @@ public sealed class PullExecTests : IDisposable
         Assert.Empty(results.Acknowledged);
     }
 
-    private static Task<CliRun> RunAsync(FakeNode node, params string[] flags) =>
-        CliRun.OfAsync(["pull", "--follow", .. flags], ("JOBNODE_NODE", node.Address));
+    private static Task<CliRun> RunAsync(FakeNode node, params string[] flags)
+    {
+        Needs.Unix();
+        return CliRun.OfAsync(["pull", "--follow", .. flags], ("JOBNODE_NODE", node.Address));
+    }
 
     /// <summary>Starts the binary in its own process group and waits until its child command is running.</summary>
     private async Task<Process> StartAsync(FakeNode node, string command)
     {
+        Needs.Linux();
         string[] flags = ["pull", "--follow", "--node", node.Address, "--exec", command];
         Process program = Process.Start(
-            "env", ["--default-signal=INT", "setsid", Repository.PathOf("artifacts/jobnode"), .. flags]);
+            "env", ["--default-signal=INT", "setsid", Needs.Binary(), .. flags]);
         await BegunAsync();
         return program;
     }

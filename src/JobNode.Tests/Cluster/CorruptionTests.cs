@@ -3,6 +3,7 @@ using DotNext.IO.Log;
 using JobNode.Storage;
 using JobNode.Tests.Raft;
 using JobNode.Tests.Storage;
+using JobNode.Tests.Support;
 using JobNode.Transport;
 using Microsoft.Extensions.Time.Testing;
 
@@ -237,6 +238,8 @@ public sealed class CorruptionTests : IDisposable
     [Fact]
     public void A_sync_that_fails_is_reported()
     {
+        Needs.Linux();
+
         // fsync fails on this device with EINVAL.
         using FileStream device = File.OpenWrite("/dev/null");
 

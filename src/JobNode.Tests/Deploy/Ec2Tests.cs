@@ -27,6 +27,7 @@ public sealed class Ec2Tests : IDisposable
 
     public Ec2Tests()
     {
+        Needs.Linux();
         CreateStub("aws", """
             echo "aws $*" >>"$CALLS"
             case $* in
@@ -107,7 +108,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(called.Distinct().Order(), allowed.Distinct().Order());
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task Deploying_prints_every_operation_and_example_commands_for_each_address()
     {
         Shell run = await RunAsync("deploy/deploy.sh CoreNodes=5");
@@ -131,7 +132,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("aws ssm start-session --region eu-central-1 --target i-1", lines[^1]);
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("deploy/deploy.sh AllowedCidr=0.0.0.0/0")]
     [InlineData("SECRETS=all deploy/deploy.sh AllowedCidr=128.0.0.0/1")]
     [InlineData($"{Deployed} deploy/deploy.sh AllowedCidr=0.0.0.0/0")]
@@ -149,7 +150,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("JOBNODE_NODE=https://", File.ReadAllText($"{_directory}/.aws/jobnode-eu-central-1/env"));
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("jobnode CA of jobnode", 0, "Replacing the certificates of an earlier attempt")]
     [InlineData("mine", 1, "your certificates in /jobnode/jobnode have explicit curve parameters")]
     public async Task Certificates_with_explicit_curves_are_replaced_only_if_the_script_made_them(
@@ -162,7 +163,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(code == 0 ? 4 : 0, File.ReadAllLines(Calls).Count(call => call.Contains("put-parameter")));
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("VCPUS=5.0 deploy/deploy.sh", "CoreInstanceType=c7a.medium")]
     [InlineData("ACCOUNT_PLAN=FREE deploy/deploy.sh", "CoreInstanceType=m7i-flex.large .*WorkerInstanceTypes=m7i-flex.large ")]
     [InlineData("PLAN=free VCPUS=5.0 CHECKS=no deploy/deploy.sh", "CoreInstanceType=m7i-flex.large")]
@@ -186,7 +187,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Matches(expected, File.ReadAllText(Calls));
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task Connecting_from_another_address_changes_nothing_and_names_the_remedy()
     {
         Shell run = await RunAsync($"{Deployed} OWN=198.51.100.1 deploy/connect.sh");
@@ -197,7 +198,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.All(File.ReadAllLines(Calls), call => Assert.Matches(@"^aws \w+ (get|describe)-", call));
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData(200, 503, 200)]
     [InlineData(503, 200, 503)]
     [InlineData(404, 200, 200)]
@@ -209,7 +210,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal($"why {expected}", (await RunAsync("bash deploy/ec2.sh probe")).Output.Trim());
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task A_cluster_keeps_its_settings_and_stays_open_unless_reconfigured()
     {
         Shell run = await RunAsync($"{Deployed.Replace("=/jobnode/jobnode", "=")} deploy/deploy.sh CoreNodes=4");
@@ -236,7 +237,7 @@ public sealed class Ec2Tests : IDisposable
             run.Output.TrimEnd().Split('\n'));
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("deploy/deploy.sh DrainTarget=5m", 0, "grant, backup i-1, revoke, DrainTarget=5m")]
     [InlineData("COMMANDS=Failed deploy/deploy.sh DrainTarget=5m", 1, "grant, backup i-1, backup i-2, revoke")]
     [InlineData("BACKUP=no deploy/deploy.sh DrainTarget=5m", 0, "DrainTarget=5m")]
@@ -264,7 +265,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(expected, string.Join(", ", steps.OfType<string>()));
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task A_new_node_checks_the_voters_again_once_its_predecessor_has_terminated()
     {
         CreateStub("curl", "[[ $* != */readyz/voter ]] || echo probe >>$CALLS; echo ready 200");
@@ -274,7 +275,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Matches("Terminating.*\n.*Terminating.*\nprobe\n.*complete-lifecycle-action", File.ReadAllText(Calls));
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task Renewing_changes_only_the_certificate_which_is_one_that_Apple_accepts()
     {
         Assert.Equal(0, (await RunAsync("deploy/deploy.sh")).Code);
@@ -288,7 +289,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.InRange((renewed.NotAfter - renewed.NotBefore).TotalDays, 800, 824.9);
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("rm ~/ca-key.pem")]
     [InlineData("cp ~/node-key.pem ~/ca-key.pem")]
     [InlineData("openssl x509 -in ~/ca.pem -signkey ~/ca-key.pem -days 800 -out ~/short.pem; mv ~/short.pem ~/ca.pem")]
@@ -303,7 +304,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(["ca-key.pem", "ca.pem", "push", "node.pem", "push"], ReadChangesToSecrets());
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData(100, true, Deployed, "")]
     [InlineData(20, true, Deployed, "Run deploy/renew.sh")]
     [InlineData(3649, true, "SECRETS=all", "Run deploy/renew.sh")]
@@ -330,7 +331,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Equal(expected == "they have expired", ReadChangesToSecrets() is not []);
     }
 
-    [IsolatedTheory]
+    [Theory]
     [InlineData("deploy/deploy.sh AllowedCIDR=203.0.113.0/24", "'AllowedCIDR=203.0.113.0/24' is not a setting")]
     [InlineData("deploy/deploy.sh --help", "Write Name=Value with one of these names: VpcId, SubnetIds, AllowedCidr")]
     [InlineData("PACKAGE=/nowhere deploy/deploy.sh", "/nowhere does not exist. Run 'make deb'")]
@@ -372,7 +373,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.DoesNotMatch("create-|delete-|put-|cloudformation deploy| mb ", File.ReadAllText(Calls));
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task Deploying_fails_if_the_cluster_rejects_jobs()
     {
         Shell run = await RunAsync("ENQUEUED='{\"type\":\"/problems/forbidden\"}' deploy/deploy.sh AllowedCidr=203.0.113.0/24");
@@ -381,7 +382,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("does not accept jobs: {\"type\":\"/problems/forbidden\"}", run.Output);
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task With_a_certificate_clients_use_its_name()
     {
         Shell run = await RunAsync(
@@ -394,7 +395,7 @@ public sealed class Ec2Tests : IDisposable
         Assert.Contains("curl \"https://jobs.example.com/enqueue?iterations=3\"", run.Output);
     }
 
-    [IsolatedFact]
+    [Fact]
     public async Task Tearing_down_removes_nothing_before_the_name_of_the_stack_is_typed()
     {
         Assert.Equal(1, (await RunAsync("deploy/teardown.sh <<<no")).Code);
@@ -438,12 +439,16 @@ public sealed class Ec2Tests : IDisposable
     }
 
     /// <summary>Runs a command in an empty network namespace, so that a bug cannot reach AWS.</summary>
-    private Task<Shell> RunAsync(string command) => Shell.TryAsync(
-        "exec unshare --net bash -euc \"$COMMAND\"",
-        ("COMMAND", command),
-        ("HOME", _directory),
-        ("PATH", $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}"),
-        ("CALLS", Calls),
-        ("PACKAGE", Path.Combine(_directory, "x64")),
-        ("AWS_REGION", "eu-central-1"));
+    private Task<Shell> RunAsync(string command)
+    {
+        Needs.Namespaces("--net");
+        return Shell.TryAsync(
+            "exec unshare --net bash -euc \"$COMMAND\"",
+            ("COMMAND", command),
+            ("HOME", _directory),
+            ("PATH", $"{_directory}:{Environment.GetEnvironmentVariable("PATH")}"),
+            ("CALLS", Calls),
+            ("PACKAGE", Path.Combine(_directory, "x64")),
+            ("AWS_REGION", "eu-central-1"));
+    }
 }

@@ -8,7 +8,14 @@ public sealed class PackageTests
 {
     private static readonly Lazy<Task> s_packages = new(() => Shell.RunAsync("bash scripts/deb.sh"));
 
-    [MachineFact]
+    public PackageTests()
+    {
+        Needs.NativeBinary();
+        Needs.Namespaces("--mount", "--net", "--pid", "--fork");
+        Needs.Program("systemctl");
+    }
+
+    [Fact]
     public async Task The_readme_commands_install_a_working_jobnode_that_uninstalls_cleanly()
     {
         await s_packages.Value;
@@ -59,7 +66,7 @@ public sealed class PackageTests
         Assert.DoesNotContain("left:", output);
     }
 
-    [MachineFact]
+    [Fact]
     public async Task Both_packages_can_be_upgraded_and_removed_even_if_systemctl_fails()
     {
         await s_packages.Value;
@@ -91,14 +98,16 @@ public sealed class PackageTests
         Assert.DoesNotContain("left:", output);
     }
 
-    [MachineFact]
-    public async Task The_binary_runs_with_only_the_files_of_the_image()
+    [Fact]
+    public async Task The_docker_command_of_the_readme_runs_with_only_the_files_of_the_image()
     {
         string output = await Shell.RunAsync("""
             folder=$(mktemp -d)
             trap 'rm -r "$folder"' EXIT
             bash deploy/image-tree.sh artifacts/jobnode / "$folder/tree"
             chown 65532 "$folder/tree/data"
+            export $(grep -o 'JOBNODE_[^"]*' scripts/image.sh)
+            arguments=$(sed -n 's/^ *docker run .* jobnode //p' README.md)
             unshare --mount --net --pid --fork --kill-child bash -euc '
                 ip link set lo up
                 cd "$1"
@@ -106,14 +115,14 @@ public sealed class PackageTests
                 mkdir proc dev
                 mount -t proc proc proc
                 mount --rbind /dev dev
-                in_image() { JOBNODE_DATA_DIR=/data chroot --userspec=65532:65532 . /usr/bin/jobnode "$@"; }
-                in_image serve &
+                in_image() { chroot --userspec=65532:65532 . /usr/bin/jobnode "$@"; }
+                in_image $2 &
                 curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:5000/readyz
                 echo abc >file
                 in_image enqueue /file --iterations 2 --wait
                 in_image drain
                 wait
-            ' in-image "$folder/tree"
+            ' in-image "$folder/tree" "$arguments"
             """);
         Assert.Contains(Convert.ToHexStringLower(SHA512.HashData(SHA512.HashData("abc\n"u8))), output);
     }

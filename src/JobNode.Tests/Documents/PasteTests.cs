@@ -7,9 +7,11 @@ namespace JobNode.Tests.Documents;
 public sealed partial class PasteTests
 {
     /// <summary>Interactive zsh, for example, does not recognize comments, and rejects an unquoted question mark.</summary>
-    [ProgramFact("dash", "zsh")]
+    [Fact]
     public async Task Commands_mean_the_same_in_every_shell()
     {
+        Needs.Program("dash");
+        Needs.Program("zsh");
         DirectoryInfo directory = Directory.CreateTempSubdirectory();
         try
         {

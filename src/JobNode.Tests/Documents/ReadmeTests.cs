@@ -5,9 +5,11 @@ namespace JobNode.Tests.Documents;
 
 public sealed class ReadmeTests
 {
-    [BinaryFact]
+    [Fact]
     public async Task The_commands_in_the_readme_work_even_though_a_node_is_killed()
     {
+        Needs.Linux();
+        Needs.Binary();
         string ports = Random.Shared.Next(11, 20).ToString();
         using Process script = Process.Start(new ProcessStartInfo(
             "bash", [Repository.PathOf("scripts/first-five-minutes.sh"), ports])

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Platform;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Hashing;
 
@@ -26,12 +27,18 @@ public sealed class Avx512LibraryTests
         WarningOf(() => NativeCode.LoadLibrary("a", new byte[2000], maxFileBytes: 1024)));
 
     [Fact]
-    public void A_library_that_the_dynamic_linker_refuses_is_only_a_warning() =>
+    public void A_library_that_the_dynamic_linker_refuses_is_only_a_warning()
+    {
+        Needs.Linux();
         Assert.Contains("/proc/self/fd/", WarningOf(() => NativeCode.LoadLibrary("a", new byte[2000], long.MaxValue)));
+    }
 
     [Fact]
-    public void A_missing_export_is_only_a_warning() =>
+    public void A_missing_export_is_only_a_warning()
+    {
+        Needs.Linux();
         Assert.Contains("advance8", WarningOf(() => NativeLibrary.Load("libm.so.6")));
+    }
 
     /// <summary>Looks for a path once per function, as a node does.</summary>
     private static string WarningOf(Func<nint?> load)

@@ -104,9 +104,10 @@ public sealed unsafe class EmulatedAvx512Tests
     [ThreadStatic]
     private static nint t_code;
 
-    [Avx2Fact]
+    [Fact]
     public void The_SHA256_kernels_pass_their_self_test()
     {
+        Needs.Avx2();
         Type kernels = Compile("Avx512Sha256Kernels", Instructions.Replace("ulong", "uint", StringComparison.Ordinal));
         foreach (int lanes in new[] { 8, 16, 32 })
         {
@@ -116,9 +117,10 @@ public sealed unsafe class EmulatedAvx512Tests
         }
     }
 
-    [Avx2Fact]
+    [Fact]
     public void The_kernels_for_messages_pass_their_self_test()
     {
+        Needs.Avx2();
         Type kernels = Compile("Avx512MessageKernels", Instructions);
         foreach (int lanes in new[] { 4, 8, 16 })
         {
@@ -128,11 +130,12 @@ public sealed unsafe class EmulatedAvx512Tests
         }
     }
 
-    [Avx2Theory]
+    [Theory]
     [InlineData("Avx512Sha256MessageKernels", 8, 16, 32)]
     [InlineData("NeonSha256MessageKernels", 4)]
     public void The_SHA256_kernels_for_messages_pass_their_self_test(string type, params int[] widths)
     {
+        Needs.Avx2();
         Type kernels = Compile(type, type.StartsWith("Neon", StringComparison.Ordinal)
             ? NeonInstructions
             : Instructions.Replace("ulong", "uint", StringComparison.Ordinal));

@@ -7,6 +7,7 @@ using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
 using JobNode.Hashing.Messages;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Hashing;
@@ -82,6 +83,7 @@ public sealed partial class FileHasherTests : IDisposable
     [Fact]
     public async Task A_file_is_read_to_its_end_whatever_size_it_reports_and_a_read_error_is_named()
     {
+        Needs.Linux();
         string[] paths = ["/proc/version", "/proc/self/mem"];
         var hasher = new FileHasher(HashFunction.Sha512, paths.Length, index => Open(paths[index]));
 
@@ -94,6 +96,7 @@ public sealed partial class FileHasherTests : IDisposable
     [Fact]
     public async Task An_endless_file_does_not_delay_the_others_even_with_one_thread_and_one_lane()
     {
+        Needs.Unix();
         string small = Write(0, [1]);
         var hasher = new FileHasher(HashFunction.Sha512, 101, index => Open(index == 0 ? Endless : small))
         {
@@ -109,6 +112,7 @@ public sealed partial class FileHasherTests : IDisposable
     [Fact]
     public async Task The_last_files_spread_over_the_threads_and_leave_the_wide_kernel()
     {
+        Needs.Unix();
         string small = Write(0, new byte[1000]);
         var hasher = new FileHasher(HashFunction.Sha512, 50, index => Open(index < 3 ? Endless : small))
         {
@@ -133,6 +137,7 @@ public sealed partial class FileHasherTests : IDisposable
     [InlineData(true)]
     public async Task A_silent_pipe_delays_no_other_file(bool isNonBlocking)
     {
+        Needs.Linux();
         using var pipe = new AnonymousPipeServerStream(PipeDirection.Out);
         nint readEnd = pipe.ClientSafePipeHandle.DangerousGetHandle();
         Assert.Equal(0, SetFlags((int)readEnd, command: 4, isNonBlocking ? 0x800 : 0));
@@ -173,6 +178,7 @@ public sealed partial class FileHasherTests : IDisposable
     [Fact]
     public async Task An_unexpected_exception_fails_the_channel_and_closes_the_files()
     {
+        Needs.Unix();
         var hasher = new FileHasher(HashFunction.Sha512, 3, index => index < 2 ? Open(Endless) : throw new FormatException());
 
         await Assert.ThrowsAsync<FormatException>(async () => await hasher.Start(_stop.Token).WaitToReadAsync());

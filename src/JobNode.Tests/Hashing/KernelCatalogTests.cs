@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Runtime.Intrinsics.X86;
 using System.Security.Cryptography;
 using JobNode.Hashing;
 using JobNode.Hashing.Kernels;
@@ -20,11 +21,19 @@ public sealed unsafe partial class KernelCatalogTests
     public void Every_lane_computes_its_own_chain_and_idle_lanes_keep_theirs(string? path, int lanesOfPath) =>
         AssertLanes(path, lanesOfPath);
 
-    [Avx2Fact]
-    public void Every_lane_of_AVX2_computes_its_own_chain_and_idle_lanes_keep_theirs() => AssertLanes("avx2", 5);
+    [Fact]
+    public void Every_lane_of_AVX2_computes_its_own_chain_and_idle_lanes_keep_theirs()
+    {
+        Needs.Avx2();
+        AssertLanes("avx2", 5);
+    }
 
-    [Avx512Fact]
-    public void Every_lane_of_AVX512_computes_its_own_chain_and_idle_lanes_keep_theirs() => AssertLanes("avx512", 17);
+    [Fact]
+    public void Every_lane_of_AVX512_computes_its_own_chain_and_idle_lanes_keep_theirs()
+    {
+        Needs.That(Avx512F.VL.IsSupported, "a CPU with AVX-512");
+        AssertLanes("avx512", 17);
+    }
 
     private static void AssertLanes(string? path, int lanesOfPath)
     {
@@ -71,9 +80,10 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Null(new MessageKernel(HashFunction.Sha256, 1, 1, &ScalarSha256Kernels.Absorb1).SelfTest());
     }
 
-    [Avx2Fact]
+    [Fact]
     public void Forcing_instructions_that_only_one_function_has_does_not_restrict_the_other()
     {
+        Needs.Avx2();
         KernelPath[] found =
         [
             new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1)),
@@ -125,6 +135,8 @@ public sealed unsafe partial class KernelCatalogTests
     [Fact]
     public void A_garbage_collection_does_not_wait_for_a_kernel()
     {
+        Needs.Linux();
+
         // An uninterruptible "kernel" that blocks on a timerfd, which fires after four minutes.
         int timer = CreateTimer(clock: 1, flags: 0);
         long* after = stackalloc long[4] { 0, 0, 240, 0 };
@@ -161,9 +173,10 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Equal(isUsed, Avx512Library.IsEnabledByOs(
             (leaf, part) => (leaf, part) == (0xD, 7) ? (1024, 1664, 0, 0) : (0, bytesSaved, 0, 0)));
 
-    [Avx2Fact]
+    [Fact]
     public void A_kernel_with_wrong_results_is_disabled_and_reported()
     {
+        Needs.Avx2();
         KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
         KernelPath flipped = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &FlipBitOfLane2));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, flipped], []);
@@ -176,9 +189,10 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Contains("lane 0 of 4 was wrong", error.Message, StringComparison.Ordinal);
     }
 
-    [Avx2Fact]
+    [Fact]
     public void A_path_whose_kernel_for_messages_is_wrong_is_disabled_and_logged()
     {
+        Needs.Avx2();
         KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
         KernelPath wrong = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4))
         {
@@ -194,9 +208,10 @@ public sealed unsafe partial class KernelCatalogTests
             Assert.Single(log.Lines));
     }
 
-    [Avx2Fact]
+    [Fact]
     public void A_wrong_kernel_for_single_messages_is_replaced_by_the_reference()
     {
+        Needs.Avx2();
         var wrong = new MessageKernel(HashFunction.Sha512, 1, 1, &AbsorbAndFlipBit);
         Assert.NotNull(wrong.SelfTest());
         Assert.Null(wrong.SelfTestOrFallback().SelfTest());
@@ -204,9 +219,10 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Same(Sha256Paths.Stream, HashFunction.Sha256.Stream);
     }
 
-    [Avx2Fact]
+    [Fact]
     public void Wide_kernels_are_not_used_where_they_are_slower()
     {
+        Needs.Avx2();
         KernelPath scalar = new("scalar", new LaneKernel(HashFunction.Sha512, 1, 1, &StreamKernels.Advance1));
         KernelPath slow = new("avx2", new LaneKernel(HashFunction.Sha512, 4, 4, &AdvanceSlowly));
         KernelCatalog kernel = KernelCatalog.Create(null, [scalar, slow], []);
@@ -214,9 +230,10 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Equal(1, kernel.CreateLanes(HashFunction.Sha512).Lanes);
     }
 
-    [Avx2Fact]
+    [Fact]
     public void More_lanes_are_not_used_where_they_are_slower()
     {
+        Needs.Avx2();
         KernelPath path = new(
             "avx2",
             new LaneKernel(HashFunction.Sha512, 4, 4, &Avx2Kernels.Advance4),
@@ -227,11 +244,12 @@ public sealed unsafe partial class KernelCatalogTests
         Assert.Equal(4, kernel.CreateLanes(HashFunction.Sha512).Lanes);
     }
 
-    [Avx2Theory]
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void Of_kernels_with_the_same_lanes_only_the_fastest_is_used(bool isFirst)
     {
+        Needs.Avx2();
         var fast = new LaneKernel(HashFunction.Sha512, 5, 4, &Avx2Kernels.Advance5Short);
         var slow = new LaneKernel(HashFunction.Sha512, 5, 4, &AdvanceFiveSlowly);
         KernelCatalog kernel = KernelCatalog.Create(null, [new("avx2", isFirst ? [fast, slow] : [slow, fast])], []);

@@ -57,9 +57,10 @@ public sealed unsafe class MessageLanesTests
         Assert.InRange(finished, 20, 40);
     }
 
-    [Avx2Fact]
+    [Fact]
     public void Concurrent_SHA256_uploads_share_their_own_lanes()
     {
+        Needs.Avx2();
         delegate* unmanaged<ulong*, ulong*, ulong*, ulong**, ulong, void> counting = &CountSha256;
         MessageKernel eight = new(HashFunction.Sha256, 8, 8, (nint)counting);
         var pool = new ManualQueue(threads: 1);

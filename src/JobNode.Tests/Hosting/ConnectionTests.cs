@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Options;
 
@@ -18,6 +19,7 @@ public sealed class ConnectionTests
     [Fact]
     public async Task Idle_connections_block_neither_other_clients_nor_health_checks()
     {
+        Needs.Linux();
         await using var cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { MaxConnections = 16 });
         await cluster.StartAsync();
         await cluster.WaitForLeaderAsync();
@@ -92,6 +94,7 @@ public sealed class ConnectionTests
     [Fact]
     public async Task A_client_that_does_not_read_its_responses_is_cut_off()
     {
+        Needs.Linux();
         await using var cluster = new ClusterUnderTest(
             1, adapt: (options, _) => options with { IdleTimeout = IdleTimeout, MaxResponseBufferBytes = 256 << 10 });
         await cluster.StartAsync();
@@ -121,6 +124,7 @@ public sealed class ConnectionTests
     [Fact]
     public async Task Idle_connections_to_the_cluster_port_are_cut_off_when_one_address_has_too_many()
     {
+        Needs.Linux();
         await using var cluster = new ClusterUnderTest(1);
         await cluster.StartAsync();
         var idle = new List<TcpClient>();

@@ -10,12 +10,13 @@ public sealed class AllocationTests
     private const int Requests = 1_000;
 
     /// <summary>The byte counts are the last measured baselines. Lower them when a request allocates less.</summary>
-    [BinaryTheory]
+    [Theory]
     [InlineData("PUT", "/enqueue?iterations=1", 4_240)]
     [InlineData("POST", "/pullCompleted?top=1", 4_050)]
     [InlineData("GET", "/jobs/ID", 3_680)]
     public async Task A_request_allocates_no_more_than_its_baseline(string method, string path, int bytes)
     {
+        Needs.NativeBinary();
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         using var http = new HttpClient { BaseAddress = new Uri($"http://{cluster.Api(0)}") };
         string job = await SendAsync(HttpMethod.Put, "/enqueue?iterations=1");

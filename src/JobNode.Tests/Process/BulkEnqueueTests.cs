@@ -8,7 +8,7 @@ namespace JobNode.Tests.Processes;
 /// <summary>Tests the client libraries' enqueue_many and enqueueMany.</summary>
 public sealed class BulkEnqueueTests
 {
-    [BinaryTheory]
+    [Theory]
     [InlineData("python", """
         import hashlib, pathlib
         file = pathlib.Path("LICENSE")

@@ -86,9 +86,12 @@ public sealed class ChaosTests(ITestOutputHelper output)
         assert os.pread(file, 1, 0) == b"b"
         """;
 
-    [ChaosFact]
+    [Fact]
     public async Task A_cluster_under_faults_and_load_loses_nothing_and_recovers()
     {
+        Needs.NativeBinary();
+        string obstacle = (await RunAsync("scripts/chaos.sh obstacle")).Output.Trim();
+        Needs.That(obstacle.Length == 0, $"simulated hosts: {obstacle.TrimEnd('.')}");
         (int exitCode, string text) = await RunAsync($"SEED=7 FAULTS={ShortFaults} scripts/chaos.sh 30s");
         output.WriteLine(text);
         Assert.Equal(0, exitCode);
@@ -128,6 +131,7 @@ public sealed class ChaosTests(ITestOutputHelper output)
 
     private static async Task<(int ExitCode, string Output)> RunAsync(string command)
     {
+        Needs.Linux();
         using var process = Process.Start(new ProcessStartInfo("bash", ["-c", command])
         {
             WorkingDirectory = Repository.PathOf("."),
@@ -137,16 +141,5 @@ public sealed class ChaosTests(ITestOutputHelper output)
         string text = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
         return (process.ExitCode, text);
-    }
-
-    /// <summary>Skips the test, with the reason, if hosts cannot be simulated on this machine.</summary>
-    private sealed class ChaosFactAttribute : FactAttribute
-    {
-        public ChaosFactAttribute()
-        {
-            string reason = BinaryFactAttribute.SkipReason
-                ?? RunAsync("scripts/chaos.sh obstacle").GetAwaiter().GetResult().Output.Trim();
-            Skip = reason.Length == 0 ? null : reason;
-        }
     }
 }

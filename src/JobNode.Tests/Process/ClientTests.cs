@@ -43,13 +43,14 @@ public sealed class ClientTests
         await import("./examples/many-jobs.mjs");' example
         """;
 
-    [BinaryTheory]
+    [Theory]
     [InlineData(PythonLoop)]
     [InlineData(JavaScriptLoop)]
     [InlineData("PYTHONPATH=clients/python python3 examples/many_jobs.py")]
     [InlineData("node examples/many-jobs.mjs")]
     public async Task The_clients_get_every_result_exactly_once_although_nodes_are_killed(string program)
     {
+        Needs.Program(program.Contains("python3", StringComparison.Ordinal) ? "python3" : "node");
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var client = Process.Start(new ProcessStartInfo("bash", ["-c", $"{program} {cluster.Api(0)} 2>&1"])
         {
@@ -99,7 +100,7 @@ public sealed class ClientTests
         Assert.Equal([balancer.Port, balancer.Port], balancer.Calls.Select(call => call.Port));
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task The_javascript_client_hashes_the_content_of_a_form_a_stream_or_a_blob_and_rejects_an_object()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
@@ -118,9 +119,10 @@ public sealed class ClientTests
         Assert.StartsWith($"{hash}\n{hash}\n{hash}\nThe data of a job must be text, bytes,", output);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task Every_documented_way_to_install_the_clients_works()
     {
+        Needs.Binary();
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1);
         string output = await Shell.RunAsync($$"""
             dir=$(mktemp -d)

@@ -128,9 +128,10 @@ public sealed class ConsumerTests
     }
 
     /// <summary>The first consumer dies while holding 1,000 results. <c>make chaos</c> kills many more.</summary>
-    [BinaryFact]
+    [Fact]
     public async Task Every_result_is_acknowledged_exactly_once_although_a_consumer_and_the_leader_are_killed()
     {
+        Needs.Program("python3");
         const int Jobs = 10_000;
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3);
         using var http = new HttpClient();

@@ -97,7 +97,9 @@ public sealed class ExampleTests
 
     private static async Task<(string Output, string Errors)> RunAsync(string program, params string[] arguments)
     {
-        using var python = Process.Start(new ProcessStartInfo("python3", [Repository.PathOf(program), .. arguments])
+        Needs.Unix();
+        string interpreter = Needs.Program("python3");
+        using var python = Process.Start(new ProcessStartInfo(interpreter, [Repository.PathOf(program), .. arguments])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -12,13 +12,13 @@ public sealed class FolderRunTests : IDisposable
 {
     private const int Iterations = 2;
 
-    private static readonly string Binary = Repository.PathOf("artifacts/jobnode");
+    private static string Binary => Needs.Binary();
     private static readonly string[] Names =
         ["plain", "with space", "caf\u00e9", "cafe\u0301", "日本", "Icon\r", "two\nlines", "back\\slash", "-n", "*", "␛41", " "];
 
     private readonly string _root = Directory.CreateTempSubdirectory("jobnode-folder-").FullName;
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("sha512")]
     [InlineData("sha256")]
     public async Task Every_list_of_sums_passes_the_check_for_any_name_and_locale(string hash)
@@ -40,11 +40,12 @@ public sealed class FolderRunTests : IDisposable
     }
 
     /// <summary>Files are added, edited, renamed and removed while senders are killed, and once the leader.</summary>
-    [BinaryTheory]
+    [Theory]
     [InlineData(1)]
     [InlineData(2)]
     public async Task A_command_that_succeeds_has_printed_what_a_plain_loop_prints(int seed)
     {
+        Needs.Linux();
         const int Rounds = 6;
         var random = new Random(seed);
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3, new() { ["JOBNODE_THREADS"] = "1" });

@@ -22,12 +22,14 @@ public sealed class ForegroundTests
         echo secret >file
         """;
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("burnin --for 1h")]
     [InlineData("lock --for 30d file")]
     [InlineData("verify file --iterations 1e15 --result $(printf %0128d 0)")]
     public async Task Local_commands_hash_at_normal_priority_until_they_are_interrupted(string command)
     {
+        Needs.Binary();
+
         // Fields 14 and 41 of stat are the user time, in ticks of 10 ms, and the scheduling policy.
         string output = await Shell.RunAsync($"""
             {Prelude}
@@ -41,13 +43,15 @@ public sealed class ForegroundTests
         Assert.Equal($"0\n{ExitCode.Interrupted}\n", output);
     }
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("lock --for 1s")]
     [InlineData("unlock -")]
     [InlineData("verify - --iterations 1 --result $(printf %0128d 0)")]
     [InlineData("verify file --iterations 1 --proof-file -")]
     public async Task Local_commands_can_be_interrupted_while_they_wait_for_standard_input(string command)
     {
+        Needs.Binary();
+
         // The pipe never reaches EOF, because the command itself holds it open for writing. Once it is empty, the command has
         // started reading.
         string output = await Shell.RunAsync($"""

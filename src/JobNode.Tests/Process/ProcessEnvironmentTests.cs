@@ -9,7 +9,7 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Runs the native binary in the unusual environments that it can inherit from a parent process or the OS.</summary>
+/// <summary>Runs the binary in the unusual environments that it can inherit from a parent process or the OS.</summary>
 public sealed class ProcessEnvironmentTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("jobnode").FullName;
@@ -19,7 +19,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("exec NODE <&- >&- 2>&-")]
     [InlineData("exec NODE >/dev/full 2>&1")]
     [InlineData("exec env --block-signal NODE >LOG")]
@@ -65,9 +65,10 @@ public sealed class ProcessEnvironmentTests : IDisposable
         Assert.DoesNotContain("Starting over", log, StringComparison.Ordinal);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task A_node_that_cannot_load_the_AVX512_library_says_why_and_runs()
     {
+        Needs.NativeBinary();
         using Process node = Start($"ulimit -f 1000 && exec env {Avx512Library.TestVariable}=1 NODE >LOG");
         await UntilLoggedAsync("New jobs are accepted");
         await KillAsync("TERM", node.Id);
@@ -76,7 +77,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
         Assert.Equal(X86Base.IsSupported, (await File.ReadAllTextAsync(Log)).Contains("'ulimit -f'", StringComparison.Ordinal));
     }
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("ulimit -v 1000000 && exec NODE 2>LOG", "'ulimit -v'")]
     [InlineData("ulimit -n 20 && exec NODE 2>LOG", "'ulimit -n'")]
     [InlineData("mkdir LOG.d && cd LOG.d && rmdir LOG.d && exec NODE 2>LOG", "cd /")]
@@ -91,7 +92,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
         Assert.DoesNotContain("report it", last, StringComparison.Ordinal);
     }
 
-    [BinaryTheory]
+    [Theory]
     [InlineData("exec NODE >LOG", "TERM", "it got a signal")]
     [InlineData("exec NODE >LOG", "QUIT", "it got SIGQUIT")]
     [InlineData("exec NODE >LOG", "XCPU", "it has used up its CPU time")]
@@ -109,7 +110,7 @@ public sealed class ProcessEnvironmentTests : IDisposable
         await ClusterUnderTest.UntilAsync(IsDataDirUnlocked, "the node has exited");
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task A_server_without_a_terminal_survives_the_conventional_reload_signals()
     {
         using Process node = Start("exec setsid NODE >LOG");
@@ -148,8 +149,9 @@ public sealed class ProcessEnvironmentTests : IDisposable
 
     private Process Start(string command)
     {
+        Needs.Linux();
         string address = $"127.0.0.1:{_ports[0]}";
-        string node = $"{Repository.PathOf("artifacts/jobnode")} serve --threads 1 --data-dir {_directory}/data "
+        string node = $"{Needs.Binary()} serve --threads 1 --data-dir {_directory}/data "
             + $"--listen {address} --cluster-listen 127.0.0.1:{_ports[1]}";
 
         // A test runner in the background may ignore some signals, and child processes inherit that.

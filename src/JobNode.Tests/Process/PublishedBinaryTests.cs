@@ -7,18 +7,17 @@ using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
-/// <summary>Tests of the native binary that <c>make publish</c> builds.</summary>
+/// <summary>Tests of the binary that <c>make publish</c> builds.</summary>
 public sealed class PublishedBinaryTests
 {
-    private static readonly string s_path = Repository.PathOf("artifacts/jobnode");
+    [Fact]
+    public void It_is_smaller_than_40_megabytes() =>
+        Assert.InRange(new FileInfo(Needs.NativeBinary()).Length, 1 << 20, 40 << 20);
 
-    [BinaryFact]
-    public void It_is_smaller_than_40_megabytes() => Assert.InRange(new FileInfo(s_path).Length, 1 << 20, 40 << 20);
-
-    [BinaryFact]
+    [Fact]
     public void It_runs_with_glibc_2_34()
     {
-        string text = Encoding.Latin1.GetString(File.ReadAllBytes(s_path));
+        string text = Encoding.Latin1.GetString(File.ReadAllBytes(Needs.NativeBinary()));
         Version[] needed =
         [
             .. Regex.Matches(text, @"GLIBC_(?<version>\d+\.\d+)", RegexOptions.None, TimeSpan.FromSeconds(30))
@@ -27,9 +26,10 @@ public sealed class PublishedBinaryTests
         Assert.Equal(new Version(2, 34), needed.Max());
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task It_runs_without_OpenSSL()
     {
+        Needs.NativeBinary();
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         foreach (string version in new[] { "3", "1.1", "1.0.2", "1.0.0", "10" })
         {
@@ -44,20 +44,24 @@ public sealed class PublishedBinaryTests
     }
 
     /// <summary>On a busy machine, a SCHED_IDLE thread can starve for seconds, so nothing may wait for one.</summary>
-    [BinaryFact]
+    [Fact]
     public async Task Only_kernels_run_on_idle_threads_and_no_signal_waits_for_them()
     {
+        Needs.NativeBinary();
         using PublishedCluster node = await PublishedCluster.StartAsync(1, new() { ["JOBNODE_THREADS"] = "2" });
         await ClusterUnderTest.UntilAsync(
             () => FindIdleThreads(node.Servers[0].Id).Count >= 2, "two threads use SCHED_IDLE");
         Assert.Equal([("kernel", false), ("kernel", false)], FindIdleThreads(node.Servers[0].Id));
     }
 
-    [RootBinaryFact]
+    [Fact]
     public async Task A_service_without_access_to_its_data_names_the_owner_and_the_fix()
     {
+        Needs.Linux();
+        Needs.That(Environment.IsPrivilegedProcess, "root");
+        string binary = Needs.Binary();
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
-        string command = $"cd {folder} && chmod 755 . && cp {s_path} . && mkdir data && echo 0123456789abcdef >data/node-id && "
+        string command = $"cd {folder} && chmod 755 . && cp {binary} . && mkdir data && echo 0123456789abcdef >data/node-id && "
             + $"setpriv --reuid=65534 --regid=65534 --clear-groups ./jobnode check {folder}/data 2>&1";
         using var check = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
         string output = await check.StandardOutput.ReadToEndAsync();
@@ -68,12 +72,14 @@ public sealed class PublishedBinaryTests
             output);
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task It_stops_gracefully_on_a_signal_and_leaves_files_that_only_their_owner_can_read()
     {
+        Needs.Linux();
+        string binary = Needs.Binary();
         string folder = Directory.CreateTempSubdirectory("jobnode").FullName;
         int[] ports = FreePorts.Take(2);
-        string command = $"exec timeout --foreground --preserve-status 240 {s_path} serve --data-dir {folder} "
+        string command = $"exec timeout --foreground --preserve-status 240 {binary} serve --data-dir {folder} "
             + $"--listen 127.0.0.1:{ports[0]} --cluster-listen 127.0.0.1:{ports[1]} 2>&1";
         using var node = Process.Start(new ProcessStartInfo("bash", ["-c", command]) { RedirectStandardOutput = true })!;
         string output = "";

@@ -6,8 +6,8 @@ using JobNode.Tests.Support;
 namespace JobNode.Tests.Processes;
 
 /// <summary>
-/// Nodes of a native binary on loopback, for the tests and the benchmarks. Their settings are the defaults, except for the given
-/// environment variables.
+/// Nodes of a published binary on loopback, for the tests and the benchmarks. Their settings are the defaults, except for the
+/// given environment variables.
 /// </summary>
 internal sealed class PublishedCluster : IDisposable
 {
@@ -52,7 +52,7 @@ internal sealed class PublishedCluster : IDisposable
 
     /// <summary>Starts artifacts/jobnode in a temporary directory, and waits until the cluster is ready.</summary>
     public static Task<PublishedCluster> StartAsync(int voters, Dictionary<string, string>? variables = null) => StartAsync(
-        Repository.PathOf("artifacts/jobnode"), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
+        Needs.Binary(), Directory.CreateTempSubdirectory("jobnode").FullName, voters, variables);
 
     /// <summary>Starts a cluster and waits until it is ready. Disposing of it deletes the directory.</summary>
     public static async Task<PublishedCluster> StartAsync(

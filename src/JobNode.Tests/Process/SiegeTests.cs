@@ -29,9 +29,10 @@ public sealed class SiegeTests(ITestOutputHelper output) : IDisposable
     private readonly Dictionary<string, string> _results = [];
     private int _lastAddress = 1;
 
-    [BinaryFact]
+    [Fact]
     public async Task Hostile_clients_neither_disturb_ordinary_ones_nor_fill_memory_and_logs()
     {
+        Needs.Linux();
         using PublishedCluster cluster = await PublishedCluster.StartAsync(
             3, new() { ["JOBNODE_MAX_MEMORY"] = $"{MaxMemoryMb}MiB", ["JOBNODE_MAX_JOBS_PER_CLIENT"] = "50000" });
 

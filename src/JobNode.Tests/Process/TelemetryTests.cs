@@ -29,7 +29,7 @@ public sealed class TelemetryTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _collector.DisposeAsync();
 
-    [BinaryFact]
+    [Fact]
     public async Task A_collector_learns_which_node_served_which_request_and_nothing_about_raft()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(3, ExportWith("http/protobuf"));
@@ -45,7 +45,7 @@ public sealed class TelemetryTests : IAsyncLifetime
         Assert.DoesNotContain(_traces, trace => trace.Contains("cluster-consensus"));
     }
 
-    [BinaryFact]
+    [Fact]
     public async Task The_log_says_when_a_collector_accepts_nothing()
     {
         using PublishedCluster cluster = await PublishedCluster.StartAsync(1, ExportWith("grpc"));

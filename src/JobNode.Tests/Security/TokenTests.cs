@@ -108,6 +108,7 @@ public sealed class TokenTests : IDisposable
     [InlineData("cp --preserve=timestamps")]
     public async Task A_replaced_file_takes_effect_even_if_its_mtime_is_unchanged(string command)
     {
+        Needs.Linux();
         await File.WriteAllTextAsync(_file, "the-first-of-the-tokens pull");
         await using WebApplication node = await StartAsync(new NodeOptions { DataDirectory = "", ApiTokenFile = _file });
         string next = Path.GetTempFileName();

@@ -24,6 +24,7 @@ public sealed class FileLimitTests : IDisposable
     [InlineData("status --ca FILE", 1, "a certificate or key file has at most 4 MiB")]
     public async Task A_huge_or_endless_file_is_rejected_with_what_was_expected(string command, int code, string expected)
     {
+        Needs.Unix();
         await File.WriteAllTextAsync($"{_directory}/small", "x");
         await using (FileStream sparse = File.Create($"{_directory}/huge"))
         {

@@ -5,6 +5,7 @@ using JobNode.Platform;
 using JobNode.Storage;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Cluster;
+using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Storage;
 
@@ -13,6 +14,7 @@ public sealed class DataDirectoryTests
     [Fact]
     public void A_pipe_in_place_of_a_file_is_rejected_without_blocking()
     {
+        Needs.Unix();
         string directory = Directory.CreateTempSubdirectory("jobnode").FullName;
         string pipe = Path.Combine(directory, "node-id");
         using (var make = System.Diagnostics.Process.Start(new ProcessStartInfo("mkfifo", [pipe]))!)

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
 using JobNode.Platform;
 using JobNode.Storage;
+using JobNode.Tests.Support;
 using Microsoft.Win32.SafeHandles;
 
 namespace JobNode.Tests.Storage;
@@ -13,7 +14,7 @@ namespace JobNode.Tests.Storage;
 /// </summary>
 /// <remarks>
 /// It guarantees no more than POSIX: syncing a file does not persist its directory entry, and changes reach the disk in any
-/// order. Only a rename is atomic.
+/// order. Only a rename is atomic. Tracking files needs /proc, so on other systems than Linux the disk can only hang and fail.
 /// </remarks>
 internal sealed partial class SimulatedDisk : IDisposable
 {
@@ -23,7 +24,7 @@ internal sealed partial class SimulatedDisk : IDisposable
     private static readonly ConcurrentDictionary<string, SimulatedDisk> s_mounted = new();
 
     private readonly string _path;
-    private readonly Inode _root;
+    private readonly Inode? _root;
 
     /// <summary>Guards all state. Hung syncs wait on it.</summary>
     private readonly object _lock = new();
@@ -49,8 +50,12 @@ internal sealed partial class SimulatedDisk : IDisposable
     public SimulatedDisk(string path)
     {
         _path = Directory.CreateDirectory(path).FullName;
-        _root = Find(_path)!;
-        SaveAll(_root);
+        if (OperatingSystem.IsLinux())
+        {
+            _root = Find(_path)!;
+            SaveAll(_root);
+        }
+
         s_mounted[_path] = this;
     }
 
@@ -81,12 +86,13 @@ internal sealed partial class SimulatedDisk : IDisposable
     /// <param name="random">Picks the unsynced sectors, sizes and directory entries that survive. If null, none do.</param>
     public void CopySurvivors(string to, Random? random = null)
     {
+        Needs.Linux();
         lock (_lock)
         {
             var moved = new Dictionary<Inode, bool>();
             bool Survives() => random?.Next(2) == 0;
             bool HasMoved(Inode inode) => moved.TryGetValue(inode, out bool has) ? has : moved[inode] = Survives();
-            Copy(_root, to);
+            Copy(_root!, to);
 
             void Copy(Inode inode, string path)
             {
@@ -192,7 +198,7 @@ internal sealed partial class SimulatedDisk : IDisposable
                 throw new SyncFailedException(request.Path, InputOutputError);
             }
 
-            if (Skips?.Invoke(request) == true)
+            if (Skips?.Invoke(request) == true || _root is null)
             {
                 return;
             }

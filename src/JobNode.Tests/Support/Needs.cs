@@ -1,0 +1,67 @@
+using System.Diagnostics;
+
+namespace JobNode.Tests.Support;
+
+/// <summary>
+/// Skips the current test, with a reason, if this machine lacks what it needs. Helpers and fixtures may call this too. A test
+/// must not return early instead, which would count as a pass.
+/// </summary>
+internal static class Needs
+{
+    public static void That(bool isMet, string what)
+    {
+        if (!isMet)
+        {
+            throw new UnmetNeedException($"This needs {what}.");
+        }
+    }
+
+    /// <summary>For /proc, its system calls and socket options, loopback addresses beyond 127.0.0.1, and the GNU tools.</summary>
+    public static void Linux() => That(OperatingSystem.IsLinux(), "Linux");
+
+    /// <summary>For what macOS has too: sh, /dev, named pipes and file modes.</summary>
+    public static void Unix() => That(!OperatingSystem.IsWindows(), "Linux or macOS");
+
+    public static void Avx2() => That(System.Runtime.Intrinsics.X86.Avx2.IsSupported, "a CPU with AVX2");
+
+    /// <summary>Returns the path of the published binary, which may be the portable build.</summary>
+    public static string Binary()
+    {
+        Unix();
+        string path = Repository.PathOf("artifacts/jobnode");
+        That(File.Exists(path), "artifacts/jobnode: 'make publish' builds it");
+        return path;
+    }
+
+    /// <summary>Returns the path of the published binary. The Makefile marks a portable one.</summary>
+    public static string NativeBinary()
+    {
+        Linux();
+        That(!File.Exists(Repository.PathOf("artifacts/jobnode.portable")), "the native binary, not the portable build");
+        return Binary();
+    }
+
+    /// <summary>Returns the path of the first of these programs that is on the PATH.</summary>
+    public static string Program(params string[] names)
+    {
+        string[] directories = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator);
+        string suffix = OperatingSystem.IsWindows() ? ".exe" : "";
+        string? path = names.SelectMany(name => directories.Select(directory => Path.Combine(directory, name + suffix)))
+            .FirstOrDefault(File.Exists);
+        That(path is not null, string.Join(" or ", names));
+        return path!;
+    }
+
+    /// <summary>Needs permission to create the namespaces that these flags of unshare(1) name.</summary>
+    public static void Namespaces(params string[] flags)
+    {
+        Linux();
+        using var unshare = Process.Start(
+            new ProcessStartInfo(Program("unshare"), [.. flags, "true"]) { RedirectStandardError = true })!;
+        unshare.WaitForExit();
+        That(unshare.ExitCode == 0, "root and Linux namespaces");
+    }
+}
+
+/// <summary>The test framework reports a test that throws this as skipped.</summary>
+internal sealed class UnmetNeedException(string reason) : Exception(reason);
