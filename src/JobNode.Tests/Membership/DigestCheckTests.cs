@@ -17,13 +17,14 @@ public sealed class DigestCheckTests
         int odd = (await cluster.WaitForLeaderAsync() + 1) % 3;
         Corrupt(cluster, odd);
         await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
+        Assert.Contains(cluster.Log.Lines, IsAlarm);
 
         // Divergence is also detected under load, and after a restart.
         await cluster.StopAsync(odd);
         await cluster.StartAsync(odd);
         await cluster.UntilHealthyAsync();
         Corrupt(cluster, odd);
-        Task busy = EnqueueAsync(cluster, seconds: 3);
+        Task busy = EnqueueAsync(cluster, reports: 3);
         await WaitForVerdictAsync(cluster, $"The data of {cluster.OptionsOf(odd).Listen} differs from that of most voters");
         await busy;
 
@@ -58,22 +59,19 @@ public sealed class DigestCheckTests
         await using var cluster = new ClusterUnderTest(3, adapt: (options, _) => options with { EntriesPerSnapshot = 20 });
         await cluster.StartAsync();
         await cluster.UntilHealthyAsync();
-        using var end = new CancellationTokenSource();
-        Task<int> watching = CountAlarmsAsync(cluster, end.Token);
         for (int round = 0; round < 3; round++)
         {
             // The stopped node falls behind the retained log, so later leaders have been restored from a snapshot.
             int node = await cluster.WaitForLeaderAsync();
             await cluster.StopAsync(node);
             await cluster.WaitForLeaderAsync();
-            await EnqueueAsync(cluster, seconds: 2);
+            await EnqueueAsync(cluster, reports: 2);
             await cluster.StartAsync(node);
-            await EnqueueAsync(cluster, seconds: 1);
+            await EnqueueAsync(cluster, reports: 1);
             await cluster.UntilHealthyAsync();
         }
 
-        await end.CancelAsync();
-        Assert.Equal(0, await watching);
+        Assert.DoesNotContain(cluster.Log.Lines, IsAlarm);
     }
 
     private static void Corrupt(ClusterUnderTest cluster, int node, ulong by = 1) =>
@@ -86,28 +84,26 @@ public sealed class DigestCheckTests
         await cluster.StartAsync(node);
     }
 
-    private static async Task EnqueueAsync(ClusterUnderTest cluster, int seconds)
+    /// <summary>Keeps the cluster busy until the leader has compared the voters' digests this often, once per report.</summary>
+    private static Task EnqueueAsync(ClusterUnderTest cluster, int reports)
     {
-        for (DateTime end = DateTime.UtcNow.AddSeconds(seconds); DateTime.UtcNow < end;)
-        {
-            await cluster.EnqueueAsync(cluster.Running.First());
-        }
+        int node = cluster.Running.First();
+        HashSet<object?> seen = new(ReferenceEqualityComparer.Instance);
+        return ClusterUnderTest.UntilAsync(
+            async () =>
+            {
+                for (int i = 0; i < 20; i++)
+                {
+                    await cluster.EnqueueAsync(node);
+                }
+
+                seen.Add(cluster.Get<ClusterMonitor>(node).Report);
+                return seen.Count > reports;
+            },
+            () => $"node {node} gets {reports} reports");
     }
 
-    private static async Task<int> CountAlarmsAsync(ClusterUnderTest cluster, CancellationToken end)
-    {
-        int alarms = 0;
-        while (!end.IsCancellationRequested)
-        {
-            alarms += cluster.Running.Count(node =>
-                cluster.Get<ClusterMonitor>(node).Report?.Members.Any(member => member.Divergence.Length > 0) == true);
-
-            // Real time: the sampling interval. Each report stays for a second.
-            await Task.Delay(50, CancellationToken.None);
-        }
-
-        return alarms;
-    }
+    private static bool IsAlarm(ClusterLog.Line line) => line.Text.Contains("differs from that of other voters");
 
     private static async Task WaitForVerdictAsync(ClusterUnderTest cluster, string part)
     {
