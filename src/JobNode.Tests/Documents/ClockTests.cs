@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 using Microsoft.CodeAnalysis.CSharp.Syntax;
@@ -17,15 +16,7 @@ public sealed partial class ClockTests
     [Fact]
     public void The_product_takes_its_delays_and_timeouts_from_a_TimeProvider()
     {
-        string root = Repository.PathOf("src/JobNode");
-        string[] found =
-        [
-            .. from path in Directory.GetFiles(root, "*.cs", SearchOption.AllDirectories)
-               let file = Path.GetRelativePath(root, path)
-               where !Exempt.Concat(["bin/", "obj/"]).Any(start => file.StartsWith(start, StringComparison.Ordinal))
-               from use in FindSystemClock(File.ReadAllText(path))
-               select $"{file}:{use.GetLocation().GetLineSpan().StartLinePosition.Line + 1}: {use}",
-        ];
+        string[] found = SourceScan.Find("src/JobNode", Exempt, FindSystemClock);
         Assert.True(found.Length == 0, $"Use the injected TimeProvider, or TimeoutTokenSource:\n{string.Join('\n', found)}");
     }
 

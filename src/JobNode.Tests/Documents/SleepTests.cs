@@ -1,4 +1,3 @@
-using JobNode.Tests.Support;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 using Microsoft.CodeAnalysis.CSharp.Syntax;
@@ -23,15 +22,7 @@ public sealed class SleepTests
     [Fact]
     public void No_test_sleeps_without_a_reason()
     {
-        string root = Repository.PathOf("src/JobNode.Tests");
-        string[] found =
-        [
-            .. from path in Directory.GetFiles(root, "*.cs", SearchOption.AllDirectories)
-               let file = Path.GetRelativePath(root, path)
-               where !Exempt.Concat(["bin/", "obj/"]).Any(start => file.StartsWith(start, StringComparison.Ordinal))
-               from sleep in FindSleeps(File.ReadAllText(path))
-               select $"{file}:{sleep.GetLocation().GetLineSpan().StartLinePosition.Line + 1}: {sleep}",
-        ];
+        string[] found = SourceScan.Find("src/JobNode.Tests", Exempt, FindSleeps);
         Assert.True(
             found.Length == 0,
             "Wait with ClusterUnderTest.UntilAsync, or skip the cluster's Clock. If time is an input of the test, say why in a "
