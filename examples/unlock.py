@@ -25,7 +25,7 @@ def read(path: str) -> tuple[dict[str, Any], bytes]:
     # Given bytes, json detects UTF-16 and a byte order mark, which editors and shells may add.
     with open(path, "rb") as file:
         lock = json.load(file)
-    if lock.get("format") != "jobnode-lock 1" or lock.get("function") != "sha512":
+    if not isinstance(lock, dict) or lock.get("format") != "jobnode-lock 1" or lock.get("function") != "sha512":
         sys.exit("This file is not a lock, or its format is unsupported.")
     numbers = len(lock["check"]).to_bytes(8, "big") + lock["iterations"].to_bytes(8, "big")
     public = b"sha512\0" + numbers + bytes.fromhex("".join([lock["start"], *lock["next"], *lock["check"]]))
@@ -36,7 +36,12 @@ def read(path: str) -> tuple[dict[str, Any], bytes]:
 
 
 def main(path: str, checkpoint: list[str]) -> None:
-    lock, context = read(path)
+    try:
+        lock, context = read(path)
+    except OSError as error:
+        sys.exit(f"The lock cannot be read: {error}")
+    except (KeyError, TypeError, ValueError):
+        sys.exit("This file is not a lock, or it is truncated or corrupt. Use another copy.")
     first, start = checkpoint or ["1", lock["start"]]
     digest = bytes.fromhex(start)
     chains = len(lock["check"])
@@ -45,7 +50,8 @@ def main(path: str, checkpoint: list[str]) -> None:
         for _ in range(lock["iterations"]):
             digest = hashlib.sha512(digest).digest()
         if derive(digest, "check", number)[:16].hex() != lock["check"][number - 1]:
-            sys.exit(f"Chain {number} has a wrong end. Compute it again. If that does not help, use another copy of the lock.")
+            advice = "Check CHAIN and START" if checkpoint and number == int(first) else "Compute it again"
+            sys.exit(f"Chain {number} has a wrong end. {advice}. If that does not help, use another copy of the lock.")
         if number < chains:
             digest = xor(bytes.fromhex(lock["next"][number - 1]), derive(digest, "next", number))
 

@@ -117,6 +117,15 @@ public sealed class TimeLockTests
         Assert.Null(UnlockState.Parse("", locked));
     }
 
+    [Fact]
+    public void A_corrupt_start_in_the_checkpoint_is_not_blamed_on_the_lock_alone()
+    {
+        TimeLock locked = TimeLock.Parse(Good);
+        UnlockState Resume(int chain) => UnlockState.Parse($"{locked.Sum} {chain} {Ends[3]} 0 {Ends[3]}", locked)!;
+        Assert.Equal(Secret, Open(Resume(1)));
+        Assert.Contains("the saved progress is corrupt", Assert.Throws<InvalidDataException>(() => Open(Resume(2))).Message);
+    }
+
     private static string Open(UnlockState state)
     {
         byte[]? secret = null;

@@ -9,6 +9,9 @@ internal sealed class UnlockState(TimeLock timeLock)
     private int _chain = 1;
     private Digest512 _start = timeLock.FirstStart;
 
+    /// <summary>Whether <see cref="_start"/> was read from saved progress, where nothing protects it from corruption.</summary>
+    private bool _isStartSaved;
+
     /// <summary>The remaining piece of the current chain. The caller may store its progress here.</summary>
     public ChainPiece Remaining { get; set; } = TimeLock.CreatePiece(timeLock.FirstStart, 0, timeLock.Iterations);
 
@@ -31,7 +34,8 @@ internal sealed class UnlockState(TimeLock timeLock)
             ? new UnlockState(timeLock)
             {
                 _chain = chain,
-                _start = start,
+                _start = chain == 1 ? timeLock.FirstStart : start,
+                _isStartSaved = chain > 1,
                 Remaining = TimeLock.CreatePiece(digest, done, timeLock.Iterations),
             }
             : null;
@@ -49,8 +53,10 @@ internal sealed class UnlockState(TimeLock timeLock)
         if (!isValid && IsRetrying)
         {
             throw new InvalidDataException(
-                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. Either this lock was tampered with, or it "
-                + "was created on faulty hardware. Try another copy.");
+                $"chain {_chain} of {timeLock.Chains} has a wrong end on every core. " + (_isStartSaved
+                    ? "Either the saved progress is corrupt, or the lock is. Restore the .place file from a backup, or move it "
+                        + "away to start over."
+                    : "Either this lock was tampered with, or it was created on faulty hardware. Try another copy."));
         }
 
         if (isValid && _chain == timeLock.Chains)
@@ -61,6 +67,7 @@ internal sealed class UnlockState(TimeLock timeLock)
         if (isValid)
         {
             _start = timeLock.StartAfter(_chain, end);
+            _isStartSaved = false;
             _chain++;
         }
 
