@@ -1,45 +1,63 @@
 """Checks a proof without jobnode, on all cores, and prints the result that it proves.
 
 Usage: python3 examples/verify.py FILE ITERATIONS PROOF
+
+The exit code is 0 if the proof is right, 1 if its chain was computed and differs, and 2 if it cannot be checked.
 """
 
 import hashlib
 import re
 import sys
 from multiprocessing import Pool
-from typing import NoReturn
+from typing import NamedTuple, NoReturn
 
 FUNCTIONS = {"jobnode-proof 1 sha512": "sha512", "jobnode-proof 1 sha256": "sha256"}
-LINE = re.compile(r"([1-9][0-9]{0,18}) ([0-9a-f]{128}|[0-9a-f]{64})")
+LINE = re.compile(r"([1-9][0-9]{0,19}) ([0-9a-f]{128}|[0-9a-f]{64})", re.IGNORECASE)
+
+
+class Point(NamedTuple):
+    line: int
+    position: int
+    digest: bytes
 
 
 def reject(line: int, reason: str) -> NoReturn:
     sys.exit(f"WRONG: line {line} of the proof: {reason}")
 
 
-def read_lines(path: str) -> list[str]:
-    """Accepts what editors and shells make of a text: UTF-16, a byte order mark, other line ends and surrounding white space."""
+def give_up(message: str) -> NoReturn:
+    print(message, file=sys.stderr)
+    sys.exit(2)
+
+
+def unreadable(line: int, reason: str) -> NoReturn:
+    give_up(f"Cannot verify: line {line} of the proof: {reason}. Check the arguments, or download the proof again.")
+
+
+def read_lines(path: str) -> list[tuple[int, str]]:
+    """Accepts what editors and shells make of a text: UTF-16, a byte order mark, other line ends and other white space."""
     with open(path, "rb") as file:
         raw = file.read()
     encoding = "utf-16-le" if raw[:1] == b"\xff" or raw[1:2] == b"\0" else "utf-16-be" if raw[:1] in (b"\xfe", b"\0") else "utf-8"
-    return [line.strip() for line in raw.decode(encoding, "replace").lstrip("\ufeff").strip().splitlines()]
+    lines = raw.decode(encoding, "replace").lstrip("\ufeff").splitlines()
+    return [(number, " ".join(line.split())) for number, line in enumerate(lines, 1) if line.strip()]
 
 
-def read(path: str) -> tuple[str, list[tuple[int, bytes]]]:
-    """Returns the proof's function, and its positions and digests."""
-    lines = read_lines(path) or [""]
-    function = FUNCTIONS.get(lines[0]) or reject(1, "not a proof of SHA-512 or SHA-256, or of another version")
-    found: list[tuple[int, bytes]] = []
-    for number, line in enumerate(lines[1:], 2):
+def read(path: str) -> tuple[str, list[Point]]:
+    """Returns the proof's function, and its points."""
+    (header_line, header), *lines = read_lines(path) or [(1, "")]
+    function = FUNCTIONS.get(header) or unreadable(header_line, "not a proof of SHA-512 or SHA-256, or of another version")
+    points: list[Point] = []
+    for number, line in lines:
         parts = LINE.fullmatch(line)
         if not parts:
-            reject(number, "not a position and a digest" + (", or cut off" if number == len(lines) else ""))
+            unreadable(number, "not a position and a digest" + (", or cut off" if number == lines[-1][0] else ""))
         if len(parts[2]) != 2 * hashlib.new(function).digest_size:
-            reject(number if found else 1, f"the digest is not one of {function}")
-        if found and int(parts[1]) <= found[-1][0]:
-            reject(number, "the positions must rise")
-        found.append((int(parts[1]), bytes.fromhex(parts[2])))
-    return function, found
+            unreadable(number if points else header_line, f"the digest is not one of {function}")
+        if int(parts[1]) <= points[-1].position if points else parts[1] != "1":
+            unreadable(number, "the positions must rise from 1")
+        points.append(Point(number, int(parts[1]), bytes.fromhex(parts[2])))
+    return function, points or unreadable(header_line, "no digests follow")
 
 
 def compute(piece: tuple[str, bytes, int]) -> bytes:
@@ -51,27 +69,33 @@ def compute(piece: tuple[str, bytes, int]) -> bytes:
 
 
 def main(path: str, iterations: int, proof: str) -> None:
-    function, found = read(proof)
+    function, points = read(proof)
+    if points[-1].position != iterations:
+        unreadable(points[-1].line, f"proves {points[-1].position} iterations, not {iterations}")
     data = hashlib.new(function)
     with open(path, "rb") as file:
         while chunk := file.read(1 << 20):
             data.update(chunk)
-    if not found or found[0] != (1, data.digest()):
-        reject(2, "this chain does not start with the data")
-    if found[-1][0] != iterations:
-        reject(len(found) + 1, f"proves {found[-1][0]} iterations, not {iterations}")
+    if points[0].digest != data.digest():
+        reject(points[0].line, "this chain does not start with the data")
 
-    pieces = [(function, digest, end - start) for (start, digest), (end, _) in zip(found, found[1:])]
+    pieces = [(function, start.digest, end.position - start.position) for start, end in zip(points, points[1:])]
     with Pool() as cores:
         for number, digest in enumerate(cores.imap(compute, pieces), 1):
-            if digest != found[number][1]:
-                reject(number + 2, "wrong digest, or the one before it")
+            if digest != points[number].digest:
+                print(file=sys.stderr)
+                reject(points[number].line, "wrong digest, or the one before it")
             print(f"\r{number} of {len(pieces)} pieces are right", end="", file=sys.stderr)
     print(file=sys.stderr)
-    print(found[-1][1].hex())
+    print(points[-1].digest.hex())
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 4:
-        sys.exit(__doc__)
-    main(sys.argv[1], int(sys.argv[2]), sys.argv[3])
+        give_up(__doc__)
+    if not sys.argv[2].isdecimal():
+        give_up(f"Cannot verify: write ITERATIONS in plain digits, not as {sys.argv[2]}.")
+    try:
+        main(sys.argv[1], int(sys.argv[2]), sys.argv[3])
+    except OSError as error:
+        give_up(f"Cannot verify: {error}")

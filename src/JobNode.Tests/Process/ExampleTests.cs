@@ -12,11 +12,12 @@ public sealed class ExampleTests
     [Theory]
     [InlineData("good", "50000", null)]
     [InlineData("joined", "75000", null)]
-    [InlineData("other-function", "50000", "line 1")]
-    [InlineData("exchanged", "50000", "line 5")]
-    [InlineData("end-missing", "50000", "line 8")]
-    [InlineData("cut-off", "50000", "line 9")]
-    [InlineData("two-halves-at-once", "20000", "line 13")]
+    [InlineData("other-function", "50000", "Cannot verify: line 1")]
+    [InlineData("exchanged", "50000", "Cannot verify: line 5")]
+    [InlineData("end-missing", "50000", "Cannot verify: line 8")]
+    [InlineData("cut-off", "50000", "Cannot verify: line 9")]
+    [InlineData("good", "5e4", "Cannot verify: write ITERATIONS")]
+    [InlineData("two-halves-at-once", "20000", "WRONG: line 13")]
     public async Task A_proof_can_be_checked_without_jobnode(string proof, string iterations, string? error)
     {
         string file = Path.GetTempFileName();
