@@ -40,6 +40,7 @@ const compute = (worker, task, onProgress) => new Promise((done, reject) => {
       : `This file cannot be read: ${failure}`;
     reject(new ApiError(400, JSON.stringify({ detail })));
   };
+  worker.onerror = () => reject(new ApiError(400, JSON.stringify({ detail: "The check could not run. Reload the page." })));
   worker.postMessage(task);
 });
 
@@ -49,11 +50,20 @@ const newWorker = () => {
   return worker;
 };
 
-/** The job's proof points; empty if it was sent without a proof. @param {Job} job @returns {Promise<Point[]>} */
+/**
+ * The job's proof points. Empty if it has none, or if they cannot be read: the whole chain is then recomputed.
+ * @param {Job} job
+ * @returns {Promise<Point[]>}
+ */
 const readProof = async job => {
   try {
     const lines = (await request("GET", `jobs/${job.id}/proof`)).trim().split("\n").slice(1);
-    return lines.map(line => line.split(" ")).map(([position, digest]) => ({ position: Number(position), digest }));
+    const points = lines.map(line => line.trim().split(" ")).map(([position, digest = ""]) => ({ position: +position, digest }));
+    const isWellFormed = points.every(({ position, digest }, i) => /^[0-9a-f]+$/.test(digest)
+      && digest.length === job.result?.length && Number.isInteger(position)
+      && (i === 0 ? position === 1 : position > points[i - 1].position));
+    const last = points.at(-1);
+    return isWellFormed && last?.position === job.iterations && last.digest === job.result ? points : [];
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 404) throw error;
     return [];
@@ -61,26 +71,42 @@ const readProof = async job => {
 };
 
 /**
+ * Stops at the first piece that is found to differ.
  * @param {Job} job
  * @param {Blob} file
  * @param {(done: number) => void} onProgress
- * @returns {Promise<boolean>} whether the result is correct
+ * @returns {Promise<"correct" | "differs" | [Point, Point]>} or the ends of a wrong piece, if the proof starts with this file
  */
 const check = async (job, file, onProgress) => {
-  const first = newWorker(), proof = await readProof(job), end = { position: job.iterations, digest: job.result ?? "" };
-  const hash = hashOf(job), points = [{ position: 1, digest: await compute(first, { hash, file }, onProgress) }, ...proof, end];
-  let next = 1, isCorrect = true;
-  /** @param {Worker} worker */
-  const work = async worker => {
-    while (isCorrect && next < points.length) {
-      const from = points[next - 1], to = points[next++], steps = to.position - from.position;
-      const digest = steps > 0 ? await compute(worker, { hash, digest: fromHex(from.digest), steps }, onProgress) : from.digest;
-      isCorrect &&= digest === to.digest;
-    }
-  };
-  const others = Math.min(navigator.hardwareConcurrency, points.length - 1) - 1;
-  await Promise.all([first, ...Array.from({ length: others }, newWorker)].map(work));
-  return isCorrect;
+  const proof = await readProof(job), first = newWorker(), hash = hashOf(job);
+  const digest = await compute(first, { hash, file }, onProgress);
+  if (proof.length > 0 && proof[0].digest !== digest) return "differs";
+  const points = proof.length > 0 ? proof : [{ position: 1, digest }, { position: job.iterations, digest: job.result ?? "" }];
+  let next = 1;
+  return new Promise((settle, reject) => {
+    /** @param {Worker} worker */
+    const work = async worker => {
+      while (next < points.length) {
+        const from = points[next - 1], to = points[next++], steps = to.position - from.position;
+        if (await compute(worker, { hash, digest: fromHex(from.digest), steps }, onProgress) !== to.digest) {
+          return settle(proof.length > 0 ? [from, to] : "differs");
+        }
+      }
+    };
+    const others = Math.min(navigator.hardwareConcurrency, points.length - 1) - 1;
+    Promise.all([first, ...Array.from({ length: others }, newWorker)].map(work)).then(() => settle("correct"), reject);
+  });
+};
+
+/** @param {Awaited<ReturnType<typeof check>>} outcome @param {File | undefined} file */
+const describe = (outcome, file) => {
+  if (outcome === "correct") return "The result is correct.";
+  if (outcome !== "differs") {
+    const [from, to] = outcome.map(point => point.position.toLocaleString());
+    return `The proof starts with this data, but is wrong between iterations ${from} and ${to}. Send the job again.`;
+  }
+  if (file) return `The result does not match. Is ${file.name} the file that was sent?`;
+  return "The result does not match. Is this exactly the text that was sent, with its line ends?";
 };
 
 /** @param {Job} job */
@@ -92,20 +118,26 @@ export const openVerify = job => {
   start.disabled = false;
   byId("check").onsubmit = async event => {
     event.preventDefault();
-    const file = fileInput.files?.[0] ?? new Blob([textInput.value]), startedAt = performance.now();
+    const file = fileInput.files?.[0], isEmpty = !file && textInput.value === "", startedAt = performance.now();
     let done = 1;
     bar.value = 0;
     bar.hidden = false;
     start.disabled = true;
+    message.className = "";
     setText(message, "Reading the file …");
     try {
-      const isCorrect = await check(job, file, steps => {
+      const outcome = await check(job, file ?? new Blob([textInput.value]), steps => {
         done += steps;
         bar.value = done / job.iterations;
         setText(message, timeLeft("verify", (performance.now() - startedAt) / 1000 * (job.iterations / done - 1)));
       });
-      setText(message, isCorrect ? "The result is correct." : "The result does not match. Did you choose the right file?");
-      message.className = isCorrect ? "good" : "bad";
+      // An empty form is a valid input, but if it does not match, it is far more likely to have been left empty.
+      if (outcome === "differs" && isEmpty) {
+        setText(message, "Choose the original file, or enter the text.");
+      } else {
+        setText(message, describe(outcome, file));
+        message.className = outcome === "correct" ? "good" : "bad";
+      }
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       setText(message, error.message);
