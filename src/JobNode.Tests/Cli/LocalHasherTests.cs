@@ -46,6 +46,22 @@ public sealed class LocalHasherTests
         Assert.Equal(Advance(StartOf(0), pieces[0].Done), pieces[0].Digest);
     }
 
+    [Fact]
+    public void Pieces_start_in_order_and_those_after_a_wrong_one_are_abandoned()
+    {
+        ChainPiece[] pieces = [.. Enumerable.Range(0, 1000).Select(piece => PieceOf(piece, 0, piece == 2 ? 50UL : 3))];
+        var scheduler = new PieceScheduler(pieces, window: 8, (piece, _) => piece != 20);
+        List<(int Index, ChainPiece Piece)> running = [];
+        while (scheduler.Exchange(running, lanes: 4))
+        {
+            running = running.ConvertAll(each => (each.Index, each.Piece with { Done = each.Piece.Done + 1 }));
+        }
+
+        scheduler.Publish();
+        Assert.All(pieces[..21], piece => Assert.Equal(0UL, piece.Left));
+        Assert.All(pieces[29..], piece => Assert.Equal(0UL, piece.Done));
+    }
+
     private static Digest512 StartOf(int piece) => Digest512.From(SHA512.HashData(BitConverter.GetBytes(piece)));
 
     private static Digest512 Advance(Digest512 start, ulong steps)

@@ -1,7 +1,10 @@
 using System.Text;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Cli.Chains;
 using JobNode.Cli.Output;
+using JobNode.Hashing;
+using JobNode.Hashing.Chains;
 using JobNode.Tests.Hashing;
 using Microsoft.AspNetCore.Http;
 
@@ -63,12 +66,18 @@ public sealed class VerifyVerbTests : IDisposable
         Assert.Equal((0, $"Right: SHA-512 applied 50000 times to {_file} gives {Result}.\n"), (run.Code, run.Output));
 
         run = await CliRun.OfAsync($"{verify}end-missing.txt --json");
-        Assert.Equal(1, run.Code);
+        Assert.Equal(2, run.Code);
         Assert.EndsWith("\"error\":\"line 8 of the proof: proves 41000 iterations, not 50000\"}\n", run.Output);
 
         run = await CliRun.OfAsync($"verify {_file} --iterations 3 --result {Result}");
         Assert.Equal(1, run.Code);
         Assert.StartsWith($"WRONG: SHA-512 applied 3 times to {_file} does not give {Result}.\n", run.Output);
+        Assert.EndsWith("The chain has that result at iteration 50000. Check --iterations.\n", run.Output);
+
+        await File.AppendAllTextAsync(_file, "other data");
+        run = await CliRun.OfAsync($"{verify}good.txt");
+        Assert.Equal(1, run.Code);
+        Assert.StartsWith("WRONG: line 2 of the proof: this chain does not start with the data.\nEither the job", run.Output);
     }
 
     [Fact]
@@ -79,8 +88,7 @@ public sealed class VerifyVerbTests : IDisposable
         await File.WriteAllTextAsync($"{_file}.proof", chain.ToProof());
         CliRun run = await CliRun.OfAsync(verify);
         Assert.Equal($"Right: SHA-256 applied 4000 times to {_file} gives {chain.Checkpoints[^1]}.\n", run.Output);
-        run = await CliRun.OfAsync($"{verify} --hash sha512");
-        Assert.StartsWith("WRONG: line 1 of the proof: not a proof of SHA-512", run.Output);
+        AssertNoVerdict("line 1 of the proof: not a proof of SHA-512", await CliRun.OfAsync($"{verify} --hash sha512"));
         run = await CliRun.OfAsync($"verify {_file} --iterations 100 --result {chain.Checkpoints[1]}");
         Assert.StartsWith("Right: SHA-256", run.Output);
 
@@ -107,11 +115,80 @@ public sealed class VerifyVerbTests : IDisposable
         Assert.EndsWith($" applied 128 times to {chain.Checkpoints[0]} gives {chain.Checkpoints[4]}.\n", run.Output);
         Assert.Equal(run, await CliRun.OfAsync($"{verify} --iterations 2**7 --result {chain.Checkpoints[4]} --hash {hash}"));
 
-        run = await CliRun.OfAsync($"{verify} --iterations 2^8");
-        Assert.Equal((1, "WRONG: line 5 of the list: proves 128 iterations, not 256.\n"), (run.Code, run.Output));
-        run = await CliRun.OfAsync($"{verify} --result {chain.Checkpoints[3]}");
-        Assert.Equal((1, "WRONG: line 5 of the list: not the expected result.\n"), (run.Code, run.Output));
-        Assert.EndsWith("\"piece\":1}\n", (await CliRun.OfAsync($"verify {_file} --step 31 --json")).Output);
+        AssertNoVerdict("line 5 of the list: proves 128 iterations, not 256", await CliRun.OfAsync($"{verify} --iterations 2^8"));
+        AssertNoVerdict(
+            "line 5 of the list: not the expected result", await CliRun.OfAsync($"{verify} --result {chain.Checkpoints[3]}"));
+        AssertNoVerdict(
+            "line 1 of the list: a digest of",
+            await CliRun.OfAsync($"{verify} --hash {HashFunction.All.First(other => other.Name != hash)}"));
+        AssertNoVerdict(
+            "line 2 of the list: 32 iterations after line 1, but the step is 5",
+            await CliRun.OfAsync($"verify {_file} --step 5"));
+
+        // With --iterations, the step is a claim about the chain, and no longer a possible typo.
+        run = await CliRun.OfAsync($"verify {_file} --step 31 --iterations 124 --json");
+        Assert.Equal(1, run.Code);
+        Assert.EndsWith("\"piece\":1,\"lines\":\"1-5\"}\n", run.Output);
+    }
+
+    [Fact]
+    public async Task A_correct_list_that_is_misread_gets_no_verdict()
+    {
+        List<string> digests = new TestChain("sha512", pieces: 4, step: 7).Checkpoints;
+        async Task<CliRun> VerifyAsync(IEnumerable<string> lines)
+        {
+            await File.WriteAllLinesAsync(_file, lines);
+            return await CliRun.OfAsync($"verify {_file} --step 7");
+        }
+
+        AssertNoVerdict("line 2 of the list: this leads to line 1", await VerifyAsync(Enumerable.Reverse(digests)));
+        AssertNoVerdict(
+            "line 2 of the list: the second half of a digest of SHA-512",
+            await VerifyAsync(digests.SelectMany(digest => digest.Chunk(64)).Select(half => new string(half))));
+        AssertNoVerdict("line 3 of the list: skipped", await VerifyAsync([digests[0], digests[1], "...", digests[4]]));
+
+        CliRun run = await VerifyAsync(["A heading", .. digests[..4], "", $"See also {digests[4]}"]);
+        Assert.Equal(
+            (0, $"Right: SHA-512 applied 21 times to {digests[0]} gives {digests[3]}.\n"
+                + "Used lines 2-5 as 4 checkpoints, and skipped the other lines. The digest in line 7 was not checked.\n"),
+            (run.Code, run.Output));
+    }
+
+    [Fact]
+    public async Task A_wrong_piece_ends_the_check_although_later_ones_would_take_years()
+    {
+        var chain = new TestChain("sha256", pieces: 3, step: 2);
+        chain.FlipBit(2);
+        const ulong Years = 1_000_000_000_000_000;
+        IEnumerable<string> endless = Enumerable.Range(1, 2000).Select(i => $"{(ulong)i * Years} {i:x64}\n");
+        await File.WriteAllTextAsync($"{_file}.proof", chain.ToProof() + string.Concat(endless));
+        CliRun run = await CliRun.OfAsync(
+            $"verify {chain.SaveSeed(_file)} --iterations {2000 * Years} --proof-file {_file}.proof");
+        File.Delete($"{_file}.proof");
+        Assert.Contains("The first wrong piece is 2 of 2003", run.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_check_resumes_from_its_own_progress_and_refuses_any_other()
+    {
+        // Each piece would take years, but the first is finished, and five iterations are left of the second.
+        const ulong Years = 1_000_000_000_000_000;
+        List<string> digests = new TestChain("sha512", pieces: 2, step: 5).Checkpoints;
+        await File.WriteAllLinesAsync(_file, digests);
+        var check = new ChainCheck(new CheckpointList(string.Join('\n', digests), Years).Proof);
+        check.Pieces[0] = check.Pieces[0] with { Done = Years, Digest = check.Pieces[1].Digest };
+        check.Pieces[1] = check.Pieces[1] with { Done = (2 * Years) - 5 };
+        string progress = $"{_file}.progress";
+        await File.WriteAllTextAsync(progress, $"{check}");
+
+        CliRun run = await CliRun.OfAsync($"verify {_file} --step 5 --progress-file {progress}");
+        Assert.Equal((2, ""), (run.Code, run.Output));
+        Assert.Contains("belongs to another check", run.Errors, StringComparison.Ordinal);
+
+        run = await CliRun.OfAsync($"verify {_file} --step {Years} --progress-file {progress}");
+        Assert.Equal(0, run.Code);
+        Assert.Contains("resuming at 99.9%", run.Errors, StringComparison.Ordinal);
+        Assert.False(File.Exists(progress));
     }
 
     [Fact]
@@ -142,6 +219,12 @@ public sealed class VerifyVerbTests : IDisposable
         CliRun run = await CliRun.OfAsync($"verify {_file} {flags}");
         Assert.Equal(2, run.Code);
         Assert.Contains(hint, run.Errors, StringComparison.Ordinal);
+    }
+
+    private static void AssertNoVerdict(string reason, CliRun run)
+    {
+        Assert.Equal((2, ""), (run.Code, run.Output));
+        Assert.Contains($"cannot verify: {reason}", run.Errors, StringComparison.Ordinal);
     }
 
     /// <summary>A node with a completed job of 50,000 iterations.</summary>

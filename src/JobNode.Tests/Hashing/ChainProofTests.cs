@@ -30,14 +30,13 @@ public sealed class ChainProofTests
     }
 
     [Theory]
-    [InlineData("jobnode-proof 1 sha512\n", "0: no digests")]
+    [InlineData("jobnode-proof 1 sha512\n\n", "the proof: no digests")]
     [InlineData("", "1: not a proof of SHA-512 or SHA-256, or of another version")]
-    [InlineData("jobnode-proof 1 md5\n1 {0}\n", "1: not a proof of SHA-512 or SHA-256, or of another version")]
-    [InlineData("jobnode-proof 1 sha512\n\n", "2: not a position and a digest")]
-    [InlineData("jobnode-proof 1 sha512\n01 {0}\n", "2: not a position and a digest")]
-    [InlineData("jobnode-proof 1 sha512\n1 {0} \n", "2: not a position and a digest")]
-    [InlineData("jobnode-proof 1 sha512\n1  {0}\n", "2: not a position and a digest")]
-    [InlineData("jobnode-proof 1 sha512\n1 {0}\n", "2: proves 1 iterations, not 5")]
+    [InlineData("\njobnode-proof 1 md5\n1 {0}\n", "2: not a proof of SHA-512 or SHA-256, or of another version")]
+    [InlineData("jobnode-proof 1 sha512\n1\n{0}\n", "2: not a position and a digest")]
+    [InlineData("jobnode-proof 1 sha512\n1 {0}\n<html>\n", "3: not a position and a digest")]
+    [InlineData("jobnode-proof 1 sha512\n5 {0}\n", "2: the first position must be 1")]
+    [InlineData("jobnode-proof 1 sha512\r\n\r\n 1\t{0} ", "3: proves 1 iterations, not 5")]
     public void Malformed_proofs_are_rejected(string text, string error) =>
         Assert.Equal(error, FindError(text.Replace("{0}", $"{HashFunction.Sha512.Hash([])}", StringComparison.Ordinal), [], 5));
 
@@ -45,24 +44,54 @@ public sealed class ChainProofTests
     public void A_proof_of_another_result_is_rejected_before_any_work()
     {
         var proof = ChainProof.Parse(Vectors.Read("proofs/good.txt"));
-        Digest512 first = HashFunction.Sha512.Hash("a chain for everybody to check\n"u8);
-        Assert.Equal(7, proof.GetPieces(first, 50_000, proof.Result).Length);
-        ProofException error = Assert.Throws<ProofException>(() => proof.GetPieces(first, 50_000, first));
+        proof.RequireEnd(50_000, proof.Result);
+        ProofException error = Assert.Throws<ProofException>(() => proof.RequireEnd(50_000, proof.Points[0].Digest));
         Assert.Equal("line 9 of the proof: not the expected result", error.Message);
+    }
+
+    [Fact]
+    public void Saved_progress_resumes_only_its_own_check_and_only_if_intact()
+    {
+        static ChainCheck CheckOf(string file) => new(ChainProof.Parse(Vectors.Read($"proofs/{file}.txt")));
+        ChainCheck check = CheckOf("flipped-bit");
+        foreach (int i in (int[])[0, 2, 5])
+        {
+            ChainPiece part = check.Pieces[i] with { Iterations = check.Pieces[i].Iterations - (i == 5 ? 1UL : 0) };
+            check.Pieces[i] = check.Pieces[i] with { Digest = Vectors.Compute(part), Done = part.Iterations };
+        }
+
+        string saved = $"{check}";
+        ChainCheck resumed = CheckOf("flipped-bit");
+        Assert.All(Enumerable.Range(0, saved.Length - 1), i =>
+        {
+            Assert.False(resumed.TryResume(saved[..i]));
+            Assert.False(resumed.TryResume($"{saved[..i]}{(char)(saved[i] ^ 1)}{saved[(i + 1)..]}"));
+        });
+        Assert.False(CheckOf("good").TryResume(saved));
+        Assert.Equal(0, resumed.Progress);
+
+        Assert.True(resumed.TryResume(saved));
+        Assert.Equal(check.Pieces, resumed.Pieces);
+        Assert.Equal(2, resumed.WrongPiece);
     }
 
     /// <summary>Returns the error in the format of the test vectors, or null if the proof is valid.</summary>
     private static string? FindError(string text, byte[] data, ulong iterations)
     {
+        string? error;
         try
         {
             var proof = ChainProof.Parse(text);
-            proof.Verify([.. proof.GetPieces(HashFunction.Sha512.Hash(data), iterations, null).Select(Vectors.Compute)]);
-            return null;
+            proof.RequireEnd(iterations, null);
+            Digest512[] computed = [HashFunction.Sha512.Hash(data), .. new ChainCheck(proof).Pieces.Select(Vectors.Compute)];
+            error = computed.Index().Where(end => end.Item != proof.Points[end.Index].Digest)
+                .Select(end => proof.DescribeMismatch(end.Index)).FirstOrDefault();
         }
-        catch (ProofException error)
+        catch (ProofException unreadable)
         {
-            return $"{error.Line}: {error.Reason}";
+            error = unreadable.Message;
         }
+
+        return error?.StartsWith("line ", StringComparison.Ordinal) == true ? error[5..].Replace(" of the proof", "") : error;
     }
 }

@@ -11,7 +11,7 @@ public sealed class UserFileTests : IDisposable
 
     [Theory]
     [InlineData("verify FILE --iterations 1 --result SUM", "Right: ")]
-    [InlineData("verify FILE --step 5", "line 1 of the list")]
+    [InlineData("verify FILE --step 5", "no checkpoints found")]
     [InlineData("restore FILE --data-dir FILE.data", "cannot be restored")]
     public async Task A_file_that_another_program_has_locked_is_read(string command, string expected)
     {
@@ -36,6 +36,6 @@ public sealed class UserFileTests : IDisposable
     {
         File.CreateSymbolicLink($"{_directory}/loop", "loop");
         CliRun run = await CliRun.OfAsync($"verify {_directory}{name} --iterations 1 --result {new string('0', 64)}");
-        Assert.Equal((1, $"jobnode: {_directory}{name} {reason}\n"), (run.Code, run.Errors));
+        Assert.Equal((2, $"jobnode: {_directory}{name} {reason}\n"), (run.Code, run.Errors));
     }
 }

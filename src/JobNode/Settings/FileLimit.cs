@@ -22,7 +22,7 @@ internal sealed record FileLimit(string Noun, int MaxBytes, string Advice)
         new("a lock", 8 << 20, "Specify the file that 'jobnode lock' printed, not the one that its secret encrypts");
 
     public static FileLimit Progress { get; } =
-        new("the saved progress of a lock", 16 << 20, "Move it away to start from the beginning");
+        new("a file of saved progress", 16 << 20, "Move it away to start from the beginning");
 
     public static FileLimit Proof { get; } =
         new("a proof", 16 << 20, "Give --proof-file the text from /jobs/ID/proof, and FILE the data that was sent");

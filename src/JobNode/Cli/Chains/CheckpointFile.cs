@@ -9,8 +9,22 @@ namespace JobNode.Cli.Chains;
 internal sealed class CheckpointFile(string path, ParseResult parsed)
 {
     private readonly long _startedAt = parsed.Time.GetTimestamp();
-    private long _savedAt;
+    private long _savedAt = parsed.Time.GetTimestamp();
     private bool _hasWarned;
+
+    /// <summary>The directory to create when there is something to save.</summary>
+    private string? _directory;
+
+    public string FilePath => path;
+
+    /// <summary>Returns a file in the user's own data directory, such as ~/.local/share/jobnode.</summary>
+    public static CheckpointFile OfUser(string name, ParseResult parsed)
+    {
+        string data = Environment.GetFolderPath(
+            Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.DoNotVerify);
+        string directory = Path.Join(data, "jobnode");
+        return new CheckpointFile(Path.Join(directory, name), parsed) { _directory = directory };
+    }
 
     /// <summary>Returns null if no checkpoint exists yet.</summary>
     public string? Read() => File.Exists(path) ? TextFile.Read(path, FileLimit.Progress) : null;
@@ -30,7 +44,7 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
         double interval = Math.Clamp(parsed.Time.GetElapsedTime(_startedAt).TotalSeconds / 20, 1, 60);
         if (parsed.Time.GetElapsedTime(_savedAt).TotalSeconds >= interval && TrySave(getState()) is { } reason && !_hasWarned)
         {
-            parsed.Error.WriteLine($"jobnode: cannot save progress to {path}: {reason}. Will keep trying.");
+            parsed.WriteNotice($"cannot save progress to {path}: {reason}. Will keep trying.");
             _hasWarned = true;
         }
     }
@@ -41,7 +55,14 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
         $"stopped at {HumanFormat.Percent(progress)}. "
         + (TrySave(state) is { } reason ? $"Progress could not be saved: {reason}." : "Run it again to resume."));
 
-    public void Delete() => File.Delete(path);
+    public void Delete()
+    {
+        // File.Delete fails if the directory does not exist.
+        if (File.Exists(path))
+        {
+            File.Delete(path);
+        }
+    }
 
     /// <summary>Returns null on success, otherwise the reason for the failure.</summary>
     private string? TrySave(string state)
@@ -49,6 +70,11 @@ internal sealed class CheckpointFile(string path, ParseResult parsed)
         _savedAt = parsed.Time.GetTimestamp();
         try
         {
+            if (_directory is not null)
+            {
+                Directory.CreateDirectory(_directory);
+            }
+
             DurableFile.WriteText(path, state);
             return null;
         }

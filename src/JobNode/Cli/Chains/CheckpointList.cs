@@ -1,74 +1,213 @@
-using System.Globalization;
-using System.Text.RegularExpressions;
 using JobNode.Hashing;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
 using JobNode.Jobs.Sharing;
-using JobNode.Settings;
 
 namespace JobNode.Cli.Chains;
 
 /// <summary>
-/// Reads a plain list of hex checkpoints at a fixed step, as ceremonies publish their beacons. The first checkpoint is the input
-/// of the chain, and the last one its result.
+/// Finds the checkpoints in a text as ceremonies publish it: a plain list, a table, or a log with prose around the digests. The
+/// first checkpoint is the input of the chain, and the last one its result.
 /// </summary>
 /// <remarks>
-/// A checkpoint may follow a label, or a number that counts lines or iterations. Blank lines and # comments are skipped.
+/// The rows of the list are the largest set of lines with one layout. A line before them that is labelled as the input, and one
+/// after them that is labelled as the result, extend the list. What looks like a damaged row is an error, never skipped.
 /// </remarks>
-internal static partial class CheckpointList
+internal sealed class CheckpointList
 {
-    private const string Noun = "list";
+    public const string Noun = "list";
+
+    private const string SkipAdvice = "If a line is not a checkpoint, remove it.";
+
+    private readonly ListLine[] _lines;
+    private readonly ListLine[] _used;
+
+    /// <summary>Whether the text has no prose, so that every digest counts, whatever its label.</summary>
+    private readonly bool _isPlain;
+
+    /// <summary>The first of the rows.</summary>
+    private readonly ListLine _row;
 
     /// <param name="text">The list.</param>
     /// <param name="step">The number of iterations from each checkpoint to the next.</param>
-    /// <param name="function">The function that the verifier expects; by default, it follows from the digests' length.</param>
-    /// <exception cref="ProofException">The text is malformed.</exception>
-    public static ChainProof Parse(string text, ulong step, HashFunction? function = null)
+    /// <param name="expected">The function that the verifier expects; by default, it follows from the digests' length.</param>
+    /// <exception cref="ProofException">The text is not a list, is damaged, or contradicts the arguments.</exception>
+    public CheckpointList(string text, ulong step, HashFunction? expected = null)
     {
-        List<ProofLine> points = [];
-        UInt128? previous = null;
-        foreach ((int index, string raw) in text.ReplaceLineEndings("\n").Split('\n').Index())
+        RejectOtherFormats(text.TrimStart());
+        _lines = ListLine.Split(text);
+        _isPlain = Array.TrueForAll(_lines, line => line.IsPlain);
+        ListLine[] rows = FindRows();
+        _row = rows[0];
+        HashFunction function = _row.Function!;
+        if (expected is not null && expected != function)
         {
-            if (raw.Trim() is not ([not '#', ..] and var line))
-            {
-                continue;
-            }
-
-            Match match = LineRegex().Match(line);
-            string hex = match.Groups["hex"].Value;
-            function ??= HashFunction.OfDigest(hex);
-            if (function is null || !function.TryParse(hex, out Digest512 digest))
-            {
-                throw new ProofException(index + 1, $"not a hex digest of {function?.Title ?? HashFunction.Titles}", Noun);
-            }
-
-            // A missing line would otherwise show only after hours of work.
-            UInt128? number = match.Groups["number"] is { Success: true } digits
-                ? UInt128.Parse(digits.Value, CultureInfo.InvariantCulture)
-                : null;
-            if (number is not null && previous is not null && number != previous + 1 && number != previous + step)
-            {
-                throw new ProofException(
-                    index + 1, $"number {number} follows {previous}, but the numbers must rise by 1 or by the step", Noun);
-            }
-
-            if ((ulong)points.Count > Limits.MaxIterations / step)
-            {
-                throw new ProofException(index + 1, $"with this step, the chain exceeds {Limits.MaxIterations} iterations", Noun);
-            }
-
-            previous = number;
-            points.Add(new ProofLine((ulong)points.Count * step, digest, index + 1));
+            throw Reject(_row, $"a digest of {function.Title}, not of {expected.Title}", "Check --hash and --result.");
         }
 
-        return points.Count > 1
-            ? new ChainProof(function!, points, Noun)
-            : throw new ProofException(0, "it needs at least two checkpoints", Noun);
+        _used = AddLabelledLines(rows);
+        RejectDamage();
+        StatesStep = ListNumbers.Check(_used, _row, step);
+        if ((ulong)_used.Length - 1 > Limits.MaxIterations / step)
+        {
+            throw Reject(null, $"with this step, the chain exceeds {Limits.MaxIterations} iterations", "Check --step.");
+        }
+
+        Proof = new(function, [.. _used.Select((line, i) => new ProofLine((ulong)i * step, line.Digest, line.Number))], Noun);
     }
 
-    [GeneratedRegex(
-        @"^((?<number>[0-9]{1,20})(\s*[.:),;]\s*|\s+)|[A-Za-z][A-Za-z ]*:\s*)?(0[xX])?(?<hex>[0-9A-Fa-f]+)$",
-        RegexOptions.ExplicitCapture,
-        InputParser.RegexTimeoutMs)]
-    private static partial Regex LineRegex();
+    public ChainProof Proof { get; }
+
+    /// <summary>Whether the list has iteration counts, and so confirms the step.</summary>
+    public bool StatesStep { get; }
+
+    /// <summary>The lines of the checkpoints, such as "2-10" and "12". A range may include blank lines and comments.</summary>
+    public string[] UsedRanges => [.. SplitIntoRuns(_used).Select(
+        run => run.Count == 1 ? $"{run[0].Number}" : $"{run[0].Number}-{run[^1].Number}")];
+
+    /// <summary>Whether anything but blank lines and comments was skipped.</summary>
+    public bool HasSkippedLines => _used.Length < _lines.Length;
+
+    /// <summary>The numbers of the skipped lines whose digest could be a checkpoint, and does not repeat one.</summary>
+    public int[] UnusedDigests => [.. FindOtherDigests(_used).Select(line => line.Number)];
+
+    /// <summary>Returns why the two ends of a piece may not be consecutive checkpoints, or null if they plainly are.</summary>
+    public ProofException? FindDoubt(int piece)
+    {
+        (ListLine from, ListLine to) = (_used[piece], _used[piece + 1]);
+        string mismatch = $"line {from.Number} does not lead to line {to.Number}"
+            + (piece > 0 ? $" (the chain is right up to line {from.Number})" : "");
+        bool areNumbered = from.LabelNumbers > 0 && to.LabelNumbers > 0;
+        if (_lines[(from.Index + 1)..to.Index].FirstOrDefault(line => !areNumbered || line.HasDigest) is { } skipped)
+        {
+            return Reject(skipped, $"skipped, and {mismatch}", "Restore any missing checkpoints, and keep one chain per file.");
+        }
+
+        if (from.IsFileChecksum && to.IsFileChecksum)
+        {
+            return Reject(from, "the checksum of a file, not a checkpoint", "Specify the list of the chain's digests.");
+        }
+
+        // A label such as "beacon" may mean either end.
+        ListLine? odd = from.Words != _row.Words && (!from.NamesInput || from.NamesResult) ? from
+            : to.Words != _row.Words && !to.NamesResult ? to
+            : null;
+        return odd is null ? null : Reject(odd, $"labelled unlike the others, and {mismatch}", SkipAdvice);
+    }
+
+    public static ProofException Reject(ListLine? line, string reason, string advice) =>
+        new(line?.Number ?? 0, reason, advice, Noun);
+
+    private static void RejectOtherFormats(string text)
+    {
+        if (text.StartsWith('<') && (text.Contains("<html", StringComparison.OrdinalIgnoreCase)
+            || text.StartsWith("<!DOCTYPE", StringComparison.OrdinalIgnoreCase)))
+        {
+            throw Reject(null, "this is a web page", "Download the raw file, or copy the checkpoints into a text file.");
+        }
+
+        if (text.StartsWith(ChainProof.Signature, StringComparison.Ordinal))
+        {
+            throw Reject(null, "this is a proof", "Run 'jobnode verify DATA --iterations N --proof-file PROOF'.");
+        }
+    }
+
+    private static List<List<ListLine>> SplitIntoRuns(IEnumerable<ListLine> lines)
+    {
+        List<List<ListLine>> runs = [];
+        foreach (ListLine line in lines)
+        {
+            if (runs.Count == 0 || runs[^1][^1].Index + 1 != line.Index)
+            {
+                runs.Add([]);
+            }
+
+            runs[^1].Add(line);
+        }
+
+        return runs;
+    }
+
+    private ListLine[] FindRows()
+    {
+        IEnumerable<ListLine>? rows = _lines.Where(line => line.Function is not null).GroupBy(line => line.Layout)
+            .Where(group => _isPlain || group.Count() > 1 || group.Key.Words.Length == 0 || group.First().NamesInput)
+            .MaxBy(group => (group.Count(), group.Key.Words.Length == 0));
+        if (rows is null)
+        {
+            throw Array.Find(_lines, line => line is { HasHexWord: true, Function: null, IsProse: false }) is { } damaged
+                ? Reject(damaged, damaged.DescribeDefect(null), "Put one whole digest on each line.")
+                : Reject(null, "no checkpoints found", $"Specify a text with one hex digest of {HashFunction.Titles} per line.");
+        }
+
+        // The prose around a list often quotes its input and result.
+        List<ListLine> longest = SplitIntoRuns(rows).MaxBy(run => run.Count)!;
+        HashSet<Digest512> quotable = [.. longest.Select(line => line.Digest)];
+        return [.. rows.Where(line => !quotable.Contains(line.Digest)).Concat(longest).OrderBy(line => line.Index)];
+    }
+
+    private IEnumerable<ListLine> FindOtherDigests(ListLine[] checkpoints)
+    {
+        HashSet<Digest512> known = [.. checkpoints.Select(line => line.Digest)];
+        return _lines.Where(line => line.Function == _row.Function && known.Add(line.Digest));
+    }
+
+    private ListLine[] AddLabelledLines(ListLine[] rows)
+    {
+        ListLine[] others = [.. FindOtherDigests(rows)];
+        ListLine[] before = _row.Numbers is [var number, ..] && number == 0
+            ? []
+            : Array.FindAll(others, line => line.Index < _row.Index);
+        ListLine? first = _isPlain
+            ? before.FirstOrDefault()
+            : before.LastOrDefault(line => line.NamesInput || (line.Index + 1 == _row.Index && line.Words.Length == 0));
+
+        // Skipping a false result would pass the list, so a digest that may be the result counts until another is named as such.
+        bool IsResult(ListLine line) => line.Index > rows[^1].Index && line.Function == _row.Function && line.NamesResult;
+        ListLine[] after = Array.FindAll(others, line => line.Index > rows[^1].Index);
+        ListLine? last = _isPlain ? after.LastOrDefault()
+            : _lines.Any(IsResult) ? after.FirstOrDefault(IsResult)
+            : after.FirstOrDefault(line => line.MayBeResult || line.Number == rows[^1].Number + 1);
+
+        (first, last) = (first ?? _row, last ?? rows[^1]);
+        IEnumerable<ListLine> between = others.Where(line => line.Index > first.Index && line.Index < last.Index
+            && (_isPlain || line.Layout.IsNumbered == _row.Layout.IsNumbered));
+        return [.. rows.Concat(between).Append(first).Append(last).Distinct().OrderBy(line => line.Index)];
+    }
+
+    private void RejectDamage()
+    {
+        const string Advice = $"Download the list again. {SkipAdvice}";
+        ListLine last = _used[^1];
+        foreach (ListLine line in _lines[Math.Max(0, _used[0].Index - 1)..Math.Min(_lines.Length, last.Index + 2)])
+        {
+            bool isLikeRow = line.Function != _row.Function && !line.IsProse && !line.IsFileChecksum
+                && (line.Words == _row.Words || (!line.HasDigest && (line.NamesInput || line.NamesResult)));
+            if (isLikeRow && line.HasHexWord)
+            {
+                throw Reject(line, line.DescribeDefect(_row.Function), Advice);
+            }
+
+            if (isLikeRow && line == _lines[^1] && line.LabelNumbers <= _row.LabelNumbers && last.Words == _row.Words)
+            {
+                throw Reject(line, "the last line is cut off", Advice);
+            }
+        }
+
+        if (_used.Length < 2)
+        {
+            throw Reject(last, "the only checkpoint found", "A list needs at least two, on lines that look alike.");
+        }
+
+        if (_used.Zip(_used.Skip(1)).FirstOrDefault(pair => pair.First.Digest == pair.Second.Digest) is ({ } one, { } copy))
+        {
+            throw Reject(copy, $"the same digest as in line {one.Number}", "Remove one of them.");
+        }
+
+        if (_lines.Except(_used).FirstOrDefault(line => line.Function == _row.Function && line.Digest != last.Digest
+            && line is { NamesResult: true, NamesInput: false }) is { } result)
+        {
+            throw Reject(result, $"labelled as the result, but the list ends in another digest, in line {last.Number}", Advice);
+        }
+    }
 }

@@ -26,6 +26,9 @@ internal sealed class ClusterHasher
     /// <summary>The most IDs that <c>GET /jobs</c> accepts.</summary>
     private const int ChunkJobs = 100;
 
+    /// <summary>While a piece is awaited, how often the results of later ones are searched for a wrong one.</summary>
+    private static readonly TimeSpan LookAheadInterval = TimeSpan.FromSeconds(3);
+
     private static readonly TimeSpan PullRetryDelay = TimeSpan.FromMilliseconds(500);
 
     /// <summary>The verdict is known by then, so tidying up is not worth a long wait.</summary>
@@ -34,48 +37,49 @@ internal sealed class ClusterHasher
     private readonly ParseResult _parsed;
     private readonly ApiClient _client;
     private readonly WaitRetries _retries;
+    private readonly ChainCheck _check;
+
+    /// <summary>The whole pieces, as they are sent.</summary>
     private readonly ChainPiece[] _pieces;
     private readonly HashFunction _function;
     private readonly string _batch;
+    private bool _hasAnnounced;
 
-    private ClusterHasher(ParseResult parsed, ApiClient client, ChainPiece[] pieces, string caller)
+    private ClusterHasher(ParseResult parsed, ApiClient client, ChainCheck check, string caller)
     {
-        (_parsed, _client, _pieces, _function) = (parsed, client, pieces, HashFunction.Of(pieces[0].Hash));
+        (_parsed, _client, _check, _pieces, _function) = (parsed, client, check, [.. check.Pieces], check.Proof.Function);
         _retries = new WaitRetries(parsed, client.Time, timeout: null);
-        string chain = string.Join(' ', pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
+        string chain = string.Join(' ', _pieces.Select(piece => $"{_function.Format(piece.Digest)} {piece.Left}"));
         _batch = $"verify-{(ulong)TextKey.Of($"{caller}\0{chain}"):x16}";
     }
 
-    /// <summary>Computes the final digest of each piece, in order, and stops after the first that is not as expected.</summary>
-    public static async Task<Digest512[]> ComputeAsync(
-        ParseResult parsed,
-        ApiClient client,
-        ChainPiece[] pieces,
-        IReadOnlyList<Digest512> expected,
-        ProgressTask bar,
-        CancellationToken cancellation)
+    /// <summary>Computes all pieces, or those up to the first wrong one.</summary>
+    /// <returns>The index of the first wrong piece, if any.</returns>
+    public static async Task<int?> CheckAsync(
+        ParseResult parsed, ApiClient client, ChainCheck check, ProgressTask bar, CancellationToken cancellation)
     {
         // Fail fast if the cluster is unreachable, and discover other nodes for failover.
         await client.GetStatusAsync(cancellation);
         CallerView caller = await new WaitRetries(parsed, client.Time, timeout: null).RunAsync(
             () => client.GetAsync("/caller", ApiJson.Default.CallerView, cancellation), cancellation);
-        return await new ClusterHasher(parsed, client, pieces, caller.Name).RunAsync(expected, bar, cancellation);
+        return await new ClusterHasher(parsed, client, check, caller.Name).RunAsync(bar, cancellation);
     }
 
-    private async Task<Digest512[]> RunAsync(IReadOnlyList<Digest512> expected, ProgressTask bar, CancellationToken cancellation)
+    private async Task<int?> RunAsync(ProgressTask bar, CancellationToken cancellation)
     {
         _parsed.WriteNotice($"checking {HumanFormat.Count(_pieces.Length, "piece")} on the cluster, as the batch {_batch}.");
         using var stopPulling = new CancellationTokenSource();
         Task pulling = PullContinuouslyAsync(stopPulling.Token);
-        List<Digest512> ends = [];
+        int finished = 0;
         try
         {
             var waiter = new JobPoller(_parsed, _client, await SubmitAsync(bar, cancellation), bar, timeout: null);
-            do
+            for (bool isRight = true; isRight && finished < _pieces.Length; finished++)
             {
-                ends.Add(await WaitAsync(waiter, ends.Count, cancellation));
+                Digest512 end = await WaitAsync(waiter, finished, cancellation);
+                _check.Pieces[finished] = _pieces[finished] with { Digest = end, Done = _pieces[finished].Iterations };
+                isRight = _check.IsRightEnd(finished, end);
             }
-            while (ends.Count < _pieces.Length && ends[^1] == expected[ends.Count - 1]);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -89,8 +93,8 @@ internal sealed class ClusterHasher
             await pulling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        await CleanUpAsync(cancelsRest: ends.Count < _pieces.Length, cancellation);
-        return [.. ends];
+        await CleanUpAsync(cancelsRest: finished < _pieces.Length, cancellation);
+        return _check.WrongPiece;
     }
 
     /// <returns>The job ID of each piece.</returns>
@@ -155,7 +159,16 @@ internal sealed class ClusterHasher
         ListedResult job;
         try
         {
-            job = await waiter.WaitAsync(index, cancellation);
+            Task<ListedResult> waiting = waiter.WaitAsync(index, cancellation);
+            while (!waiting.IsCompleted && !_hasAnnounced)
+            {
+                if (await Task.WhenAny(waiting, Task.Delay(LookAheadInterval, _client.Time, CancellationToken.None)) != waiting)
+                {
+                    AnnounceWrongPiece(waiter, after: index);
+                }
+            }
+
+            job = await waiting;
         }
         catch (CliException failure)
         {
@@ -167,6 +180,18 @@ internal sealed class ClusterHasher
         return job.Iterations == piece.Left && _function.TryParse(job.Result, out Digest512 end)
             ? end
             : throw new CliException($"piece {index + 1} was not checked: job {job.Id} has another function or length.");
+    }
+
+    private void AnnounceWrongPiece(JobPoller waiter, int after)
+    {
+        for (int i = after + 1; i < _pieces.Length && !_hasAnnounced; i++)
+        {
+            if (_function.TryParse(waiter.ResultOf(i), out Digest512 end) && !_check.IsRightEnd(i, end))
+            {
+                _parsed.WriteNotice(VerifyReport.OfEarlyPiece(_check.Proof, i));
+                _hasAnnounced = true;
+            }
+        }
     }
 
     /// <summary>Ends when cancelled, or at once if the token may not pull.</summary>

@@ -47,23 +47,25 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
     /// <param name="cancellation">Stops the threads within a time slice.</param>
     public async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Action report, CancellationToken cancellation)
     {
-        var scheduler = new PieceScheduler([.. pieces]);
-        Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
-            () => Compute(scheduler, cancellation),
-            CancellationToken.None,
-            TaskCreationOptions.LongRunning,
-            TaskScheduler.Default)));
-        for (bool isDone = false; !isDone;)
-        {
-            isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
-            scheduler.CopyTo(pieces);
-            report();
-        }
-
-        await threads;
-        cancellation.ThrowIfCancellationRequested();
+        await RunAsync(new PieceScheduler(pieces, window: pieces.Length, (_, _) => true), report, cancellation);
         return [.. pieces.Select(piece => piece.Digest)];
     }
+
+    /// <summary>
+    /// Like <see cref="ComputeAsync"/>, but starts the pieces in order, and abandons those after a wrong one. So an early wrong
+    /// piece is found early.
+    /// </summary>
+    /// <returns>The index of the first wrong piece, if any.</returns>
+    public async Task<int?> CheckAsync(ChainCheck check, Action report, CancellationToken cancellation)
+    {
+        await RunAsync(new PieceScheduler(check.Pieces, TotalLanes, check.IsRightEnd), report, cancellation);
+        return check.WrongPiece;
+    }
+
+    /// <summary>The time for what is left of these pieces, by the calibration at startup.</summary>
+    public double EstimateSeconds(ChainPiece[] pieces) => pieces.Length == 0 ? 0 : Math.Max(
+        pieces.Sum(piece => (double)piece.Left) / FullIterationsPerSecond,
+        pieces.Max(piece => piece.Left) / ChainIterationsPerSecond);
 
     /// <summary>
     /// Updates a progress bar measured in iterations. Spectre's own ETA is capped at 99 hours and would count resumed progress as
@@ -74,6 +76,24 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
         progress.Value = done;
         double seconds = (progress.MaxValue - done) / (Iterations / time.GetElapsedTime(_startedAt).TotalSeconds);
         progress.Description = Markup.Escape(double.IsFinite(seconds) ? $"{label}, {HumanFormat.Duration(seconds)} left" : label);
+    }
+
+    private async Task RunAsync(PieceScheduler scheduler, Action report, CancellationToken cancellation)
+    {
+        Task threads = Task.WhenAll(Enumerable.Range(0, scheduler.Threads).Select(_ => Task.Factory.StartNew(
+            () => Compute(scheduler, cancellation),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default)));
+        for (bool isDone = false; !isDone;)
+        {
+            isDone = await Task.WhenAny(threads, Task.Delay(ReportInterval, time, CancellationToken.None)) == threads;
+            scheduler.Publish();
+            report();
+        }
+
+        await threads;
+        cancellation.ThrowIfCancellationRequested();
     }
 
     private void Compute(PieceScheduler scheduler, CancellationToken cancellation)
@@ -104,68 +124,6 @@ internal sealed class LocalHasher(KernelCatalog kernel, TimeProvider time, HashF
                 Digest512 digest = default;
                 lanes.Store(lane, digest.Bytes);
                 running[lane] = (index, piece with { Digest = digest, Done = piece.Done + steps });
-            }
-        }
-    }
-
-    /// <summary>
-    /// Schedules pieces round-robin, so that pieces of equal length finish together and no lane idles early, even if some cores
-    /// are slower.
-    /// </summary>
-    private sealed class PieceScheduler
-    {
-        /// <summary>Guards all fields. Nothing is called under it.</summary>
-        private readonly Lock _lock = new();
-        private readonly ChainPiece[] _pieces;
-        private readonly Queue<int> _runnable;
-        private int _unfinished;
-
-        public PieceScheduler(ChainPiece[] pieces)
-        {
-            _pieces = pieces;
-            _runnable = new(Enumerable.Range(0, pieces.Length).Where(index => pieces[index].Done < pieces[index].Iterations));
-            _unfinished = _runnable.Count;
-            Threads = Math.Min(_unfinished, Environment.ProcessorCount);
-        }
-
-        public int Threads { get; }
-
-        /// <summary>Records the progress of a thread's pieces and replaces them with its next ones, possibly none.</summary>
-        /// <returns>False once all pieces are finished.</returns>
-        public bool Exchange(List<(int Index, ChainPiece Piece)> running, int lanes)
-        {
-            lock (_lock)
-            {
-                foreach ((int index, ChainPiece piece) in running)
-                {
-                    _pieces[index] = piece;
-                    if (piece.Done < piece.Iterations)
-                    {
-                        _runnable.Enqueue(index);
-                    }
-                    else
-                    {
-                        _unfinished--;
-                    }
-                }
-
-                // Spread across threads before filling lanes: a chain runs fastest alone on its thread.
-                int share = Math.Min(lanes, (_unfinished + Threads - 1) / Threads);
-                running.Clear();
-                while (running.Count < share && _runnable.TryDequeue(out int next))
-                {
-                    running.Add((next, _pieces[next]));
-                }
-
-                return _unfinished > 0;
-            }
-        }
-
-        public void CopyTo(ChainPiece[] pieces)
-        {
-            lock (_lock)
-            {
-                _pieces.CopyTo(pieces, 0);
             }
         }
     }

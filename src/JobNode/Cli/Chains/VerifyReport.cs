@@ -9,18 +9,29 @@ namespace JobNode.Cli.Chains;
 /// <summary>The sentences of <c>jobnode verify</c>. Those that add to a verdict begin with a line feed.</summary>
 internal static class VerifyReport
 {
+    /// <summary>Ranges or numbers of lines that a sentence names, before it counts the rest.</summary>
+    private const int MaxListed = 8;
+
     /// <summary>The verdict on a chain whose end was computed from <paramref name="input"/>, a file or a hex value.</summary>
     public static string OfResult(VerifiedFile verified, HashFunction function, string input)
     {
         string summary = $"{function.Title} applied {verified.Iterations} times to {input}";
         string result = verified.Id is { } id ? $"the result of job {id}" : $"{verified.Result}";
-        return verified.Equal ? $"Right: {summary} gives {result}." : $"""
-            WRONG: {summary} does not give {result}.
-            Either the job was created from different data, or a machine computes wrong results.
-            expected  {verified.Result}
-            computed  {verified.Computed}
-            """;
+        return verified.Equal
+            ? $"Right: {summary} gives {result}."
+            : $"WRONG: {summary} does not give {result}.{OfOtherData(verified.Result, verified.Computed)}";
     }
+
+    public static string OfOtherData(string? expected, string? computed) => $"""
+
+        Either the job was created from different data, or a machine computes wrong results.
+        expected  {expected}
+        computed  {computed}
+        """;
+
+    /// <summary>For a result that the chain has at another length than the claimed one.</summary>
+    public static string OfOtherLength(ulong? length) =>
+        length is null ? "" : $"\nThe chain has that result at iteration {length}. Check --iterations.";
 
     /// <summary>Describes the wrong piece at this index. If the cluster found it, says how to get a second opinion.</summary>
     public static string OfPiece(ChainProof proof, int index, Digest512 computed, bool isFromCluster)
@@ -33,6 +44,11 @@ internal static class VerifyReport
             expected  {end}
             computed  {proof.Function.Format(computed)}
             """;
+        if (proof.Points.FirstOrDefault(point => point.Digest == computed) is { Number: > 0 and int line })
+        {
+            text += $"\nThe computed digest is in line {line}, so the lines may be out of order.";
+        }
+
         return !isFromCluster ? text : $"""
             {text}
             To check that piece on this machine, run:
@@ -40,10 +56,34 @@ internal static class VerifyReport
             """;
     }
 
-    /// <summary>A wrong proof does not make the result wrong. Empty if no result was claimed.</summary>
+    /// <summary>The notice of a wrong piece that finished before earlier ones.</summary>
+    public static string OfEarlyPiece(ChainProof proof, int index) =>
+        $"piece {index + 1} of {proof.Points.Count - 1}, which ends in line {proof.Points[index + 1].Number}, is wrong. "
+        + "Finishing the earlier pieces, to name the first wrong one.";
+
+    /// <summary>For a list whose first piece differs, if nothing confirms its step.</summary>
+    public static string OfUnconfirmedStep(ChainProof list) =>
+        $"\nThis assumes {list.Function.Title} and --step {list.Points[1].Position}, which no earlier piece confirms. "
+        + "Compare both with what was announced.";
+
+    /// <summary>Says which lines were used. Null if none but blank ones and comments were skipped.</summary>
+    public static string? OfLines(CheckpointList list) => !list.HasSkippedLines ? null
+        : $"Used {NameLines(list.UsedRanges)} as {list.Proof.Points.Count} checkpoints, and skipped the other lines."
+        + list.UnusedDigests switch
+        {
+            [] => "",
+            [var line] => $" The digest in line {line} was not checked.",
+            var lines => $" The digests in {NameLines([.. lines.Select(line => $"{line}")])} were not checked.",
+        };
+
+    /// <summary>A wrong or unreadable proof does not make the result wrong. Empty if no result was claimed.</summary>
     public static string AdviceFor(VerifiedFile verified) => verified.Result is null ? "" : $"""
 
         To check the result without the proof, run:
         jobnode verify {InputParser.ShellQuote(verified.File)} --iterations {verified.Iterations} --result {verified.Result}
         """;
+
+    private static string NameLines(string[] ranges) => ranges.Length <= MaxListed
+        ? $"lines {string.Join(", ", ranges)}"
+        : $"lines {string.Join(", ", ranges[..(MaxListed - 1)])}, {ranges.Length - MaxListed} more places, and {ranges[^1]}";
 }

@@ -22,14 +22,23 @@ internal sealed record VerifyOptions(
     string? Result,
     HashFunction? Function,
     bool UsesCluster,
+    string? ProgressFile,
     string? Isa);
 
 /// <summary>
 /// <c>jobnode verify</c>: checks a result. With a proof or a list of checkpoints, the pieces are checked in parallel, on all
 /// local lanes or on the cluster; otherwise the whole chain is recomputed on a single lane.
 /// </summary>
+/// <remarks>
+/// WRONG, with exit code 1, means that a chain was computed and differs. Input that cannot be checked is a usage error.
+/// </remarks>
 internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOptions options)
 {
+    /// <summary>A longer check of a list says which lines it uses before it starts, and not only in its verdict.</summary>
+    private const ulong LongListIterations = 1_000_000_000;
+
+    private KernelCatalog Kernel => field ??= LocalHasher.CreateKernel(options.Isa);
+
     public static Verb Create()
     {
         var verb = new Verb(
@@ -49,7 +58,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             Flags.Path("--proof-file", "FILE", "A saved proof; - is standard input (default: the job's proof, if any)."));
         Option<ulong?> step = verb.Define(
             Flags.Iterations("--step", "Read FILE as a list of hex checkpoints, one per line, this many iterations apart, "
-            + "such as 2^32. The first is the input of the chain."));
+            + "such as 2^32. The first is the input of the chain. Headings and prose are skipped."));
         Option<ulong?> iterations = verb.Define(Flags.Iterations("--iterations", "Without an ID: how many iterations to check."));
         Option<string?> result = verb.Define(
             Flags.Text("--result", "HEX", "Without an ID: the expected result (default: the proof's result)."));
@@ -58,10 +67,13 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         Option<bool> cluster = verb.Define(
             Flags.Switch("--cluster", "Send the pieces to the cluster as one batch, and trust its results. If you interrupt it, "
             + "repeat the command to continue."));
+        Option<string?> progressFile = verb.Define(Flags.Path(
+            "--progress-file", "FILE", "Where a local check saves its progress (default: in the user's data directory)."));
         Option<string?> isa = verb.Define(
             Flags.Choice("--isa", "Hash kernel to use (default: the fastest).", KernelCatalog.Names));
         verb.DefineJson("Print a line of JSON: {\"file\", \"id\", \"iterations\", \"result\", \"computed\", "
-            + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong, and the number of its first wrong \"piece\".");
+            + "\"equal\", \"hash\"}, with \"error\" if the proof is wrong or unreadable, the number of its first wrong "
+            + "\"piece\", and the \"lines\" of a list that were used.");
         return verb.WithApiAction((parsed, client, cancellation) =>
         {
             var options = new VerifyOptions(
@@ -73,6 +85,7 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
                 Result: parsed.GetValue(result)?.ToLowerInvariant(),
                 Function: parsed.GetValue(hash),
                 UsesCluster: parsed.GetValue(cluster),
+                ProgressFile: parsed.GetValue(progressFile),
                 Isa: parsed.GetValue(isa));
             return new VerifyVerb(parsed, client, options).RunAsync(cancellation);
         });
@@ -85,19 +98,60 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
             throw new CliException(ExitCode.Usage, "with --step, FILE is the list of checkpoints: omit the ID and --proof-file.");
         }
 
+        if (options is { UsesCluster: true, ProgressFile: not null })
+        {
+            throw new CliException(ExitCode.Usage, "with --cluster, the cluster keeps the progress: omit --progress-file.");
+        }
+
+        if (options is { File: "-", ProofFile: "-" })
+        {
+            throw new CliException(ExitCode.Usage, "FILE and --proof-file cannot both be standard input. Save one to a file.");
+        }
+
         FileLimit limit = options.Step is null ? FileLimit.Proof : FileLimit.Checkpoints;
         string? text = (options.Step is null ? options.ProofFile : options.File) is { } path
-            ? await Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation)
+            ? await ReadInputAsync(() => Task.Run(() => TextFile.Read(path, limit), cancellation).WaitAsync(cancellation))
             : null;
         VerifiedFile claim = options.Id is { } id ? await ReadJobAsync(id, cancellation) : ReadClaim(hasProof: text is not null);
         HashFunction? function = claim.Hash is null ? null : HashFunction.Find(claim.Hash)
             ?? throw new CliException($"job {claim.Id} uses {claim.Hash}, which this version of jobnode lacks: upgrade it.");
+        if (claim.Id is not null && !function!.TryParse(claim.Result, out _))
+        {
+            throw new CliException($"the node's result for job {claim.Id} is not a digest of {function.Title}. Check --node.");
+        }
+
         text ??= claim.Id is null ? null : await ReadProofAsync(claim.Id, function!, cancellation);
-        (VerifiedFile verified, string report) = text is null
-            ? await RecomputeAsync(claim, function!, cancellation)
-            : await CheckProofAsync(claim, function, text, cancellation);
-        await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
-        return verified.Equal ? 0 : ExitCode.Failed;
+        try
+        {
+            (VerifiedFile verified, string report) = text is null ? await RecomputeAsync(claim, function!, cancellation)
+                : options.Step is { } step ? await CheckListAsync(claim, new CheckpointList(text, step, function), cancellation)
+                : await CheckProofAsync(claim, ChainProof.Parse(text, function), cancellation);
+            await parsed.WriteAsync(report, verified, CliJson.Default.VerifiedFile);
+            return verified.Equal ? 0 : ExitCode.Failed;
+        }
+        catch (ProofException unreadable)
+        {
+            if (parsed.AsJson)
+            {
+                await parsed.WriteAsync("", claim with { Error = unreadable.Message }, CliJson.Default.VerifiedFile);
+            }
+
+            string advice = options.Step is null ? VerifyReport.AdviceFor(claim) : "";
+            throw new CliException(ExitCode.Usage, $"cannot verify: {unreadable.Message}. {unreadable.Advice}{advice}");
+        }
+    }
+
+    /// <summary>A file that cannot be read must not have the exit code of a wrong result.</summary>
+    private static async Task<T> ReadInputAsync<T>(Func<Task<T>> read)
+    {
+        try
+        {
+            return await read();
+        }
+        catch (IOException error)
+        {
+            throw new CliException(ExitCode.Usage, error.Message);
+        }
     }
 
     private async Task<VerifiedFile> ReadJobAsync(string id, CancellationToken cancellation)
@@ -153,55 +207,94 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         VerifiedFile claim, HashFunction function, CancellationToken cancellation)
     {
         Digest512 end = await HashFileAsync(function, cancellation);
+        var whole = new ChainPiece(end, 1, claim.Iterations, function.Kind);
         if (function.TryParse(claim.Result, out Digest512 expected) && claim.Iterations > 1)
         {
-            end = (await ComputeAsync([new ChainPiece(end, 1, claim.Iterations, function.Kind)], [expected], cancellation))[0];
+            var check = new ChainCheck(new ChainProof(function, [new(1, end, 0), new(claim.Iterations, expected, 0)]));
+            await ComputeAsync(check, cancellation);
+            end = check.Pieces[0].Digest;
         }
 
         VerifiedFile verified = claim with { Computed = function.Format(end), Equal = function.Format(end) == claim.Result };
-        return (verified, VerifyReport.OfResult(verified, function, options.File));
+        ulong? length = verified is { Equal: false, Id: null }
+            ? await new MismatchSearch(parsed, Kernel).FindLengthAsync(whole, expected, cancellation)
+            : null;
+        return (verified, VerifyReport.OfResult(verified, function, options.File) + VerifyReport.OfOtherLength(length));
     }
 
     private async Task<(VerifiedFile, string Report)> CheckProofAsync(
-        VerifiedFile claim, HashFunction? function, string text, CancellationToken cancellation)
+        VerifiedFile claim, ChainProof proof, CancellationToken cancellation)
     {
-        ChainProof? proof = null;
-        Digest512[] ends = [];
-        try
+        claim = Complete(claim, proof);
+        HashFunction function = proof.Function;
+        Digest512 first = await HashFileAsync(function, cancellation);
+        if (first != proof.Points[0].Digest)
         {
-            proof = options.Step is { } step
-                ? CheckpointList.Parse(text, step, function)
-                : ChainProof.Parse(Tidy(text), function);
-            function = proof.Function;
-            claim = claim with
-            {
-                Hash = function.Name,
-                Iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position,
-            };
-            ChainPiece[] pieces = proof.GetPieces(
-                options.Step is null ? await HashFileAsync(function, cancellation) : null,
-                claim.Iterations,
-                function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
-            ends = await ComputeAsync(pieces, [.. proof.Points.Skip(1).Select(point => point.Digest)], cancellation);
-            proof.Verify(ends);
-            string result = function.Format(proof.Result);
-            claim = claim with { Result = result, Computed = result, Equal = true };
-            string input = options.Step is null ? options.File : function.Format(proof.Points[0].Digest);
-            return (claim, VerifyReport.OfResult(claim, function, input));
+            claim = claim with { Error = proof.DescribeMismatch(0) };
+            string digests = VerifyReport.OfOtherData(function.Format(proof.Points[0].Digest), function.Format(first));
+            return (claim, $"WRONG: {claim.Error}.{digests}{VerifyReport.AdviceFor(claim)}");
         }
-        catch (ProofException invalid)
-        {
-            claim = claim with { Error = invalid.Message, Piece = invalid.Piece + 1 };
-            string details = invalid.Piece is { } i ? VerifyReport.OfPiece(proof!, i, ends[i], options.UsesCluster) : "";
-            return (claim, $"WRONG: {invalid.Message}.{details}{(options.Step is null ? VerifyReport.AdviceFor(claim) : "")}");
-        }
+
+        var check = new ChainCheck(proof);
+        (claim, string report) = Judge(claim, check, await ComputeAsync(check, cancellation), options.File);
+        return (claim, claim.Equal ? report : report + VerifyReport.AdviceFor(claim));
     }
 
-    /// <summary>Undoes what editors and clipboards do to white space.</summary>
-    private static string Tidy(string proof) =>
-        string.Concat(proof.Trim().ReplaceLineEndings("\n").Split('\n').Select(line => $"{line.Trim()}\n"));
+    private async Task<(VerifiedFile, string Report)> CheckListAsync(
+        VerifiedFile claim, CheckpointList list, CancellationToken cancellation)
+    {
+        ChainProof proof = list.Proof;
+        claim = Complete(claim, proof) with { Lines = string.Join(',', list.UsedRanges) };
+        string? lines = VerifyReport.OfLines(list);
+        if (lines is not null && (claim.Iterations > LongListIterations || parsed.AsJson))
+        {
+            parsed.WriteNotice(lines);
+        }
 
-    private async Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation)
+        var check = new ChainCheck(proof);
+        int? wrong = await ComputeAsync(check, cancellation);
+
+        // --iterations has matched the step times the number of pieces, which a typo would not.
+        bool isStepCertain = list.StatesStep || options.Iterations is not null;
+        if (wrong == 0)
+        {
+            await new MismatchSearch(parsed, Kernel).RejectMisreadingsAsync(proof, isStepCertain, cancellation);
+        }
+
+        if (wrong is { } piece && list.FindDoubt(piece) is { } doubt)
+        {
+            throw doubt;
+        }
+
+        (claim, string report) = Judge(claim, check, wrong, proof.Function.Format(proof.Points[0].Digest));
+        report += wrong == 0 && !isStepCertain ? VerifyReport.OfUnconfirmedStep(proof) : "";
+        return (claim, lines is null ? report : $"{report}\n{lines}");
+    }
+
+    /// <summary>Adds what the claim leaves to the proof.</summary>
+    /// <exception cref="ProofException">The proof is for a different claim.</exception>
+    private static VerifiedFile Complete(VerifiedFile claim, ChainProof proof)
+    {
+        ulong iterations = claim.Iterations > 0 ? claim.Iterations : proof.Points[^1].Position;
+        proof.RequireEnd(iterations, proof.Function.TryParse(claim.Result, out Digest512 expected) ? expected : null);
+        return claim with { Hash = proof.Function.Name, Iterations = iterations };
+    }
+
+    private (VerifiedFile, string Report) Judge(VerifiedFile claim, ChainCheck check, int? wrong, string input)
+    {
+        ChainProof proof = check.Proof;
+        if (wrong is { } i)
+        {
+            claim = claim with { Error = proof.DescribeMismatch(i + 1), Piece = i + 1 };
+            return (claim, $"WRONG: {claim.Error}.{VerifyReport.OfPiece(proof, i, check.Pieces[i].Digest, options.UsesCluster)}");
+        }
+
+        string result = proof.Function.Format(proof.Result);
+        claim = claim with { Result = result, Computed = result, Equal = true };
+        return (claim, VerifyReport.OfResult(claim, proof.Function, input));
+    }
+
+    private Task<Digest512> HashFileAsync(HashFunction function, CancellationToken cancellation) => ReadInputAsync(async () =>
     {
         await using Stream content = UserFile.OpenRead(options.File);
         var hasher = new BodyHasher(function);
@@ -214,24 +307,12 @@ internal sealed class VerifyVerb(ParseResult parsed, ApiClient client, VerifyOpt
         }
 
         return hasher.Finish();
-    }
+    });
 
-    /// <summary>Returns the final digest of each piece, at least up to the first that is not as expected.</summary>
-    private async Task<Digest512[]> ComputeAsync(ChainPiece[] pieces, Digest512[] expected, CancellationToken cancellation) =>
-        pieces.Length == 0 ? [] : await parsed.WithProgressAsync(
-            options.File,
-            pieces[^1].Iterations - pieces[0].Done,
-            bar =>
-            {
-                if (options.UsesCluster)
-                {
-                    return ClusterHasher.ComputeAsync(parsed, client, pieces, expected, bar, cancellation);
-                }
-
-                KernelCatalog kernel = LocalHasher.CreateKernel(options.Isa);
-                var hasher = new LocalHasher(kernel, parsed.Time, HashFunction.Of(pieces[0].Hash));
-                return hasher.ComputeAsync(
-                    pieces, () => hasher.UpdateProgress(bar, options.File, hasher.Iterations), cancellation);
-            },
-            showEta: false);
+    /// <returns>The index of the first wrong piece, if any.</returns>
+    private async Task<int?> ComputeAsync(ChainCheck check, CancellationToken cancellation) =>
+        check.Pieces.Length == 0 ? null
+        : !options.UsesCluster ? await LocalCheck.RunAsync(parsed, options, Kernel, check, cancellation)
+        : await parsed.WithProgressAsync(
+            options.File, check.Total, bar => ClusterHasher.CheckAsync(parsed, client, check, bar, cancellation), showEta: false);
 }

@@ -14,6 +14,7 @@ internal sealed record SentFile(
 /// <summary>
 /// Output of <c>verify --json</c>. <c>Result</c> is the expected result, or the proof's. For an invalid proof, <c>Error</c> is
 /// set instead of <c>Computed</c>, and <c>Piece</c> is the first wrong piece, counted from 1, if that is the error.
+/// <c>Lines</c> has the lines of a list that were used, such as "2-10,12".
 /// </summary>
 internal sealed record VerifiedFile(
     string File,
@@ -24,7 +25,8 @@ internal sealed record VerifiedFile(
     bool Equal,
     string? Hash = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Error = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Piece = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] int? Piece = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Lines = null);
 
 /// <summary>
 /// Output of <c>backup --json</c>. <c>Index</c> is the last log entry included; equal states have equal digests.

@@ -3,19 +3,15 @@ using JobNode.Jobs;
 
 namespace JobNode.Hashing.Chains;
 
-/// <summary>A proof is malformed or fails verification.</summary>
-/// <param name="line">The one-based line number, or 0 if the error concerns the whole proof.</param>
+/// <summary>A proof or list cannot be checked: it is unreadable, or describes another claim. This is not a verdict.</summary>
+/// <param name="line">The one-based line number, or 0 if the error concerns the whole text.</param>
 /// <param name="reason">A sentence fragment that describes the error.</param>
+/// <param name="advice">Whole sentences that say what to do.</param>
 /// <param name="noun">What the message calls the text.</param>
-internal sealed class ProofException(int line, string reason, string noun = ChainProof.Noun)
+internal sealed class ProofException(int line, string reason, string advice, string noun = ChainProof.Noun)
     : Exception(line == 0 ? $"the {noun}: {reason}" : $"line {line} of the {noun}: {reason}")
 {
-    public int Line => line;
-
-    public string Reason => reason;
-
-    /// <summary>The index of the first wrong piece, if that is the error.</summary>
-    public int? Piece { get; init; }
+    public string Advice => advice;
 }
 
 /// <summary>The digest of a chain after <c>Position</c> iterations. <c>Number</c> is the one-based line number.</summary>
@@ -29,6 +25,11 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
 {
     public const string Noun = "proof";
 
+    /// <summary>The first word of a proof of any version.</summary>
+    public const string Signature = "jobnode-proof";
+
+    private const string DownloadAdvice = "Download it again from /jobs/ID/proof, as plain text.";
+
     public HashFunction Function => function;
 
     public IReadOnlyList<ProofLine> Points => points;
@@ -36,90 +37,83 @@ internal sealed class ChainProof(HashFunction function, IReadOnlyList<ProofLine>
     public Digest512 Result => points[^1].Digest;
 
     /// <summary>The first line of a proof.</summary>
-    public static string HeaderOf(HashFunction function) => $"jobnode-proof 1 {function.Name}";
+    public static string HeaderOf(HashFunction function) => $"{Signature} 1 {function.Name}";
 
     /// <summary>
     /// Reads a proof. After the header, every line holds a position and the digest after that many iterations. To join the proofs
     /// of a continued chain, append their lines.
     /// </summary>
-    /// <param name="text">Lines that end with a line feed.</param>
+    /// <param name="text">White space and the digests' case do not matter, since editors and clipboards change them.</param>
     /// <param name="expected">The function that the verifier expects, if any.</param>
     /// <exception cref="ProofException">The text is malformed.</exception>
     public static ChainProof Parse(string text, HashFunction? expected = null)
     {
-        string[] lines = text.Split('\n');
-        HashFunction function = HashFunction.All.FirstOrDefault(each => HeaderOf(each) == lines[0])
-            ?? throw new ProofException(1, $"not a proof of {HashFunction.Titles}, or of another version");
-        string first = lines.Length > 2 ? lines[1].Split(' ')[^1] : "";
-        expected ??= function.TryParse(first, out _) ? function : HashFunction.OfDigest(first);
+        (int Number, string[] Words)[] lines =
+        [
+            .. text.ReplaceLineEndings("\n").Split('\n')
+                .Select((line, i) => (Number: i + 1, Words: line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)))
+                .Where(line => line.Words.Length > 0),
+        ];
+        (int headerLine, string[] header) = lines.FirstOrDefault((1, []));
+        HashFunction function = HashFunction.All.FirstOrDefault(each => HeaderOf(each) == string.Join(' ', header))
+            ?? throw new ProofException(
+                headerLine, $"not a proof of {HashFunction.Titles}, or of another version", DownloadAdvice);
+        string first = lines.Length > 1 ? lines[1].Words[^1] : "";
+        string advice = expected is null ? DownloadAdvice : "Check --hash, --result and the job ID.";
+        expected ??= HashFunction.OfDigest(first);
         if (expected is not null && expected != function)
         {
-            throw new ProofException(1, $"not a proof of {expected.Title}, or of another version");
-        }
-
-        if (lines[^1].Length > 0)
-        {
-            throw new ProofException(lines.Length, "the last line is cut off");
+            throw new ProofException(headerLine, $"not a proof of {expected.Title}, or of another version", advice);
         }
 
         List<ProofLine> points = [];
-        for (int i = 1; i < lines.Length - 1; i++)
+        foreach ((int number, string[] words) in lines.Skip(1))
         {
-            string[] fields = lines[i].Split(' ');
-            if (!ulong.TryParse(fields[0], NumberStyles.None, CultureInfo.InvariantCulture, out ulong position)
-                || !function.TryParse(fields[^1], out Digest512 digest)
-                || lines[i] != $"{position} {function.Format(digest)}")
+            if (words is not [var count, var hex]
+                || !ulong.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out ulong position)
+                || !function.TryParse(hex, out Digest512 digest))
             {
-                throw new ProofException(i + 1, "not a position and a digest");
+                bool isCutOff = number == lines[^1].Number && words.Length <= 2 && string.Concat(words).All(char.IsAsciiHexDigit);
+                throw new ProofException(
+                    number, isCutOff ? "the last line is cut off" : "not a position and a digest", DownloadAdvice);
             }
 
-            if (position <= points.LastOrDefault().Position)
+            if (points.Count == 0 ? position != 1 : position <= points[^1].Position)
             {
-                throw new ProofException(i + 1, "the positions must rise");
+                throw new ProofException(
+                    number, points.Count == 0 ? "the first position must be 1" : "the positions must rise", DownloadAdvice);
             }
 
-            points.Add(new ProofLine(position, digest, i + 1));
+            points.Add(new ProofLine(position, digest, number));
         }
 
-        return points.Count > 0 ? new ChainProof(function, points) : throw new ProofException(0, "no digests");
+        return points.Count > 0 ? new ChainProof(function, points) : throw new ProofException(0, "no digests", DownloadAdvice);
     }
 
-    /// <summary>Returns the pieces that the caller must compute before calling <see cref="Verify"/>.</summary>
-    /// <param name="first">The digest of the input data; null if the first point is itself the input.</param>
     /// <param name="iterations">The expected chain length. Like the data, it must come from the verifier, not the proof.</param>
     /// <param name="result">The expected result, if known.</param>
-    /// <exception cref="ProofException">The proof is for a different chain.</exception>
-    public ChainPiece[] GetPieces(Digest512? first, ulong iterations, Digest512? result)
+    /// <exception cref="ProofException">The proof is for a different claim.</exception>
+    public void RequireEnd(ulong iterations, Digest512? result)
     {
-        if (first is { } digest ? (points[0].Position, points[0].Digest) != (1, digest) : points[0].Position != 0)
+        (ulong position, Digest512 digest, int line) = points[^1];
+        string advice = $"that this is the right {noun}, and that it is complete.";
+        if (position != iterations)
         {
-            throw new ProofException(points[0].Number, "this chain does not start with the data", noun);
+            string flags = noun == Noun ? "--iterations" : "--iterations and --step";
+            throw new ProofException(line, $"proves {position} iterations, not {iterations}", $"Check {flags}, {advice}", noun);
         }
 
-        if (points[^1].Position != iterations)
+        if (result is { } expected && expected != digest)
         {
-            throw new ProofException(points[^1].Number, $"proves {points[^1].Position} iterations, not {iterations}", noun);
+            throw new ProofException(line, "not the expected result", $"Check --result, {advice}", noun);
         }
-
-        if (result is { } expected && expected != Result)
-        {
-            throw new ProofException(points[^1].Number, "not the expected result", noun);
-        }
-
-        return
-            [.. points.Zip(points.Skip(1), (from, to) => new ChainPiece(from.Digest, from.Position, to.Position, function.Kind))];
     }
 
-    /// <param name="ends">The computed final digest of each piece. Those after a wrong one may be missing.</param>
-    /// <exception cref="ProofException">A digest does not match.</exception>
-    public void Verify(IReadOnlyList<Digest512> ends)
-    {
-        for (int i = 0; i < points.Count - 1; i++)
-        {
-            if (ends[i] != points[i + 1].Digest)
-            {
-                throw new ProofException(points[i + 1].Number, "wrong digest, or the one before it", noun) { Piece = i };
-            }
-        }
-    }
+    /// <summary>Returns the piece from the point at this index to the next.</summary>
+    public ChainPiece GetPiece(int index) =>
+        new(points[index].Digest, points[index].Position, points[index + 1].Position, function.Kind);
+
+    /// <summary>Names the point at this index, whose digest was computed and differs.</summary>
+    public string DescribeMismatch(int index) => $"line {points[index].Number} of the {noun}: "
+        + (index == 0 ? "this chain does not start with the data" : "wrong digest, or the one before it");
 }

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 using JobNode.Jobs;
 
 namespace JobNode.Hashing.Chains;
@@ -42,13 +41,11 @@ internal sealed class LockBuilder
     /// </summary>
     public static LockBuilder? Parse(string text)
     {
-        int end = text.TrimEnd().LastIndexOf('\n') + 1;
-        if (!text.StartsWith(Header, StringComparison.Ordinal) || ChecksumOf(text[..end]) != text[end..].TrimEnd())
+        if (ChecksummedText.Read(text, Header) is not { } lines)
         {
             return null;
         }
 
-        string[][] lines = [.. text[..end].TrimEnd().Split('\n').Select(line => line.Split(' '))];
         int copies = int.Parse(lines[0][^1], CultureInfo.InvariantCulture);
         Digest512[] starts = [.. lines[1..].Take(lines.Length / copies).Select(line => ToDigest(line[0]))];
         var builder = new LockBuilder(starts, ToNumber(lines[0][^2]), copies);
@@ -63,12 +60,7 @@ internal sealed class LockBuilder
         static ulong ToNumber(string digits) => ulong.Parse(digits, CultureInfo.InvariantCulture);
     }
 
-    public override string ToString()
-    {
-        string text = $"{Header} {Iterations} {_copies}\n" + string.Concat(
-            Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.Done} {piece.Digest}\n"));
-        return $"{text}{ChecksumOf(text)}\n";
-    }
-
-    private static string ChecksumOf(string text) => $"{HashFunction.Sha512.Hash(Encoding.ASCII.GetBytes(text))}";
+    public override string ToString() => ChecksummedText.Write(
+        Pieces.Select((piece, i) => $"{Starts[i % Starts.Length]} {piece.Done} {piece.Digest}")
+            .Prepend($"{Header} {Iterations} {_copies}"));
 }

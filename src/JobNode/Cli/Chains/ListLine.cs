@@ -1,0 +1,156 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+using JobNode.Hashing;
+using JobNode.Jobs;
+using JobNode.Settings;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>A line of a published list, split into a digest, the label before it, and the numbers around it.</summary>
+internal sealed partial class ListLine
+{
+    private const RegexOptions Options = RegexOptions.ExplicitCapture;
+
+    private static readonly string[] InputWords =
+        ["input", "seed", "start", "starting", "initial", "first", "genesis", "block", "beacon"];
+
+    private static readonly string[] ResultWords = ["final", "result", "output", "end", "last", "randomness", "beacon"];
+
+    /// <summary>The words that may accompany those. Any other, as in "final transcript", may change the meaning.</summary>
+    private static readonly string[] NeutralWords =
+    [
+        "the", "of", "is", "was", "after", "iterations", "chain", "random", "bitcoin", "value", "hash", "digest", "state",
+        "checkpoint", "sha",
+    ];
+
+    private readonly string _text;
+    private readonly string _label;
+
+    /// <summary>The words that are, or may once have been, digests.</summary>
+    private readonly Group[] _hexWords;
+
+    private ListLine(int index, int number, string text)
+    {
+        (Index, Number, _text) = (index, number, text);
+        _hexWords = FindHexWords(text);
+        Group[] digests = Array.FindAll(_hexWords, word => HashFunction.OfDigest(word.Value) is not null);
+        Group? hex = digests.Concat(_hexWords).FirstOrDefault();
+        HasDigest = digests.Length > 0;
+        if (digests.Length == 1 && !text.StartsWith('#'))
+        {
+            Function = HashFunction.OfDigest(hex!.Value);
+            Digest = Function!.TryParse(hex.Value, out Digest512 digest) ? digest : default;
+        }
+
+        // A download can stop within the first digits of a digest, too few to count as a hex word.
+        hex ??= LastHexDigitsRegex().Match(text).Groups["hex"] is { Success: true } start ? start : null;
+        IsProse = hex is null || text.StartsWith('#');
+        _label = hex is null ? "" : text[..hex.Index];
+        _label = _label.EndsWith("0x", StringComparison.OrdinalIgnoreCase) ? _label[..^2] : _label;
+        Words = string.Join(' ', WordRegex().Matches(_label).Select(word => word.Value)).ToLowerInvariant();
+        LabelNumbers = FindNumbers(_label).Count();
+        Numbers = Function is null ? [] : [.. FindNumbers($"{_label} {text[(hex!.Index + hex.Length)..].Split('#')[0]}")];
+    }
+
+    /// <summary>The position among the lines that <see cref="Split"/> returns. Neighbors differ by one.</summary>
+    public int Index { get; }
+
+    /// <summary>The one-based line number in the file.</summary>
+    public int Number { get; }
+
+    /// <summary>Null unless the line could be a checkpoint: it has exactly one digest, and is not a comment.</summary>
+    public HashFunction? Function { get; }
+
+    public Digest512 Digest { get; }
+
+    public bool HasDigest { get; }
+
+    public bool HasHexWord => _hexWords.Length > 0;
+
+    /// <summary>Whether the line is a comment, or has nothing that could be the remains of a digest.</summary>
+    public bool IsProse { get; }
+
+    /// <summary>The words of the label, in lowercase.</summary>
+    public string Words { get; }
+
+    /// <summary>How many of <see cref="Numbers"/> are in the label.</summary>
+    public int LabelNumbers { get; }
+
+    /// <summary>The whole numbers before and after the digest, other than dates and times.</summary>
+    public Int128[] Numbers { get; }
+
+    /// <summary>The label's digits as one number, in case it has thousands separators.</summary>
+    public Int128 JoinedNumber =>
+        Int128.TryParse(string.Concat(_label.Where(char.IsAsciiDigit)), CultureInfo.InvariantCulture, out Int128 all) ? all : 0;
+
+    /// <summary>What all checkpoints of a list have in common.</summary>
+    public (HashFunction? Function, string Words, bool IsNumbered) Layout => (Function, Words, LabelNumbers > 0);
+
+    /// <summary>Whether the label says that this is the chain's input, and nothing else.</summary>
+    public bool NamesInput => Names(InputWords);
+
+    /// <summary>Whether the label says that this is the chain's result, and nothing else.</summary>
+    public bool NamesResult => Names(ResultWords);
+
+    /// <summary>Whether the label does not rule out that this is the chain's result.</summary>
+    public bool MayBeResult => Words.Length == 0 || Words.Split(' ').Intersect(ResultWords).Any();
+
+    /// <summary>Whether this is a comment, or a digest after nothing but a number, or a name and a colon.</summary>
+    public bool IsPlain => PlainRegex().IsMatch(_text);
+
+    /// <summary>Whether this is a digest and a file name, as sha256sum prints them.</summary>
+    public bool IsFileChecksum => FileChecksumRegex().IsMatch(_text);
+
+    /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a checkpoint.</summary>
+    public static ListLine[] Split(string text) =>
+    [
+        .. text.ReplaceLineEndings("\n").Split('\n', StringSplitOptions.TrimEntries).Index()
+            .Where(line => line.Item.Length > 0 && (line.Item[0] != '#' || FindHexWords(line.Item).Length > 0))
+            .Select((line, index) => new ListLine(index, line.Index + 1, line.Item)),
+    ];
+
+    /// <summary>Says why a line with a hex word is not a checkpoint of this function, or of any.</summary>
+    public string DescribeDefect(HashFunction? expected) => _hexWords switch
+    {
+        [var word] when !word.Value.All(char.IsAsciiHexDigit) =>
+            $"'{word.Value.First(c => !char.IsAsciiHexDigit(c))}' is not a hex digit",
+        [var word] => $"{word.Length} hex digits are not a digest of {expected?.Title ?? HashFunction.Titles}",
+        _ => "several hex values, where one digest is expected",
+    };
+
+    private bool Names(string[] meaning) =>
+        Words.Split(' ').Except(NeutralWords).ToArray() is { Length: > 0 } words && !words.Except(meaning).Any();
+
+    /// <summary>Tolerates a few other letters, so that a mistyped digest is not taken for prose.</summary>
+    private static Group[] FindHexWords(string text) =>
+    [
+        .. LongWordRegex().Matches(text).Select(match => match.Groups["hex"])
+            .Where(word => word.Value.Count(char.IsAsciiHexDigit) >= 0.8 * word.Length),
+    ];
+
+    private static IEnumerable<Int128> FindNumbers(string text) => NumberRegex().Matches(text)
+        .Select(match => match.Groups["whole"]).Where(whole => whole.Success)
+        .Select(whole => Int128.Parse(whole.Value, CultureInfo.InvariantCulture));
+
+    [GeneratedRegex("(0[xX])?(?<hex>[0-9A-Za-z]{24,})", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex LongWordRegex();
+
+    // The lookbehind excludes the end of a date or time.
+    [GeneratedRegex(
+        @"(?<![0-9][-/.]|:[0-9]{2}:)\b(0[xX])?(?<hex>[0-9A-Fa-f]+)\W*$",
+        Options | RegexOptions.RightToLeft,
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex LastHexDigitsRegex();
+
+    [GeneratedRegex(@"^#|^([0-9]{1,20}\W+|[A-Za-z ]+:\s*)?(0[xX])?[0-9A-Fa-f]{64,}$", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex PlainRegex();
+
+    [GeneratedRegex(@"\p{L}+", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex WordRegex();
+
+    [GeneratedRegex(@"[0-9]+([-/:.][0-9]+)+|\b(?<whole>[0-9]{1,20})\b|[0-9]+", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex NumberRegex();
+
+    [GeneratedRegex(@"^([0-9A-Fa-f]{64,} [ *][^#\p{L}]*\p{L}|SHA[0-9]+ ?\()", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex FileChecksumRegex();
+}

@@ -1,0 +1,61 @@
+namespace JobNode.Cli.Chains;
+
+/// <summary>
+/// Checks the columns of a list that count its rows or iterations. They reveal a missing line or a mistyped step at once, which
+/// would otherwise show after hours of work. Other numbers, such as times, are ignored.
+/// </summary>
+internal static class ListNumbers
+{
+    /// <param name="checkpoints">The lines that were chosen.</param>
+    /// <param name="row">Only lines that are labelled like this one count.</param>
+    /// <param name="step">The step that the verifier expects.</param>
+    /// <returns>Whether a column confirms the step.</returns>
+    /// <exception cref="Hashing.Chains.ProofException">A column contradicts the step or the order of the lines.</exception>
+    public static bool Check(ListLine[] checkpoints, ListLine row, ulong step)
+    {
+        bool Counts(ListLine line) => line.Words == row.Words && line.Numbers.Length > 0;
+        (ListLine From, ListLine To)[] pairs =
+            [.. checkpoints.Zip(checkpoints.Skip(1)).Where(pair => Counts(pair.First) && Counts(pair.Second))];
+        if (pairs.Length == 0)
+        {
+            return false;
+        }
+
+        Int128[] RisesOf(Func<ListLine, Int128> column) => Array.ConvertAll(pairs, pair => column(pair.To) - column(pair.From));
+        int width = pairs.Min(pair => Math.Min(pair.From.Numbers.Length, pair.To.Numbers.Length));
+        Int128[][] columns = [.. Enumerable.Range(0, width).Select(i => RisesOf(line => line.Numbers[i]))];
+        if (columns.Append(RisesOf(line => line.JoinedNumber)).Any(rises => rises.All(rise => rise == step)))
+        {
+            // A column that rises by 1 may just as well count rows.
+            return step > 1;
+        }
+
+        (ListLine first, ListLine second) = pairs[0];
+        foreach ((int i, Int128[] rises) in columns.Index().Where(column => column.Item.Distinct().Count() == 1))
+        {
+            if (rises[0] < 0 && i == 0)
+            {
+                throw CheckpointList.Reject(second, "the numbers fall", "Reverse the list, so that it starts with the input.");
+            }
+
+            if (rises[0] > 1 && (first.Numbers[i] == 0 || first.Numbers[i] == rises[0]))
+            {
+                throw CheckpointList.Reject(
+                    second, $"the numbers rise by {rises[0]}, but the step is {step}", $"Did you mean --step {rises[0]}?");
+            }
+        }
+
+        bool IsExpected(Int128 rise) => rise == 1 || rise == step;
+        bool isCounter = first.Numbers[0] == 0 || columns[0].Any(IsExpected);
+        if (isCounter && Array.FindIndex(columns[0], rise => !IsExpected(rise)) is >= 0 and int gap)
+        {
+            (ListLine from, ListLine to) = pairs[gap];
+            throw CheckpointList.Reject(
+                to,
+                $"number {to.Numbers[0]} follows {from.Numbers[0]}, but the numbers must rise by 1 or by the step",
+                "Check --step, and that no lines are missing or out of order.");
+        }
+
+        return false;
+    }
+}

@@ -1,0 +1,90 @@
+using System.CommandLine;
+using JobNode.Cli.Output;
+using JobNode.Hashing.Chains;
+using JobNode.Hashing.Kernels;
+using JobNode.Settings;
+using Spectre.Console;
+
+namespace JobNode.Cli.Chains;
+
+/// <summary>Runs a check on this machine, and saves its progress so that the same command can resume it.</summary>
+internal static class LocalCheck
+{
+    /// <summary>A longer check begins with an estimate.</summary>
+    private const double EstimateSeconds = 60;
+
+    /// <summary>A wrong piece is announced before the verdict if the earlier ones take longer than this.</summary>
+    private const double VerdictSeconds = 2;
+
+    /// <summary>Computes all pieces, or those up to the first wrong one.</summary>
+    /// <returns>The index of the first wrong piece, if any.</returns>
+    public static async Task<int?> RunAsync(
+        ParseResult parsed, VerifyOptions options, KernelCatalog kernel, ChainCheck check, CancellationToken cancellation)
+    {
+        CheckpointFile checkpoint;
+        try
+        {
+            checkpoint = Resume(parsed, options.ProgressFile, check);
+        }
+        catch (Exception error) when (error is IOException or CliException)
+        {
+            // Not the exit code of a wrong result.
+            throw new CliException(ExitCode.Usage, error.Message);
+        }
+
+        var hasher = new LocalHasher(kernel, parsed.Time, check.Proof.Function);
+        if (hasher.EstimateSeconds(check.Pieces) is > EstimateSeconds and var seconds)
+        {
+            parsed.WriteNotice(
+                $"this check takes {HumanFormat.Estimate(seconds)} on this machine. If interrupted, run it again to resume.");
+        }
+
+        double resumed = check.Progress * check.Total;
+        bool hasAnnounced = false;
+        void Report(ProgressTask bar)
+        {
+            hasher.UpdateProgress(bar, options.File, resumed + hasher.Iterations);
+            checkpoint.SaveIfDue(() => $"{check}");
+            if (!hasAnnounced && check.WrongPiece is { } wrong && hasher.EstimateSeconds(check.Pieces[..wrong]) > VerdictSeconds)
+            {
+                parsed.WriteNotice(VerifyReport.OfEarlyPiece(check.Proof, wrong));
+                hasAnnounced = true;
+            }
+        }
+
+        try
+        {
+            int? firstWrong = await parsed.WithProgressAsync(
+                options.File, check.Total, bar => hasher.CheckAsync(check, () => Report(bar), cancellation), showEta: false);
+            checkpoint.Delete();
+            return firstWrong;
+        }
+        catch (OperationCanceledException)
+        {
+            throw checkpoint.SaveOnInterrupt($"{check}", check.Progress);
+        }
+    }
+
+    private static CheckpointFile Resume(ParseResult parsed, string? path, ChainCheck check)
+    {
+        // Not beside the list, where its publisher could supply one that says that all pieces are right.
+        CheckpointFile checkpoint = path is null ? CheckpointFile.OfUser($"verify-{check.Id}", parsed) : new(path, parsed);
+        if (checkpoint.Read() is { } saved)
+        {
+            if (!check.TryResume(saved))
+            {
+                throw new CliException(
+                    $"{checkpoint.FilePath} is corrupt, or belongs to another check. Move it away to start over.");
+            }
+
+            parsed.WriteNotice($"resuming at {HumanFormat.Percent(check.Progress)}, from {checkpoint.FilePath}.");
+        }
+
+        if (path is not null)
+        {
+            checkpoint.SaveInitial($"{check}", "Choose another --progress-file.");
+        }
+
+        return checkpoint;
+    }
+}
