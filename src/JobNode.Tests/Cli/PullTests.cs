@@ -1,8 +1,5 @@
-using System.Diagnostics;
-using System.IO.Pipes;
 using System.Text.RegularExpressions;
 using JobNode.Cli;
-using JobNode.Cli.Output;
 using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Cli;

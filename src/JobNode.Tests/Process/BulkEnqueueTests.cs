@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using JobNode.Tests.Cli;
 using JobNode.Tests.Deploy;
-using JobNode.Tests.Support;
 
 namespace JobNode.Tests.Processes;
 
