@@ -114,8 +114,12 @@ internal static class Terminal
                 ])
                 .StartAsync(async progress =>
                 {
-                    // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden.
-                    console.Cursor.Show();
+                    // Spectre hides the cursor, and Ctrl-Z or a kill would leave it hidden. On Windows, only a console has one.
+                    if (console.Profile.Out.IsTerminal)
+                    {
+                        console.Cursor.Show();
+                    }
+
                     parsed.Invocation.EraseBar = console.Profile.Capabilities.Ansi ? "\r\e[2K" : "";
                     try
                     {

@@ -38,6 +38,10 @@ internal static unsafe partial class Win32
 
     [LibraryImport(Name, SetLastError = true)]
     [return: MarshalAs(UnmanagedType.Bool)]
+    public static partial bool PeekNamedPipe(SafeFileHandle pipe, nint buffer, int size, nint read, nint available, nint left);
+
+    [LibraryImport(Name, SetLastError = true)]
+    [return: MarshalAs(UnmanagedType.Bool)]
     public static partial bool WriteFile(
         SafeFileHandle file, ReadOnlySpan<byte> buffer, int count, out int written, nint overlapped);
 

@@ -95,8 +95,8 @@ internal sealed unsafe class WindowsFileSystem : FileSystem
     {
         while (Win32.ReadFile(file, buffer, buffer.Length, out int read, overlapped: 0))
         {
-            // From a pipe, an empty read is an empty write. Its end is an error.
-            if (read > 0 || Win32.GetFileType(file) != Win32.PipeFile)
+            // While a pipe is open, an empty read is only an empty write. Nothing else can be peeked at.
+            if (read > 0 || !Win32.PeekNamedPipe(file, 0, 0, 0, 0, 0))
             {
                 return read;
             }
