@@ -101,7 +101,7 @@ dist: native ## build a release for Linux, Windows and macOS in artifacts/dist (
 	@RELEASE="$(RELEASE)" IMAGE="$(IMAGE)" bash scripts/dist.sh
 
 windows: linux publish ## test the Windows build under Wine, also in a cluster with Linux nodes
-	@bash scripts/install-tools.sh wine /usr/lib/wine/wine64=wine64
+	@bash scripts/install-tools.sh wine /usr/lib/wine/wine64=wine64 curl jq python3
 	@bash scripts/windows.sh
 
 ec2: deb ## follow docs/ec2.md on simulated hosts, with a mock of AWS
