@@ -22,6 +22,12 @@ internal static partial class Shell
         ? "some names are not ASCII. If PowerShell garbles them, first run: [Console]::OutputEncoding = [Text.Encoding]::UTF8"
         : null;
 
+    /// <summary>Says that the shell may corrupt binary data on a standard stream. Null if it cannot.</summary>
+    public static string? FindBinaryWarning(StandardStream stream) =>
+        OperatingSystem.IsWindows() && Win32.GetFileType(FileSystem.Current.Open(stream)) == Win32.PipeFile
+            ? "before version 7.4, PowerShell corrupts data in a pipe or a redirection. There, name a file or use cmd.exe."
+            : null;
+
     /// <summary>Returns the command that removes an environment variable.</summary>
     public static string UnsetCommand(string variable) =>
         OperatingSystem.IsWindows() ? $"Remove-Item Env:{variable}" : $"unset {variable}";

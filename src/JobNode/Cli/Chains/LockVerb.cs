@@ -57,6 +57,11 @@ internal static class LockVerb
             throw new CliException(ExitCode.Usage, "--for must be at least 1s.");
         }
 
+        if (file == "-")
+        {
+            parsed.WarnIfShellCorrupts(StandardStream.Input);
+        }
+
         byte[] secret = await ReadSecretAsync(file, cancellation);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         CheckpointFile? checkpoint = checkpointPath is null ? null : new CheckpointFile(checkpointPath, parsed);

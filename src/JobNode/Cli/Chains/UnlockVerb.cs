@@ -2,6 +2,7 @@ using System.CommandLine;
 using JobNode.Cli.Output;
 using JobNode.Hashing.Chains;
 using JobNode.Jobs;
+using JobNode.Platform;
 using JobNode.Settings;
 using Spectre.Console;
 
@@ -35,6 +36,7 @@ internal static class UnlockVerb
                 $"{path}.place is corrupt, or belongs to another lock. Move it away to open {path} from the beginning.");
         checkpoint.SaveInitial($"{state}", "Copy the lock to a writable directory, and open it there.");
 
+        parsed.WarnIfShellCorrupts(StandardStream.Output);
         var hasher = new LocalHasher(LocalHasher.CreateKernel(), parsed.Time, TimeLock.ChainFunction);
         double totalIterations = (double)timeLock.Chains * timeLock.Iterations;
         double seconds = Math.Min(MaxEtaSeconds, (1 - state.Progress) * totalIterations / hasher.ChainIterationsPerSecond);

@@ -71,6 +71,11 @@ internal sealed class EnqueueVerb(ParseResult parsed, ApiClient client, JobOptio
             throw new CliException(ExitCode.Usage, "--idempotency-key identifies one job: send one file at a time with it.");
         }
 
+        if (inputs.Files.Exists(file => file.Name == InputFiles.StandardInput))
+        {
+            parsed.WarnIfShellCorrupts(StandardStream.Input);
+        }
+
         int total = inputs.Files.Count + inputs.Errors.Count + inputs.Special.Count;
         (InputFile File, EnqueuedJob Job)[] sent = await parsed.WithProgressAsync(
             $"Sending {HumanFormat.Count(inputs.Files.Count, "file")}", 1, bar => SendAndPrintAsync(bar, cancellation));

@@ -92,6 +92,7 @@ internal static class DataVerbs
                 throw new CliException(ExitCode.Usage, "a backup is binary data: specify a file, or redirect the output.");
             }
 
+            parsed.WarnIfShellCorrupts(StandardStream.Output);
             await StreamAsync(StandardOutput.Open(), client, cancellation);
             return;
         }

@@ -41,6 +41,15 @@ internal static class Terminal
         /// <summary>Prints a message on standard error, above the progress bar if there is one.</summary>
         public void WriteNotice(string message) => parsed.Error.WriteLine($"{parsed.Invocation.EraseBar}jobnode: {message}");
 
+        /// <summary>Call before reading or writing data whose bytes must not change.</summary>
+        public void WarnIfShellCorrupts(StandardStream stream)
+        {
+            if (Shell.FindBinaryWarning(stream) is { } warning)
+            {
+                parsed.WriteNotice(warning);
+            }
+        }
+
         /// <summary>Prints a message for each of many things. A terminal gets only the first few, and a count.</summary>
         public void WriteNotices(IReadOnlyList<string> messages)
         {
