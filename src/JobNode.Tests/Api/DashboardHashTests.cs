@@ -41,6 +41,17 @@ public sealed class DashboardHashTests(Browser browser) : IClassFixture<Browser>
             await Expect(open.Page.GetByText($"The result {verdict}.")).ToBeVisibleAsync();
         }
 
+        // An unreadable proof says nothing about the result, and a wrong piece is not blamed on the text.
+        string Line(int count) => $"{count} {Convert.ToHexStringLower(TestChain.Iterate(hash, "abc"u8.ToArray(), count))}\n";
+        string wrong = $"jobnode-proof 1 {hash}\n{Line(1)}{Line(5)}{Line(8).Replace("8 ", "9 ")}{Line(1000)}";
+        await open.Field("or the text").FillAsync("abc");
+        foreach ((string proof, string verdict) in new[] { (wrong[..^9], "is correct."), (wrong, "is wrong between iterations") })
+        {
+            await open.Page.RouteAsync("**/proof", route => route.FulfillAsync(new() { Body = proof }));
+            await open.Button("Verify").ClickAsync();
+            await Expect(open.Page.Locator("#check-message")).ToContainTextAsync(verdict);
+        }
+
         open.AssertNoErrors();
     }
 
