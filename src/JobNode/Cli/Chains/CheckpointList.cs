@@ -199,6 +199,15 @@ internal sealed class CheckpointList
             throw Reject(last, "the only checkpoint found", "A list needs at least two, on lines that look alike.");
         }
 
+        foreach ((ListLine end, ListLine inner, int outward) in new[] { (_used[0], _used[1], -1), (last, _used[^2], 1) })
+        {
+            if (_lines.ElementAtOrDefault(end.Index + outward) is { Counter: { } counter } next && next.Digest != end.Digest
+                && counter == (2 * end.Counter) - inner.Counter)
+            {
+                throw Reject(next, "numbered like a checkpoint, but unlike the others", Advice);
+            }
+        }
+
         if (_used.Zip(_used.Skip(1)).FirstOrDefault(pair => pair.First.Digest == pair.Second.Digest) is ({ } one, { } copy))
         {
             throw Reject(copy, $"the same digest as in line {one.Number}", "Remove one of them.");

@@ -83,6 +83,11 @@ internal sealed partial class ListLine
     public Int128 JoinedNumber =>
         Int128.TryParse(string.Concat(_label.Where(char.IsAsciiDigit)), CultureInfo.InvariantCulture, out Int128 all) ? all : 0;
 
+    /// <summary>The number in the first column, even if no digest follows.</summary>
+    public Int128? Counter => CounterRegex().Match(_text).Groups["count"] is { Success: true } count
+        ? Int128.Parse(count.Value, CultureInfo.InvariantCulture)
+        : null;
+
     /// <summary>What all checkpoints of a list have in common.</summary>
     public (HashFunction? Function, string Words, bool IsNumbered) Layout => (Function, Words, LabelNumbers > 0);
 
@@ -104,7 +109,7 @@ internal sealed partial class ListLine
     /// <summary>Omits blank lines and comments, but not a comment with a digest, which may hide a checkpoint.</summary>
     public static ListLine[] Split(string text) =>
     [
-        .. text.ReplaceLineEndings("\n").Split('\n', StringSplitOptions.TrimEntries).Index()
+        .. ColorCodeRegex().Replace(text, "").ReplaceLineEndings("\n").Split('\n', StringSplitOptions.TrimEntries).Index()
             .Where(line => line.Item.Length > 0 && (line.Item[0] != '#' || FindHexWords(line.Item).Length > 0))
             .Select((line, index) => new ListLine(index, line.Index + 1, line.Item)),
     ];
@@ -144,6 +149,12 @@ internal sealed partial class ListLine
 
     [GeneratedRegex(@"^#|^([0-9]{1,20}\W+|[A-Za-z ]+:\s*)?(0[xX])?[0-9A-Fa-f]{64,}$", Options, InputParser.RegexTimeoutMs)]
     private static partial Regex PlainRegex();
+
+    [GeneratedRegex(@"^[| ""]*(?<count>[0-9]{1,20})[ ""]*([,;|\t]|:(?![0-9]))", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex CounterRegex();
+
+    [GeneratedRegex(@"\e\[[0-9;]*m", Options, InputParser.RegexTimeoutMs)]
+    private static partial Regex ColorCodeRegex();
 
     [GeneratedRegex(@"\p{L}+", Options, InputParser.RegexTimeoutMs)]
     private static partial Regex WordRegex();
