@@ -93,6 +93,7 @@ internal static class ApiServices
         api.ProducesProblems();
         ((IEndpointConventionBuilder)api).Finally(FieldNames.AddTo);
         app.MapDashboard();
+        WorkEstimate.Map(app);
         app.MapOpenApi("/openapi.json").AllowAnonymous();
     }
 }

@@ -335,6 +335,7 @@ internal sealed record ProblemView(string Type, string Title, int Status, string
 [JsonSerializable(typeof(EventHistoryView))]
 [JsonSerializable(typeof(Done))]
 [JsonSerializable(typeof(CallerView))]
+[JsonSerializable(typeof(WorkEstimate))]
 [JsonSerializable(typeof(MemberList))]
 [JsonSerializable(typeof(CancelledJob))]
 [JsonSerializable(typeof(ChangedJobs))]

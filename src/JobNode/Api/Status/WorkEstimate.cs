@@ -1,0 +1,49 @@
+using JobNode.Api.Parsing;
+using JobNode.Hashing;
+using JobNode.Membership;
+using JobNode.Protocol;
+using JobNode.Scheduler;
+using JobNode.Settings;
+
+namespace JobNode.Api.Status;
+
+/// <summary>What the dashboard's form says about jobs before it sends them. Its route is not part of the API.</summary>
+/// <param name="Iterations">The count that was typed, in digits: JavaScript would round a number above 2^53.</param>
+/// <param name="Seconds">How long the jobs take if they have the cluster to themselves; null if no node computes.</param>
+/// <param name="IsBusy">Whether other jobs compete with them.</param>
+internal sealed record WorkEstimate(string Iterations, double? Seconds, bool IsBusy)
+{
+    public static void Map(IEndpointRouteBuilder routes) =>
+        routes.MapGet("/dashboard/estimate", RespondAsync).ExcludeFromDescription();
+
+    /// <summary>A chain can use only one lane, so the jobs run in rounds, and the last round may leave lanes idle.</summary>
+    public static WorkEstimate Of(Report report, HashFunction function, ulong jobs, ulong iterations)
+    {
+        var cluster = new ClusterThroughput(
+            [.. report.Members.Where(node => node is { IsUnreachable: false, Draining: false, Threads: > 0, Quarantine: "" })],
+            function);
+        double? seconds = null;
+        if (cluster.FullRate > 0)
+        {
+            int rest = (int)(jobs % (ulong)cluster.Lanes);
+            seconds = iterations * ((((double)jobs - rest) / cluster.FullRate) + (rest / cluster.RateOf(rest)));
+        }
+
+        return new($"{iterations}", seconds, IsBusy: report.Pending + report.Running > report.Paused);
+    }
+
+    private static async Task<IResult> RespondAsync(
+        HttpContext http, string? iterations, string? hash, string? jobs, ClusterMonitor monitor, NodeOptions options)
+    {
+        if (!InputParser.TryParseCount(iterations ?? "", out ulong count, out string? hint)
+            || count == 0 || count > options.MaxIterations)
+        {
+            return Problems.IterationsInvalid(hint is not null
+                ? $"The number of iterations is unclear: {hint}."
+                : $"Iterations must be a whole number from 1 to {options.MaxIterations:N0}, such as 1000, 5M or 1e9.");
+        }
+
+        Report report = await monitor.FetchFullReportAsync(http.RequestAborted) ?? new Report();
+        return new JsonResponse(Of(report, Query.ParseHash(hash), Query.ParseFiles(jobs), count));
+    }
+}
