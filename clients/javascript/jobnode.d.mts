@@ -113,7 +113,7 @@ export interface Change {
 }
 
 export interface Status {
-  verdict: { health: "well" | "concern" | "down"; headline: string; detail: string; findings: string[] };
+  verdict: { health: "well" | "concern" | "down"; headline: string; detail: string; findings: string[]; urgent?: boolean };
   [field: string]: unknown;
 }
 

@@ -195,8 +195,8 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
         node.Lose(quorum: false);
-        await Expect(open.Heading).ToContainTextAsync("Needs attention.");
-        await Expect(open.Page.GetByText("One more loss stops the cluster")).ToBeVisibleAsync();
+        await Expect(open.Heading).ToContainTextAsync("One more failure");
+        await Expect(open.Page.GetByText("has none to spare")).ToBeVisibleAsync();
         await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 unreachable");
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
@@ -307,7 +307,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await AuditAsync();
 
         node.Lose(quorum: false);
-        await Expect(open.Heading).ToContainTextAsync("Needs attention.");
+        await Expect(open.Heading).ToContainTextAsync("One more failure");
         await AuditAsync();
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");

@@ -8,6 +8,8 @@ namespace JobNode.Tests.Api;
 public sealed class VerdictTests
 {
     private const string CIsUnreachable = " c is unreachable. Restart jobnode there.";
+    private const string AtRisk =
+        "One more failure stops the cluster. No jobs to do. It needs 2 of its 3 voters, and has none to spare.";
 
     [Fact]
     public void An_idle_cluster_is_well() => AssertVerdict(
@@ -38,7 +40,11 @@ public sealed class VerdictTests
     {
         ClusterStatus status = StatusOf(Node("a", "leader"), Node("b"), Unreachable("c"));
         status = status with { Node = status.Node with { Refusal = "A voter is short of memory." } };
-        AssertVerdict(status, "concern", "New jobs are refused. No jobs to do. A voter is short of memory." + CIsUnreachable);
+        AssertVerdict(
+            status,
+            "concern",
+            "New jobs are refused, and one more failure stops the cluster. No jobs to do. A voter is short of memory."
+            + CIsUnreachable);
 
         status = status with { Node = status.Node with { State = "starting", Warnings = ["A voter is short of memory."] } };
         AssertVerdict(status, "concern", "New jobs are refused. A voter is short of memory.");
@@ -66,17 +72,23 @@ public sealed class VerdictTests
         "All is well. 42 jobs to do. 1 node.");
 
     [Fact]
-    public void Without_one_voter_of_three_one_more_loss_stops_the_cluster() => AssertVerdict(
+    public void Without_one_voter_of_three_one_more_failure_stops_the_cluster() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Unreachable("c")),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster." + CIsUnreachable);
+        AtRisk + CIsUnreachable);
 
     [Fact]
     public void A_voter_that_is_behind_counts_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { EntriesBehind = 93 }),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster. c is 93 log entries behind and not catching "
+        AtRisk + " c is 93 log entries behind and not catching "
         + "up. Check its disk and network.");
+
+    [Fact]
+    public void A_busy_CPU_is_not_urgent_even_without_a_voter_to_spare() => AssertVerdict(
+        StatusOf(Node("a", "leader"), Node("b") with { Warnings = ["The CPU is busy."] }),
+        "concern",
+        "Needs attention. No jobs to do. The cluster is available. b: The CPU is busy.");
 
     [Fact]
     public void Without_one_voter_of_five_there_is_a_margin() => AssertVerdict(
@@ -99,7 +111,7 @@ public sealed class VerdictTests
     public void A_voter_that_was_shut_down_is_not_reported_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true }),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster. c was shut down. Restart it when the maintenance is "
+        AtRisk + " c was shut down. Restart it when the maintenance is "
         + "finished.");
 
     [Fact]
@@ -128,13 +140,13 @@ public sealed class VerdictTests
         StatusOf(
             Node("a", "leader"), Node("b"), Unreachable("c") with { Draining = true, Refusal = "its certificate has expired." }),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster. c is unreachable: its certificate has expired.");
+        AtRisk + " c is unreachable: its certificate has expired.");
 
     [Fact]
     public void A_crash_looping_voter_counts_as_lost() => AssertVerdict(
         StatusOf(Node("a", "leader"), Node("b"), Node("c") with { Failure = "the log failed: No space left on device" }),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster. c restarted after a failure, and will keep restarting "
+        AtRisk + " c restarted after a failure, and will keep restarting "
         + "until this is fixed: the log failed: No space left on device");
 
     [Fact]
@@ -160,7 +172,7 @@ public sealed class VerdictTests
         StatusOf(
             Node("a", "leader") with { Differs = "fromOthers" }, Node("b") with { Differs = "fromOthers" }, Unreachable("c")),
         "concern",
-        "Needs attention. No jobs to do. One more loss stops the cluster." + CIsUnreachable
+        AtRisk + CIsUnreachable
         + " The data of a and b differs, and it is not clear which is right. First, start the voters that are down.");
 
     [Fact]
@@ -210,5 +222,6 @@ public sealed class VerdictTests
     {
         Assert.Equal(text, status.Verdict.ToString());
         Assert.Equal(health, status.Verdict.Health);
+        Assert.Equal(text.Contains("more failure stops", StringComparison.Ordinal), status.Verdict.Urgent);
     }
 }

@@ -14,8 +14,8 @@ public sealed class StatusTextTests
     [Fact]
     public void The_summary_says_whether_the_cluster_is_healthy_and_when_it_is_done() => Assert.Equal(
         """
-        Needs attention. About 3 h left.
-        One more loss stops the cluster.
+        One more failure stops the cluster. About 3 h of work left.
+        It needs 2 of its 3 voters, and has none to spare.
         - c is unreachable. Restart jobnode there.
         Jobs: 2 running, 40 pending, 7 completed.
 

@@ -24,7 +24,7 @@ public sealed class HealthTests
         foreach (int node in cluster.Running)
         {
             await WaitForVerdictAsync(
-                cluster, node, "One more loss stops the cluster", $"{cluster.OptionsOf(dead).Listen} is unreachable.");
+                cluster, node, "One more failure stops", $"{cluster.OptionsOf(dead).Listen} is unreachable.");
         }
     }
 
@@ -83,7 +83,7 @@ public sealed class HealthTests
         foreach (int node in cluster.Running)
         {
             await WaitForVerdictAsync(
-                cluster, node, "One more loss stops the cluster", $"{cluster.OptionsOf(1).Listen} restarted after a failure");
+                cluster, node, "One more failure stops", $"{cluster.OptionsOf(1).Listen} restarted after a failure");
         }
     }
 
@@ -138,8 +138,8 @@ public sealed class HealthTests
         }
 
         const string Reason = "unreachable: it has a different join token. Use the same --join-token-file on all nodes.";
-        await WaitForVerdictAsync(cluster, 0, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen} is {Reason}");
-        await WaitForVerdictAsync(cluster, 1, "One more loss stops the cluster", $"{cluster.OptionsOf(2).Listen} is {Reason}");
+        await WaitForVerdictAsync(cluster, 0, "One more failure stops", $"{cluster.OptionsOf(2).Listen} is {Reason}");
+        await WaitForVerdictAsync(cluster, 1, "One more failure stops", $"{cluster.OptionsOf(2).Listen} is {Reason}");
 
         // A node that has just started does not know the API addresses of the others yet.
         string[] others = [.. Enumerable.Range(0, 2).Select(node => cluster.OptionsOf(node)).Select(

@@ -7,7 +7,8 @@ namespace JobNode.Api.Status;
 /// <param name="Headline">A short status, followed by a period and the work remaining if that is known.</param>
 /// <param name="Detail">An explanation in one or two sentences.</param>
 /// <param name="Findings">Individual problems, each with a remedy.</param>
-internal sealed record Verdict(string Health, string Headline, string Detail, IReadOnlyList<string> Findings)
+/// <param name="Urgent">Whether a voter has failed, and one more failure stops the cluster. The health is then concern.</param>
+internal sealed record Verdict(string Health, string Headline, string Detail, IReadOnlyList<string> Findings, bool Urgent = false)
 {
     public override string ToString() => string.Join(' ', Findings.Prepend($"{Headline}. {Detail}"));
 
@@ -56,15 +57,26 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
                     findings);
         }
 
-        string work = DescribeWork(status);
+        bool isUrgent = spare <= 0 && findings.Length > 0 && !voters.All(IsHealthy);
+
+        // After "stops the cluster", a bare "3 h left" would read as a countdown.
+        string work = DescribeWork(status, isUrgent ? "of work left" : "left");
+        string risk = isUrgent ? ", and one more failure stops the cluster" : "";
         if (status.Node.Refusal is { } rejection)
         {
-            return new("concern", $"New jobs are refused. {work}", rejection, findings);
+            return new("concern", $"New jobs are refused{risk}. {work}", rejection, findings, isUrgent);
         }
 
         if (status.Refusals is [_, ..] refusals)
         {
-            return new("concern", $"Some work is refused. {work}", refusals[0], [.. refusals.Skip(1), .. findings]);
+            return new(
+                "concern", $"Some work is refused{risk}. {work}", refusals[0], [.. refusals.Skip(1), .. findings], isUrgent);
+        }
+
+        if (isUrgent)
+        {
+            string detail = $"It needs {quorum} of its {HumanFormat.Count(voters.Length, "voter")}, and has none to spare.";
+            return new("concern", $"One more failure stops the cluster. {work}", detail, findings, Urgent: true);
         }
 
         if (findings.Length == 0 && status.Nodes.Any(node => node is { Alive: true, ApiAddress: null }))
@@ -84,9 +96,8 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             return new("well", $"All is well. {work}", $"{nodes}{margin}.", []);
         }
 
-        string tolerance = voters.Length > 1 && spare <= 0 ? "One more loss stops the cluster"
-            : voters.All(IsHealthy) ? "The cluster is available" : "The cluster is available and can lose another voter";
-        return new("concern", $"Needs attention. {work}", $"{tolerance}.", findings);
+        string tolerance = voters.All(IsHealthy) ? "" : " and can lose another voter";
+        return new("concern", $"Needs attention. {work}", $"The cluster is available{tolerance}.", findings);
     }
 
     /// <summary>Whether the voter can be counted on for a quorum.</summary>
@@ -176,7 +187,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
     private static IReadOnlyList<string> GetWarnings(MemberStatus node, ClusterStatus status) =>
         node.Id == status.Node.Id ? status.Node.Warnings : node.Alive ? node.Warnings : [];
 
-    private static string DescribeWork(ClusterStatus status)
+    private static string DescribeWork(ClusterStatus status, string left)
     {
         string paused = status.Queue.Paused > 0 ? $", {HumanFormat.Count(status.Queue.Paused, "job")} paused" : "";
         return (status.Queue.Pending + status.Queue.Running - status.Queue.Paused) switch
@@ -184,7 +195,7 @@ internal sealed record Verdict(string Health, string Headline, string Detail, IR
             <= 0 when status.Queue.Paused > 0 => $"{HumanFormat.Count(status.Queue.Paused, "job")} paused",
             <= 0 => "No jobs to do",
             _ when status.EtaSeconds is { } seconds && HumanFormat.Estimate(seconds) is var estimate =>
-                $"{char.ToUpperInvariant(estimate[0])}{estimate[1..]} left{paused}",
+                $"{char.ToUpperInvariant(estimate[0])}{estimate[1..]} {left}{paused}",
             long jobs => $"{HumanFormat.Count(jobs, "job")} to do{paused}",
         };
     }

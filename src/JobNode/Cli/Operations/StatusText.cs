@@ -115,7 +115,7 @@ internal static class StatusText
     private static Style StyleOf(Verdict verdict) => verdict.Health switch
     {
         "well" => Green,
-        "concern" => Yellow,
+        "concern" when !verdict.Urgent => Yellow,
         _ => Red,
     };
 
