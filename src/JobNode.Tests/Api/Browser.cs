@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
+using Deque.AxeCore.Commons;
+using Deque.AxeCore.Playwright;
 using JobNode.Tests.Support;
 using Microsoft.Playwright;
 
@@ -135,6 +137,9 @@ internal sealed class OpenPage : IAsyncDisposable
     /// <summary>A batch or unbatched job under "My work".</summary>
     public ILocator Work(string text) => Page.Locator("#my-work").GetByRole(AriaRole.Row).Filter(new() { HasText = text });
 
+    /// <summary>The progress in words, on a batch's page.</summary>
+    public ILocator BatchCount => Page.Locator("#batch-count");
+
     public ILocator Field(string label) => Page.GetByLabel(label, new() { Exact = true });
 
     public ILocator Link(string name) => Page.GetByRole(AriaRole.Link, new() { Name = name, Exact = true });
@@ -164,6 +169,21 @@ internal sealed class OpenPage : IAsyncDisposable
                 ["data"] = new { items = Array.Empty<string>(), files = paths, dragOperationsMask = 1 },
             });
         }
+    }
+
+    /// <summary>Answers the file dialog that a button opens.</summary>
+    public async Task ChooseAsync(string button, string path) =>
+        await (await Page.RunAndWaitForFileChooserAsync(() => Button(button).ClickAsync())).SetFilesAsync(path);
+
+    /// <summary>Asserts that axe finds nothing in the current view, and that it fits the window.</summary>
+    public async Task AuditAsync()
+    {
+        AxeResult found = await Page.RunAxe(new AxeRunOptions { ResultTypes = [ResultType.Violations] });
+        string[] violations = [.. found.Violations.SelectMany(rule => rule.Nodes.Select(node => $"{rule.Id}: {node.Html}"))];
+        Assert.True(violations.Length == 0, string.Join('\n', violations));
+        Assert.True(
+            await Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
+            "the page is wider than its window");
     }
 
     /// <summary>Presses Tab until the element with this name has the focus.</summary>

@@ -9,14 +9,14 @@ namespace JobNode.Tests.Api;
 public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser>
 {
     [Fact]
-    public async Task The_page_opens_on_the_batches_with_their_owners_state_progress_and_time_left()
+    public async Task The_page_opens_on_the_batches_with_their_clients_state_progress_and_time_left()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Batch = node.Batch with { Owners = ["anna", "bob"], Expired = 100 };
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await Expect(open.Row("night/1").GetByRole(AriaRole.Cell))
             .ToContainTextAsync(["annabob", "running", "240 of 600", "about 50 s left"]);
-        await Expect(open.Row("night/1").GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.28);
+        await Expect(open.Row("night/1").GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.4);
 
         node.Batch = node.Batch with { State = "paused", Paused = 360, EtaSeconds = null };
         await Expect(open.Row("night/1")).ToContainTextAsync("paused");
@@ -49,7 +49,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
 
         await using OpenPage open = await browser.OpenAsync(node.Url);
         IDownload saved = await open.Page.RunAndWaitForDownloadAsync(
-            () => open.Button("Download the results: night/1").ClickAsync());
+            () => open.Button("Download 140 results: night/1").ClickAsync());
         string text = Encoding.UTF8.GetString(await File.ReadAllBytesAsync(await saved.PathAsync()));
         Assert.StartsWith("\uFEFFid,name,", text, StringComparison.Ordinal);
         Assert.Equal(2, text.Split("\r\n").Count(line => line.Contains(",Müller,", StringComparison.Ordinal)));
@@ -77,7 +77,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         }
 
         await using OpenPage open = await browser.OpenAsync(node.Url, width: 390);
-        Assert.Contains(",unwanted,cancelled,", await open.DownloadAsync("Download the results: night/1"));
+        Assert.Contains(",unwanted,cancelled,", await open.DownloadAsync("Download 3 results: night/1"));
         await Expect(open.Dialog).ToContainTextAsync("The results are incomplete.");
         Assert.Equal("aa  edited\nbb  ␛…tail\ncc  edited\n", await open.DownloadAsync("sha512sum"));
         await Expect(open.Dialog).ToContainTextAsync("Saved 3 of 6 jobs.");
@@ -89,7 +89,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         await Expect(open.Dialog).ToContainTextAsync("7 jobs have expired");
         await Expect(open.Dialog.GetByText("bob stopped sending /films (9 files).")).ToHaveCountAsync(isOutdated ? 0 : 1);
         Assert.True(await open.Dialog.EvaluateAsync<bool>("dialog => dialog.scrollWidth <= dialog.clientWidth"));
-        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
+        await open.AuditAsync();
         open.AssertNoErrors();
     }
 
@@ -119,7 +119,7 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
         node.Batch = new("night/1", 0, 0, 0, 0, 0, State: "sending", Owners: ["anna"], Senders: [new("anna", "a", 25, false)]);
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#batches", width, scheme);
         ILocator row = open.Row("night/1");
-        await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["sending", "0 so far", "still being sent"]);
+        await Expect(row.GetByRole(AriaRole.Cell)).ToContainTextAsync(["sending", "0 of 25", "still being sent"]);
 
         node.Batch = node.Batch with { Completed = 25, Progress = 0.99 };
         node.Batch = node.Batch with { State = "incomplete", Senders = [new("bob", "/a", 0, true)] };
@@ -130,18 +130,16 @@ public sealed class DashboardBatchTests(Browser browser) : IClassFixture<Browser
 
         node.Batch = node.Batch with { Senders = [new("anna", "photos", 30, true), new("anna", "films", 2, false)] };
         await open.Link("night/1").ClickAsync();
-        await Expect(open.Page.Locator("#batch-message"))
-            .ToHaveTextAsync("25 completed so far · anna is sending films (2 files)");
-        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
-        Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
+        await Expect(open.BatchCount).ToHaveTextAsync("25 of 32 completed");
+        await Expect(open.Page.Locator("#batch-detail")).ToHaveTextAsync("7 not sent · anna is sending films (2 files)");
+        await open.AuditAsync();
         await open.Button("Accept as it is: night/1").ClickAsync();
         await open.Button("Accept").ClickAsync();
         await Expect(open.Toast).ToContainTextAsync("accepted");
         Assert.Equal(["DELETE ?batch=night%2F1&source=photos"], node.SenderRequests);
 
-        // As a node before 0.14 reports it.
         node.Batch = node.Batch with { Cancelled = 75, Progress = 1, State = "done", Senders = null };
-        await open.Tab("Batches").ClickAsync();
+        await open.Link("← Cluster").ClickAsync();
         await Expect(row.GetByRole(AriaRole.Progressbar)).ToHaveJSPropertyAsync("value", 0.25);
         open.AssertNoErrors();
     }

@@ -27,8 +27,7 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
 
         await Expect(open.Page.Locator("#chart text.bad")).ToContainTextAsync("10.0.0.2:5000 is unreachable");
         await Expect(open.Page.Locator("figure")).ToContainTextAsync("4 M/s, 123 jobs remaining, 2 nodes");
-        Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
-        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
+        await open.AuditAsync();
 
         await open.Button("Show 15 min").ClickAsync();
         await Expect(open.Page.Locator("figure")).ToContainTextAsync("min ago");
@@ -50,6 +49,10 @@ public sealed class DashboardDayTests(Browser browser) : IClassFixture<Browser>
         await open.Field("Token").FillAsync("the-right-token");
         await open.Button("Sign in").ClickAsync();
         await Expect(open.Page.Locator("#chart-caption")).ToHaveTextAsync("peak 90 M/s");
+        await Expect(open.Page.Locator("#chart text")).ToHaveTextAsync(["0", "50 M/s", "100 M/s"]);
+        await open.Page.Locator("#chart").PressAsync("ArrowLeft");
+        await Expect(open.Page.Locator("#chart-caption")).ToContainTextAsync(" M/s");
+        await Expect(open.Page.Locator("#chart-caption")).Not.ToContainTextAsync("peak");
         Assert.True(await open.Page.Locator("#chart").EvaluateAsync<bool>(
             "chart => chart.querySelector('.rate').getBBox().width > 0.8 * chart.clientWidth"));
         open.AssertNoErrors();

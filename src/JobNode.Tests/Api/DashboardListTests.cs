@@ -9,40 +9,49 @@ namespace JobNode.Tests.Api;
 public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
 {
     [Fact]
-    public async Task The_list_of_all_jobs_is_newest_first_regardless_of_state()
+    public async Task The_list_of_all_jobs_is_newest_first_until_a_column_sorts_it()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         (string, string, int)[] jobs =
             [("second", "pulled", 2), ("first", "completed", 1), ("last", "completed", 9), ("third", "pending", 3)];
         foreach ((string name, string state, int minute) in jobs)
         {
-            node.AddJob(state, 1, 1, null);
+            node.AddJob(state, 100ul / (ulong)minute, 1, null);
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, EnqueuedAt = $"2026-12-06T10:0{minute}:00.000Z" };
         }
 
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all");
         await Expect(open.Names).ToHaveTextAsync(["last", "third", "second", "first"]);
-        await open.Page.GetByLabel("Order").SelectOptionAsync("Oldest first");
-        await Expect(open.Names).ToHaveTextAsync(["first", "second", "third", "last"]);
+        (string Column, string Names)[] clicks =
+        [
+            ("Job", "first last second third"), ("Job", "third second last first"), ("Job", "last third second first"),
+            ("State", "last first third second"), ("Time", "first second last third"), ("Iterations", "last third second first"),
+            ("Iterations", "first second third last"),
+        ];
+        foreach ((string column, string names) in clicks)
+        {
+            await open.Button(column).PressAsync("Enter");
+            await Expect(open.Names).ToHaveTextAsync(names.Split(' '));
+        }
+
+        await Expect(open.Page.Locator("#jobs [aria-sort=descending]")).ToHaveTextAsync("Iterations");
         open.AssertNoErrors();
     }
 
     [Fact]
-    public async Task A_list_too_long_to_sort_in_the_browser_offers_only_server_side_orders()
+    public async Task A_list_too_long_to_sort_in_the_browser_is_sorted_only_by_time()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 1, 0, null);
         node.AddJobs("completed", 1001);
-        node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 1001 } };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed?sort=name");
-        await Expect(open.Page.GetByText("Too many jobs to sort.")).ToBeVisibleAsync();
-        await open.Tab("All jobs").ClickAsync();
+        node.Status = node.Status with { Queue = node.Status.Queue with { Completed = 20_000 } };
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#completed");
+        await Expect(open.Tab("Completed")).ToContainTextAsync("20 k");
+        await open.Button("Job").ClickAsync();
+        await Expect(open.Page.GetByText("can be sorted only by time")).ToBeVisibleAsync();
         await Expect(open.Names.First).ToHaveTextAsync("job 1001");
-        string[] offered = await open.Page.GetByLabel("Order").EvaluateAsync<string[]>(
-            "list => [...list.options].filter(option => !option.disabled).map(option => option.text)");
-        Assert.Equal(["Newest first", "Oldest first"], offered);
-        await open.Page.GetByLabel("Order").SelectOptionAsync("Oldest first");
-        await Expect(open.Names.First).ToHaveTextAsync(node.Jobs[0].Id);
+        await open.Button("Time").ClickAsync();
+        await Expect(open.Names.First).ToHaveTextAsync("job 1");
         open.AssertNoErrors();
     }
 
@@ -52,12 +61,13 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("pending", 1, 0, null);
         node.Jobs[^1] = node.Jobs[^1] with { Name = "x", Batch = "night/1" };
-        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all?batch=night%2F1");
+        await using OpenPage open = await browser.OpenAsync($"{node.Url}/#all?batch=night%2F1&search=x");
         await open.Button("Pause all that match").ClickAsync();
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("10,000 jobs would be changed.");
         await open.Button("Pause 10,000 jobs").ClickAsync();
         await Expect(open.Toast).ToHaveTextAsync("10,000 jobs changed.");
-        await open.Button("Change the priority of all that match").ClickAsync();
+        await open.Field("Search").FillAsync("");
+        await open.Button("Change the priority of the batch").ClickAsync();
         await Expect(open.Button("Change 10,000 jobs")).ToBeEnabledAsync();
         await open.Page.GetByLabel("Priority, 0 to 9").FillAsync("7");
         await Expect(open.Button("Change 10,000 jobs")).ToBeEnabledAsync();
@@ -65,7 +75,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         Assert.Equal(
             [
-                "pause?state=pending&batch=night%2F1&client=anna&dryRunId=first",
+                "pause?state=pending&batch=night%2F1&client=anna&search=x&dryRunId=first",
                 "priority?state=pending&batch=night%2F1&client=anna&priority=7&dryRunId=first",
             ],
             node.BulkChanges);
@@ -105,7 +115,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Field("Iterations")).ToHaveValueAsync("100000");
         await open.Field("or text").FillAsync("abc");
         await open.Button("Send").ClickAsync();
-        await Expect(open.Work("night/1")).ToBeVisibleAsync();
+        await Expect(open.Row("“abc”")).ToBeVisibleAsync();
         Assert.Equal(("night/1", 100_000ul), (node.Jobs[1].Batch, node.Jobs[1].Iterations));
         open.AssertNoErrors();
     }
@@ -117,7 +127,7 @@ public sealed class DashboardListTests(Browser browser) : IClassFixture<Browser>
         var mayRespond = new TaskCompletionSource();
         node.BeforeStatus = () => mayRespond.Task;
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await Expect(open.Page.GetByText("Still waiting.")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("No response yet.")).ToBeVisibleAsync();
         mayRespond.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");
 

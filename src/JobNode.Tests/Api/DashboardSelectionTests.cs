@@ -18,7 +18,10 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
     {
         await File.WriteAllLinesAsync(
             _tokenFile,
-            [$"{TokenOf("op")} admin op", $"{TokenOf("ana")} enqueue,pull ana", $"{TokenOf("bob")} enqueue,pull bob"]);
+            [
+                $"{TokenOf("op")} admin op", $"{TokenOf("ana")} enqueue,pull ana", $"{TokenOf("bob")} enqueue,pull bob",
+                "* enqueue,pull",
+            ]);
         _cluster = new ClusterUnderTest(1, adapt: (options, _) => options with { ApiTokenFile = _tokenFile });
         await _cluster.StartAsync();
         await _cluster.WaitForLeaderAsync();
@@ -47,6 +50,26 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
         await open.Button("Cancel 3 jobs").ClickAsync();
         await Expect(open.Toast).ToContainTextAsync("3 jobs");
         Assert.Equal(["Müller.pdf", "a-1", "a-2"], await NamesAsync("cancelled"));
+        open.AssertNoErrors();
+    }
+
+    [Fact]
+    public async Task An_anonymous_visitor_signs_in_to_cancel_and_still_finds_what_it_has_sent()
+    {
+        await using OpenPage open = await browser.OpenAsync($"{_cluster.Api(0, "/")}");
+        await open.Button("New job").ClickAsync();
+        await open.Field("or text").FillAsync("oops");
+        await open.Dialog.GetByLabel("Batch").FillAsync("mistake");
+        await open.Button("Send").ClickAsync();
+        await open.Button("Sign in to cancel").ClickAsync();
+        await open.Field("Token").FillAsync(TokenOf("bob"));
+        await open.Page.Keyboard.PressAsync("Enter");
+        await Expect(open.Button("Cancel the batch")).ToBeVisibleAsync();
+
+        await open.Link("My work").ClickAsync();
+        await open.Button("Cancel: mistake").ClickAsync();
+        await open.Button("Cancel 1 job").ClickAsync();
+        await Expect(open.Work("mistake")).ToContainTextAsync("cancelled");
         open.AssertNoErrors();
     }
 
@@ -82,15 +105,18 @@ public sealed class DashboardSelectionTests(Browser browser) : IClassFixture<Bro
         Assert.Equal(1 + 3, (await open.DownloadAsync("CSV")).Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Length);
         await open.Button("Close").ClickAsync();
 
-        await open.Button("Pause selected").ClickAsync();
+        await open.Field("Select: a-2").PressAsync("Enter");
+        await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Dialog).ToContainTextAsync("Other clients' jobs are left unchanged.");
         await open.Button("Pause 2 jobs").ClickAsync();
         await Expect(open.Field("Select: a-2")).Not.ToBeCheckedAsync();
+        await Expect(open.Field("Select: a-2")).ToBeFocusedAsync();
         await open.Tab("Paused").ClickAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-2", "Müller.pdf"]);
         await open.Button("Resume all that match").ClickAsync();
         await open.Button("Resume 2 jobs").ClickAsync();
         await Expect(open.Page.GetByText("No jobs are paused.")).ToBeVisibleAsync();
+        await Expect(open.Page.Locator("#toolbar :focus")).ToHaveCountAsync(1);
         open.AssertNoErrors();
     }
 

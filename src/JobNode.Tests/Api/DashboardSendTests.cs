@@ -1,8 +1,10 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
 using System.Text;
 using JobNode.Api;
 using JobNode.Settings;
 using JobNode.Tests.Cluster;
+using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
 namespace JobNode.Tests.Api;
@@ -15,6 +17,65 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
 
     /// <summary>Leaves 8 MiB for a file.</summary>
     private const string LittleMemory = "Object.defineProperty(navigator, 'deviceMemory', { value: 1 / 16 })";
+
+    /// <summary>Until the page is reloaded, its second upload hangs.</summary>
+    private const string HangingUpload =
+        """
+        if (performance.getEntriesByType("navigation")[0].type !== "reload") {
+          const send = XMLHttpRequest.prototype.send;
+          let uploads = 0;
+          XMLHttpRequest.prototype.send = function (body) { if (++uploads !== 2) send.call(this, body); };
+        }
+        """;
+
+    [Fact]
+    public async Task A_newcomer_sends_a_folder_reloads_halfway_and_downloads_the_sums_of_a_plain_loop()
+    {
+        string[] names = [.. Enumerable.Range(1000, 600).Select(number => $"photos/{number / 100}/{number}.jpg")];
+        using var folder = new UploadDirectory(names);
+        await using ClusterUnderTest cluster = await StartClusterAsync();
+        await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}", script: HangingUpload);
+        open.Page.Dialog += async (_, dialog) => await dialog.AcceptAsync();
+        await Expect(open.Button("Try a sample job")).ToBeVisibleAsync();
+        await Expect(open.Tab("Batches").Or(open.Page.Locator("#figures:visible"))).ToHaveCountAsync(0);
+        await open.AuditAsync();
+
+        await open.ChooseAsync("Choose folder", folder.PathOf("photos"));
+        ILocator estimate = open.Page.Locator("#estimate");
+        await open.Field("Iterations").FillAsync("2,5k");
+        await open.Button("Send").ClickAsync();
+        await Expect(estimate).ToContainTextAsync("write 2.5k");
+        await open.Field("Iterations").FillAsync("2.5k");
+        await Expect(estimate).ToContainTextAsync("600 jobs of 2,500 iterations will take ");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Heading).ToHaveTextAsync("photos");
+        await Expect(open.BatchCount).ToHaveTextAsync("500 of 600 completed");
+
+        await open.Page.ReloadAsync();
+        await Expect(open.Page.GetByText("Batch photos is incomplete")).ToBeVisibleAsync();
+        await Expect(open.Page.GetByText("100 not sent")).ToBeVisibleAsync();
+        await open.AuditAsync();
+        await open.ChooseAsync("Choose folder again", folder.PathOf("photos"));
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Runs).ToContainTextAsync("The cluster already had 500: 100 new jobs.");
+        await Expect(open.BatchCount).ToHaveTextAsync("600 of 600 completed");
+
+        Assert.Equal(string.Concat(names.Select(name => $"{SumOf(name)}  {name}\n")), await open.DownloadAsync("Download sums"));
+        await Expect(open.Toast).ToHaveTextAsync("Saved 600 jobs.");
+        await Expect(open.Row(names[0])).ToContainTextAsync(SumOf(names[0]));
+        open.AssertNoErrors();
+
+        string SumOf(string name)
+        {
+            byte[] data = File.ReadAllBytes(folder.PathOf(name));
+            for (int i = 0; i < 2500; i++)
+            {
+                data = SHA512.HashData(data);
+            }
+
+            return Convert.ToHexStringLower(data);
+        }
+    }
 
     [Fact]
     public async Task A_dropped_folder_arrives_sorted_and_as_digests_while_its_batch_has_a_sender()
@@ -56,14 +117,11 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await SendAsync(open, folder.PathOf("f"), hash);
         await Expect(open.Runs).ToContainTextAsync("10 files sent. The cluster already had 9: 1 new job.");
         await Expect(open.Runs).Not.ToContainTextAsync("uploaded");
-        await Expect(open.Work("10 of 10")).ToContainTextAsync("completed");
+        await Expect(open.BatchCount).ToHaveTextAsync("10 of 10 completed");
         await cluster.PullAsync(0, 3);
 
-        await open.Link("f").ClickAsync();
-        await open.Button("Download").ClickAsync();
-        string sums = await open.SaveAsync($"{hash}sum");
-        await Expect(open.Page.Locator("#download-message")).ToHaveTextAsync("Saved 10 jobs.");
-        await Expect(open.Page.Locator("#download-warnings")).ToBeEmptyAsync();
+        string sums = await open.SaveAsync("Download sums");
+        await Expect(open.Toast).ToHaveTextAsync("Saved 10 jobs.");
         await RunAsync(folder, $"{hash}sum", "--check", "--strict", "--quiet", sums);
         uploading.AssertNoErrors();
         open.AssertNoErrors();
@@ -80,17 +138,21 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
         await SendAsync(open, folder.PathOf("f"));
         await Expect(open.Runs).ToContainTextAsync("2 names had more than 255 bytes");
-        await Expect(open.Work("2 of 2")).ToBeVisibleAsync();
+        await Expect(open.BatchCount).ToHaveTextAsync("2 of 2 completed");
         string expected = StoredName.Shorten(StoredName.Escape(Encoding.UTF8.GetBytes(paths[0])));
         Assert.Equal([expected, expected], (await cluster.PullAsync(0, 2)).Select(job => job.Name));
     }
 
     [Fact]
-    public async Task Typed_text_and_Send_again_create_new_jobs()
+    public async Task The_sample_typed_text_and_Send_again_create_new_jobs()
     {
         using var folder = new UploadDirectory("a.txt");
         await using ClusterUnderTest cluster = await StartClusterAsync();
         await using OpenPage open = await browser.OpenAsync($"{cluster.Api(0, "/")}");
+        await open.Button("Try a sample job").ClickAsync();
+        await open.Field("Iterations").FillAsync("9");
+        await open.Button("Send").ClickAsync();
+        await Expect(open.Work("“Hello, jobnode”")).ToContainTextAsync("completed");
         foreach (int count in (int[])[1, 2])
         {
             await open.Button("New job").ClickAsync();
@@ -102,7 +164,7 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await SendAsync(open, folder.PathOf("a.txt"));
         await open.Link("a.txt").ClickAsync();
         await open.Button("Send again").ClickAsync();
-        await open.Field("Files, one job each").SetInputFilesAsync(folder.PathOf("a.txt"));
+        await open.ChooseAsync("Choose files", folder.PathOf("a.txt"));
         await open.Button("Send").ClickAsync();
         await Expect(open.Work("a.txt")).ToHaveCountAsync(2);
         await SendAsync(open, folder.PathOf("a.txt"));
@@ -128,13 +190,13 @@ public sealed class DashboardSendTests(Browser browser) : IClassFixture<Browser>
         await open.Button("Send").ClickAsync();
         await Expect(open.Runs).ToContainTextAsync("2 of 3 files sent.");
         await Expect(open.Page.GetByText("photos/2.png: cannot be read")).ToBeVisibleAsync();
+        await open.Link("My work").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("1 batch is incomplete.");
         await Expect(open.Page.Locator("#own-incomplete")).ToContainTextAsync("stopped sending photos (3 files)");
-        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
 
         await SendAsync(open, folder.PathOf("photos"));
         await Expect(open.Runs).ToContainTextAsync(["2 files sent. The cluster already had 2"]);
-        await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
+        await Expect(open.BatchCount).ToHaveTextAsync("2 of 2 completed");
         await Expect(open.Runs).ToHaveCountAsync(1);
         open.AssertNoErrors();
     }

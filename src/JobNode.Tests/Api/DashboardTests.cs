@@ -2,6 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text.Json;
 using JobNode.Api;
+using JobNode.Settings;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -104,16 +105,17 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.Page.Keyboard.PressAsync("/");
         await open.Page.Keyboard.TypeAsync("night");
         await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
-        await Expect(open.Names).ToHaveTextAsync(["b-1", "a-2", "a-1"]);
+        await Expect(open.Names).ToHaveTextAsync(["a-1", "a-2", "b-1"]);
         await open.Page.GetByLabel("Search").FillAsync("a-");
-        await Expect(open.Names).ToHaveTextAsync(["a-2", "a-1"]);
+        await Expect(open.Names).ToHaveTextAsync(["a-1", "a-2"]);
         await open.Tab("Completed").ClickAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-1"]);
         await open.Page.ReloadAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-1"]);
-        await open.Button("Remove the batch filter").ClickAsync();
+        await open.Page.GotoAsync($"{node.Url}/#completed?search=a-");
         await Expect(open.Names).ToHaveTextAsync(["a-3", "a-1"]);
-        await open.Page.GetByLabel("Order").SelectOptionAsync("By name");
+        await open.Button("Job").ClickAsync();
+        await open.Page.ReloadAsync();
         await Expect(open.Names).ToHaveTextAsync(["a-1", "a-3"]);
         open.AssertNoErrors();
     }
@@ -156,7 +158,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Names).ToBeInViewportAsync();
         if (nodes == 100)
         {
-            await Expect(open.Page.GetByRole(AriaRole.Link, new() { Name = "10.0.0.99:5000" })).ToBeInViewportAsync();
+            await Expect(open.Button("10.0.0.99:5000")).ToBeInViewportAsync();
             await open.Button("Show all 100 nodes").ClickAsync();
             await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Nodes" }).GetByRole(AriaRole.Listitem))
                 .ToHaveCountAsync(100);
@@ -164,24 +166,38 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     }
 
     [Fact]
-    public async Task A_batch_is_opened_and_saved_as_one()
+    public async Task A_batch_has_a_page_that_saves_its_results_and_no_CSV_cell_is_a_formula()
     {
+        (string Name, string Cell)[] names =
+        [
+            ("=1+1", "'=1+1"), ("back\\slash, \"quoted\"", "\"back\\slash, \"\"quoted\"\"\""), ("a;=1+1;b", "\"a;'=1+1;b\""),
+            (" @a; \"-b", "\"' @a;' \"\"-b\""), ("a-1=2", "a-1=2"),
+        ];
         await using FakeCluster node = await FakeCluster.StartAsync();
-        foreach (string name in (string[])["=1+1", "back\\slash, \"quoted\""])
+        foreach ((string name, _) in names)
         {
             node.AddJob("completed", 3, 1, null, Digest);
             node.Jobs[^1] = node.Jobs[^1] with { Name = name, Batch = "night/1" };
         }
 
         node.AddJob("completed", 3, 1, null, Digest);
+        node.Batch = node.Batch with { Progress = 0.9, Cancelled = 50, Expired = 10 };
         await using OpenPage open = await browser.OpenAsync(node.Url);
-        await open.Page.GetByRole(AriaRole.Link, new() { Name = "night/1" }).ClickAsync();
-        await Expect(open.Names).ToHaveCountAsync(2);
-        await open.Button("Download").ClickAsync();
-        Assert.Equal($"{Digest}  =1+1\n\\{Digest}  back\\\\slash, \"quoted\"\n", await open.DownloadAsync("sha512sum"));
-        string table = await open.DownloadAsync("CSV");
-        Assert.Contains(",\"back\\slash, \"\"quoted\"\"\",completed,", table);
-        Assert.Contains(",'=1+1,completed,", table);
+        await open.Link("night/1").ClickAsync();
+        await Expect(open.Heading).ToBeFocusedAsync();
+        await Expect(open.Page.Locator("#batch-card")).ToContainTextAsync("150 of 560 completed about 50 s left");
+        await Expect(open.Page.Locator("#batch-progress")).ToHaveJSPropertyAsync("value", 150.0 / 560);
+        await Expect(open.Page.Locator("#batch-gaps li")).ToContainTextAsync(["50 jobs were cancelled", "10 jobs have expired"]);
+        await Expect(open.Row(Digest)).ToHaveCountAsync(names.Length);
+        await Expect(open.Names.Last).ToBeInViewportAsync();
+
+        node.Batch = node.Batch with { Expired = 0 };
+        Assert.StartsWith(
+            $"{Digest}  =1+1\n\\{Digest}  back\\\\slash, \"quoted\"\n{Digest}  a;=1+1;b\n",
+            await open.DownloadAsync("Download sums"),
+            StringComparison.Ordinal);
+        string table = await open.DownloadAsync("Download CSV");
+        Assert.All(names, each => Assert.Contains($",{each.Cell},completed,", table));
         open.AssertNoErrors();
     }
 
@@ -195,10 +211,17 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
         node.Lose(quorum: false);
-        await Expect(open.Heading).ToContainTextAsync("One more failure");
-        await Expect(open.Page.GetByText("has none to spare")).ToBeVisibleAsync();
+        await Expect(open.Heading).ToContainTextAsync("One more failure stops the cluster.");
+        await Expect(open.Heading).ToHaveClassAsync("bad");
         await Expect(open.Page.Locator("#chart text.bad")).ToHaveTextAsync("10.0.0.2:5000 unreachable");
+
+        // "My work" tells only of what stops the work.
+        await open.Link("My work").ClickAsync();
+        await Expect(open.Work("night/1")).ToBeVisibleAsync();
+        Assert.DoesNotMatch("failure|unreachable|attention", await open.Page.Locator("main").InnerTextAsync());
         node.Lose(quorum: true);
+        await Expect(open.Page.Locator("#outage")).ToContainTextAsync("Stopped. Only 1 of 3 voters");
+        await open.Link("Cluster").ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
         await Expect(open.Page.GetByText("10.0.0.2:5000 and 10.0.0.3:5000 are unreachable.")).ToBeVisibleAsync();
         node.Status = healthy;
@@ -206,7 +229,9 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
 
         await node.DisposeAsync();
         await Expect(open.Heading).ToHaveTextAsync("Node unreachable.");
-        await Expect(open.Page.GetByRole(AriaRole.List, new() { Name = "Nodes" }).GetByRole(AriaRole.Link)).ToHaveCountAsync(2);
+        await open.Button("10.0.0.2:5000").ClickAsync();
+        await Expect(open.Link("Open its page")).ToHaveAttributeAsync("href", "http://10.0.0.2:5000/");
+        await open.Button("Close").ClickAsync();
         await using FakeCluster again = await FakeCluster.StartAsync(port);
         await Expect(open.Heading).ToContainTextAsync("All is well");
 
@@ -225,6 +250,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         await using OpenPage open = await browser.OpenAsync(node.Url);
+        await Expect(open.Row("night/1")).ToBeVisibleAsync();
+        await open.TabToAsync("Skip to the list");
+        await open.Page.Keyboard.PressAsync("Enter");
+        await open.Page.Keyboard.PressAsync("Tab");
+        await Expect(open.Tab("Batches")).ToBeFocusedAsync();
         await open.TabToAsync("New job");
         await open.Page.Keyboard.PressAsync("Enter");
         await open.TabToAsync("or text");
@@ -242,6 +272,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await open.TabToAsync("Cancel job");
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Page.Locator("#job-state")).ToHaveTextAsync("cancelled");
+        await Expect(open.Button("Send again")).ToBeFocusedAsync();
         open.AssertNoErrors();
     }
 
@@ -253,11 +284,16 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync(node.Url);
         ILocator field = open.Field("Token");
         await Expect(field).ToBeFocusedAsync();
-        await field.FillAsync("a-wrong-token");
-        await open.Page.Keyboard.PressAsync("Enter");
-        await Expect(open.Page.GetByRole(AriaRole.Alert)).ToContainTextAsync("not in the node's --api-token-file");
+        foreach ((string text, string error) in new[] { ("a-wrong-token", "does not know this"), ("tökén", "is not a token") })
+        {
+            await field.FillAsync(text);
+            await open.Page.Keyboard.PressAsync("Enter");
+            await Expect(open.Page.GetByRole(AriaRole.Alert)).ToContainTextAsync(error);
+        }
 
-        // A delayed 401 for the previous token must not reopen the dialog.
+        await open.AuditAsync();
+
+        // A delayed 401 for a request without the token must not reopen the dialog.
         var requestArrived = new TaskCompletionSource();
         var lateResponse = new TaskCompletionSource();
         node.BeforeTokenRejection = () =>
@@ -268,17 +304,82 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await requestArrived.Task;
         await field.FillAsync("the-right-token");
         await open.Page.Keyboard.PressAsync("Enter");
+        await Expect(open.Dialog).ToHaveCountAsync(0);
         lateResponse.SetResult();
         await Expect(open.Heading).ToContainTextAsync("All is well");
-        await open.Button("Sign out").ClickAsync();
-        await Expect(field).ToBeFocusedAsync();
+
+        node.Authorization = "Bearer another-token";
+        await Expect(open.Dialog).ToContainTextAsync("no longer accepts your token");
+        await open.Dialog.GetByText("Sign out").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("This cluster requires a token.");
+    }
+
+    [Fact]
+    public async Task A_token_is_pasted_in_any_form_that_the_CLI_accepts_or_that_a_mail_gives_it()
+    {
+        const string Token = "Ab0-._~+/0123456789=";
+        string[] ofCli =
+        [
+            $" {Token}\r\n", $"\uFEFF'{Token}' # mine", $"Bearer \"{Token}\"", $"\"authorization: bearer {Token}\"",
+            $"{Token} enqueue, pull Anna B",
+        ];
+        Assert.All(ofCli, text => Assert.Equal(Token, TokenFile.ParseToken(text)));
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Authorization = "Bearer another-token";
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        foreach (string text in ofCli.Concat([$"# tokens\n\n* pull\n{Token} admin\n", $"“{Token}”", $"\u200B`{Token}`\u00A0"]))
+        {
+            await open.Field("Token").FillAsync("");
+            await open.Page.EvaluateAsync("text => navigator.clipboard.writeText(text)", text);
+            await open.Page.Keyboard.PressAsync("Control+V");
+            IRequest sent = await open.Page.RunAndWaitForRequestAsync(
+                () => open.Page.Keyboard.PressAsync("Enter"), request => request.Headers.ContainsKey("authorization"));
+            Assert.Equal($"Bearer {Token}", sent.Headers["authorization"]);
+        }
+    }
+
+    [Fact]
+    public async Task A_nodes_card_opens_its_details_and_the_actions_that_fit_its_state_and_the_token()
+    {
+        await using FakeCluster node = await FakeCluster.StartAsync();
+        node.Lose(quorum: false);
+        node.Status = node.Status with
+        {
+            Nodes = [.. node.Status.Nodes, FakeCluster.Node("10.0.0.4", "worker", 0, 0) with { Quarantine = "Job 7 was wrong." }],
+        };
+        await using OpenPage open = await browser.OpenAsync(node.Url);
+        (string Node, string Fact, string Action)[] cards =
+            [("1", "12 of 16 lanes busy", "Make leader"), ("2", "unreachable", "Remove"), ("4", "Job 7 was wrong.", "Release")];
+        foreach ((string number, string fact, string action) in cards)
+        {
+            await open.Button($"10.0.0.{number}:5000").ClickAsync();
+            await Expect(open.Dialog).ToContainTextAsync(fact);
+            await Expect(open.Dialog.GetByRole(AriaRole.Button)).ToHaveTextAsync([action, "Close"]);
+            await open.Button(action).ClickAsync();
+            await open.Page.Locator("#confirm-yes").ClickAsync();
+            await Expect(open.Dialog).ToHaveCountAsync(0);
+        }
+
+        Assert.Equal(
+            ["POST /transfer?to=10.0.0.1", "DELETE /members/10.0.0.2", "POST /members/10.0.0.4/release"], node.NodeChanges);
+
+        // Only a node that is sure to be the one that answers can be drained.
+        node.Status = node.Status with { Nodes = [node.Status.Nodes[0] with { Role = "leader" }] };
+        await open.Button("10.0.0.1:5000").ClickAsync();
+        await open.Button("Drain").ClickAsync();
+        await Expect(open.Dialog).ToContainTextAsync("the cluster stops");
+
+        node.Caller = ("anna", ["enqueue", "cancel", "pull"]);
+        await open.Page.GotoAsync($"{node.Url}/?#cluster");
+        await open.Button("10.0.0.1:5000").ClickAsync();
+        await Expect(open.Dialog.GetByRole(AriaRole.Button)).ToHaveTextAsync(["Close"]);
+        open.AssertNoErrors();
     }
 
     [Theory]
     [InlineData(1280, ColorScheme.Light)]
-    [InlineData(1280, ColorScheme.Dark)]
-    [InlineData(390, ColorScheme.Light)]
-    public async Task Every_view_has_accessible_names_enough_contrast_and_no_overflow(int width, ColorScheme scheme)
+    [InlineData(390, ColorScheme.Dark)]
+    public async Task Every_view_passes_axe_and_fits_the_window(int width, ColorScheme scheme)
     {
         FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("running", 60_000_000, 0.5, 30);
@@ -287,45 +388,37 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync($"{node.Url}/#active", width, scheme);
         await Expect(open.Row(node.Jobs[0].Id)).ToContainTextAsync("50%");
         await open.Field("Select all jobs").CheckAsync();
-        await AuditAsync();
-        foreach (string button in (string[])["New job", "Download", "Pause selected", $"Cancel: {node.Jobs[0].Id}"])
+        await open.AuditAsync();
+        foreach (string button in (string[])["New job", "Download", "Pause selected", "10.0.0.2:5000"])
         {
             await open.Button(button).ClickAsync();
-            await AuditAsync();
+            await open.AuditAsync();
             await open.Page.Keyboard.PressAsync("Escape");
         }
 
         await open.Page.GetByRole(AriaRole.Link, new() { Name = node.Jobs[1].Name }).ClickAsync();
         await Expect(open.Heading).ToHaveTextAsync(node.Jobs[1].Name!);
-        await AuditAsync();
+        await open.AuditAsync();
         await open.Page.GoBackAsync();
         await open.Tab("Batches").ClickAsync();
         await Expect(open.Row("night/1")).ToBeVisibleAsync();
-        await AuditAsync();
+        await open.AuditAsync();
         await open.Link("night/1").ClickAsync();
-        await Expect(open.Button("Cancel all that match")).ToBeVisibleAsync();
-        await AuditAsync();
+        await Expect(open.Button("Cancel the batch")).ToBeVisibleAsync();
+        await open.AuditAsync();
 
+        await open.Link("Cluster").ClickAsync();
         node.Lose(quorum: false);
         await Expect(open.Heading).ToContainTextAsync("One more failure");
-        await AuditAsync();
+        await open.AuditAsync();
         node.Lose(quorum: true);
         await Expect(open.Heading).ToHaveTextAsync("Stopped.");
         await open.Button("Events").ClickAsync();
-        await AuditAsync();
+        await open.AuditAsync();
         await node.DisposeAsync();
         await Expect(open.Heading).ToHaveTextAsync("Node unreachable.");
-        await AuditAsync();
+        await open.AuditAsync();
         open.AssertNoErrors();
-
-        async Task AuditAsync()
-        {
-            Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
-            Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
-            Assert.True(
-                await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
-                "the page is wider than its window");
-        }
     }
 
     [Fact]
@@ -335,7 +428,7 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
         using var client = new HttpClient { DefaultRequestHeaders = { AcceptEncoding = { new("gzip") } } };
         using HttpResponseMessage page = await client.GetAsync(node.Url);
         Assert.Equal("gzip", Assert.Single(page.Content.Headers.ContentEncoding));
-        Assert.InRange((await page.Content.ReadAsByteArrayAsync()).Length, 1_000, 50_000);
+        Assert.InRange((await page.Content.ReadAsByteArrayAsync()).Length, 1_000, 60_000);
 
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await Expect(open.Heading).ToContainTextAsync("All is well");

@@ -48,15 +48,19 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
     }
 
     [Fact]
-    public async Task Completed_iterations_and_unreachable_have_no_synonyms()
+    public async Task The_words_of_the_API_have_no_synonyms()
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.AddJob("completed", 9, 1, null, "00");
+        node.AddJobs("pending", 1);
         node.Batch = node.Batch with { Pending = 0, State = "done" };
         node.Lose(quorum: false);
         await using OpenPage open = await browser.OpenAsync(node.Url);
         (string Fragment, string Text)[] views =
-            [("batches", "140 of 140"), ("all", "Copy result"), ($"job/{node.Jobs[0].Id}", "Enqueued"), ("work", "140 results")];
+        [
+            ("batches", "140 of 140"), ("all", "Copy result"), ($"job/{node.Jobs[0].Id}", "Enqueued"), ("work", "140 results"),
+            ("all?batch=night/1", "Download sums"),
+        ];
         foreach ((string fragment, string text) in views)
         {
             await open.Page.GotoAsync($"{node.Url}/#{fragment}");
@@ -80,11 +84,6 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
         await Expect(open.Heading).ToContainTextAsync("About 3 min left");
         Assert.True(await open.Heading.EvaluateAsync<bool>(
             "heading => heading.offsetHeight < 2 * parseFloat(getComputedStyle(heading).fontSize)"));
-
-        // Outside the overview, the header also carries the cluster's health.
-        node.Status = node.Status with { Node = node.Status.Node with { State = "disconnected" } };
-        await open.Link("My work").ClickAsync();
-        await Expect(open.Page.Locator("#health")).Not.ToHaveTextAsync("Cluster");
         await Expect(open.Button("Sign out")).ToBeInViewportAsync(new() { Ratio = 1 });
         Assert.True(await open.Page.Locator("header").EvaluateAsync<bool>("header => header.scrollWidth <= header.clientWidth"));
     }
@@ -94,6 +93,7 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
     [InlineData("\u2069\u202Egpj.exe")]
     [InlineData("דוח שנתי")]
     [InlineData("تقرير")]
+    [InlineData("\U00010900\U00010901")]
     public async Task A_right_to_left_name_does_not_reorder_the_sentence_around_it(string name)
     {
         // Whether the Latin letters and the digits are drawn from left to right, line by line.
@@ -136,6 +136,8 @@ public sealed partial class DashboardTextTests(Browser browser) : IClassFixture<
     }
 
     [GeneratedRegex(
-        @"\b(done|ready|finished|size|lost|disconnected)\b", RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture, 1000)]
+        @"\b(done|ready|finished|waiting|owner|size|lost|disconnected)\b",
+        RegexOptions.IgnoreCase | RegexOptions.ExplicitCapture,
+        1000)]
     private static partial Regex SynonymRegex();
 }

@@ -32,12 +32,10 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Work("night/1")).ToContainTextAsync("about 50 s left");
         await Expect(open.Work("mine.txt")).ToBeVisibleAsync();
         await Expect(open.Work("yours.txt")).ToHaveCountAsync(0);
-        Assert.Empty(await PageAudit.UnnamedElementsAsync(open.Page));
-        Assert.Empty(await PageAudit.LowContrastTextsAsync(open.Page));
-        Assert.True(await open.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"));
+        await open.AuditAsync();
 
         // The button exports exactly the batch's jobs.
-        string[] results = (await open.DownloadAsync("Download the results: night/1")).Split("\r\n");
+        string[] results = (await open.DownloadAsync("Download 140 results: night/1")).Split("\r\n");
         Assert.Equal(4, results.Length);
         Assert.Contains(Digest, results[1]);
         await open.Button("Close").ClickAsync();
@@ -58,7 +56,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await using OpenPage open = await browser.OpenAsync(node.Url);
         await Expect(open.Row("night/1")).ToContainTextAsync("running");
         await open.Tab("Active").ClickAsync();
-        await Expect(open.Row("x")).ToContainTextAsync("waiting");
+        await Expect(open.Row("x")).ToContainTextAsync("pending");
         await Expect(open.Link("My work")).ToHaveCountAsync(0);
         await Expect(open.Button("New job")).ToBeVisibleAsync();
         await open.Tab("All jobs").ClickAsync();
@@ -84,7 +82,8 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await Expect(open.Work("night/1")).ToBeVisibleAsync();
         await open.Page.GetByLabel("Notify me").CheckAsync();
         node.Batch = node.Batch with { Pending = 0, State = "sending", Senders = [new("anna", "photos", 500, Stopped: false)] };
-        await Expect(open.Work("night/1")).ToContainTextAsync("140 so far");
+        await Expect(open.Work("night/1")).ToContainTextAsync("140 of 500");
+        await Expect(open.Work("night/1")).ToContainTextAsync("sending");
         await Expect(open.Heading).ToHaveTextAsync("In progress.");
         node.Batch = node.Batch with { Completed = 490, State = "done", Senders = [] };
         await Expect(open.Heading).ToHaveTextAsync("Nothing left to do.");
@@ -133,7 +132,7 @@ public sealed class DashboardWorkTests(Browser browser) : IClassFixture<Browser>
         await open.Page.Keyboard.PressAsync("Enter");
         await Expect(open.Heading).ToContainTextAsync("All is well");
         await open.Tab("Active").ClickAsync();
-        await Expect(open.Page.GetByText(
+        await Expect(open.Page.Locator("#empty").GetByText(
             $"curl -H \"Authorization: Bearer $TOKEN\" -T FILE \"{node.Url}/enqueue?iterations=1000\"")).ToBeVisibleAsync();
 
         await open.Link("Status").ClickAsync();

@@ -37,6 +37,9 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The bulk changes received, excluding dry runs.</summary>
     public List<string> BulkChanges { get; } = [];
 
+    /// <summary>The requests that change a node, as method, path and query.</summary>
+    public List<string> NodeChanges { get; } = [];
+
     /// <summary>The ID that dry runs return. Any other has expired.</summary>
     public string DryRunId { get; set; } = "first";
 
@@ -200,6 +203,15 @@ internal sealed class FakeCluster : IAsyncDisposable
             SenderRequests.Enqueue($"{request.Method} {request.QueryString}");
             return Outdated ?? Results.Json(new Done("ok"));
         });
+        foreach (string path in (string[])["/transfer", "/members/{**rest}"])
+        {
+            app.MapMethods(path, ["POST", "DELETE"], (HttpRequest request) =>
+            {
+                NodeChanges.Add($"{request.Method} {request.Path}{request.QueryString}");
+                return Results.Json(new Done("ok"));
+            });
+        }
+
         app.MapMethods("/enqueue", ["PUT"], EnqueueAsync);
         app.MapPost("/jobs", EnqueueManyAsync);
         app.MapPost("/pullCompleted", (int top, string? client) =>

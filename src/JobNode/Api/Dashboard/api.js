@@ -1,10 +1,6 @@
-// API requests to the node that served this page, authentication, and the caller's permissions.
+// API requests to the node that served this page, and the caller's permissions.
 import { byId, setText } from "./common.js";
-
-// The token is kept in sessionStorage, or in localStorage if the user chose to stay signed in.
-const tokenKey = "jobnode-token";
-
-export const readToken = () => sessionStorage.getItem(tokenKey) ?? localStorage.getItem(tokenKey);
+import { readAnonymousName, readToken } from "./token.js";
 
 /** @param {Record<string, string>} [extra] @returns {Record<string, string>} */
 export const headers = extra => {
@@ -24,7 +20,7 @@ export class ApiError extends Error {
     super(status === 0 ? "The node is unreachable." : detail);
     this.status = status;
     this.type = type;
-    if (status === 401) askForToken(detail);
+    if (status === 401) dispatchEvent(new Event("unauthorized"));
   }
 
   // A retry may succeed, and is safe with the same Idempotency-Key.
@@ -63,6 +59,14 @@ export const request = async (method, path, extra) => (await exchange(method, pa
  */
 export const caller = { name: "", may: [], token: "" };
 
+/** The clients whose work is the caller's. Signing in changes its name, but must not hide what it has sent before. */
+export const ownNames = () => [caller.name, caller.ownJobsOnly ? "" : readAnonymousName()].filter(Boolean);
+
+/** Whether the caller has no token, although the cluster uses tokens. Without them, everybody may cancel. */
+export const isAnonymous = () => caller.token === null && caller.name !== "" && !caller.may.includes("cancel");
+
+export const mayEnqueue = () => caller.name === "" || caller.may.includes("enqueue");
+
 export const mayChangeOthers = () => caller.mayChangeOthers ?? (!readToken() || caller.may.includes("admin"));
 
 /**
@@ -75,6 +79,13 @@ export const ownersOf = ({ owners, client }) => owners ?? client?.split(" or ") 
 export const mayChange = work => caller.name === "" ? caller.token !== ""
   : caller.may.includes("cancel") && (mayChangeOthers() || ownersOf(work).includes(caller.name));
 
+/**
+ * What was sent before signing in is another client's. A token that is not an operator's cannot pause that, but can cancel it.
+ * @param {Parameters<typeof ownersOf>[0]} work
+ */
+export const mayOnlyCancel = work => !mayChange(work) && caller.may.includes("cancel")
+  && ownersOf(work).length === 1 && ownNames().includes(ownersOf(work)[0]);
+
 /** Fetches the caller's permissions once per token. The style sheet hides the controls that they do not allow. */
 export const readCaller = async () => {
   const token = readToken();
@@ -82,6 +93,7 @@ export const readCaller = async () => {
   try {
     Object.assign(caller, JSON.parse(await request("GET", "caller")), { token });
     document.body.dataset.may = caller.may.join(" ");
+    document.body.classList.toggle("anonymous", isAnonymous());
     byId("open-work").hidden = false;
     setText(byId("caller"), token ? caller.name : "");
     dispatchEvent(new Event("changed"));
@@ -90,29 +102,4 @@ export const readCaller = async () => {
     if (!(error instanceof ApiError) || error.status !== 404) throw error;
     caller.token = token;
   }
-};
-
-/** @param {string} message */
-const askForToken = message => {
-  const dialog = byId("login-dialog", HTMLDialogElement);
-  if (dialog.open) return;
-  setText(byId("login-error"), readToken() ? message : "");
-  dialog.showModal();
-};
-byId("login-dialog").oncancel = event => event.preventDefault();
-byId("login").onsubmit = event => {
-  event.preventDefault();
-  const field = byId("token", HTMLInputElement);
-  clearToken();
-  (byId("keep-token", HTMLInputElement).checked ? localStorage : sessionStorage).setItem(tokenKey, field.value.trim());
-  field.value = "";
-  byId("sign-out").hidden = false;
-  byId("login-dialog", HTMLDialogElement).close();
-};
-
-const clearToken = () => { for (const store of [sessionStorage, localStorage]) store.removeItem(tokenKey); };
-byId("sign-out").hidden = !readToken();
-byId("sign-out").onclick = () => {
-  clearToken();
-  location.reload();
 };

@@ -1,12 +1,13 @@
 // Batches: reading them, their table rows, and their actions.
-import { ApiError, mayChange, ownersOf, request } from "./api.js";
+import { ApiError, mayChange, mayOnlyCancel, ownersOf, request } from "./api.js";
+import { isolatePlain } from "./bidi.js";
 import { bind, compact, el, formatTime, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { timeLeft } from "./estimate.js";
 import { saveBatch } from "./results.js";
 import { hrefOf } from "./route.js";
-import { cell, linkTo, percentOf, rowButton, showState } from "./rows.js";
-import { describeSenders, isSending, stoppedOf } from "./senders.js";
+import { cell, expectedEndOf, linkTo, rowButton, showState } from "./rows.js";
+import { announcedOf, describeSenders, isSending, stoppedOf } from "./senders.js";
 
 /**
  * @typedef {import("./confirm.js").Action} Action
@@ -28,7 +29,7 @@ import { describeSenders, isSending, stoppedOf } from "./senders.js";
  * @property {string | null} [enqueuedAt]
  */
 
-const maxOwnerLinks = 5;
+const maxClientLinks = 5;
 const maxOpenProgress = 0.9; // a bar that is any fuller looks complete
 
 /** Reads all batches, or one client's part of each. @param {string} [part] the client @returns {Promise<Batch[]>} */
@@ -50,16 +51,25 @@ export const sizeOf = batch => batch.pending + batch.completed + batch.pulled + 
 /** @param {Batch} batch */
 export const resultsOf = batch => batch.completed + batch.pulled;
 
-/** While there is a sender, the number of jobs is not final. @param {Batch} batch @param {string} [word] */
+/** Expired results were completed too. @param {Batch} batch */
+const completedIn = batch => resultsOf(batch) + (batch.expired ?? 0);
+
+/** The jobs that it will have: those that it has, or the files that its senders announced. @param {Batch} batch */
+export const expectedOf = batch => Math.max(sizeOf(batch), announcedOf(batch));
+
+/** Whether a sender may add any number of jobs. @param {Batch} batch */
+const isOpenEnded = batch => Boolean(batch.senders?.length) && expectedOf(batch) === sizeOf(batch);
+
+/** Such as "210 of 3,000". @param {Batch} batch @param {string} [word] */
 export const completedOf = (batch, word = "") => {
-  const completed = resultsOf(batch) + (batch.expired ?? 0), size = sizeOf(batch);
-  return !batch.senders?.length ? `${compact(completed)} of ${compact(size)}${word}`
-    : completed < size ? `${compact(completed)} of ${compact(size)}+${word}` : `${compact(completed)}${word} so far`;
+  const completed = compact(completedIn(batch)), expected = compact(expectedOf(batch));
+  return !isOpenEnded(batch) ? `${completed} of ${expected}${word}`
+    : completedIn(batch) < sizeOf(batch) ? `${completed} of ${expected}+${word}` : `${completed}${word} so far`;
 };
 
-/** Nodes before 0.14 count cancelled jobs as progress. @param {Batch} batch */
-export const progressOf = batch => Math.min(batch.progress,
-  batch.senders?.length ? maxOpenProgress : batch.pending === 0 ? 1 - batch.cancelled / Math.max(1, sizeOf(batch)) : 1);
+/** The bar for `completedOf`, so it counts jobs. @param {Batch} batch */
+export const progressOf = batch =>
+  Math.min(completedIn(batch) / Math.max(1, expectedOf(batch)), isOpenEnded(batch) ? maxOpenProgress : 1);
 
 /** Whether more results will come without anybody's help. @param {Batch} batch */
 export const isUnfinished = batch => batch.pending > 0 || isSending(batch);
@@ -88,37 +98,59 @@ export const byUrgency = (one, other) => Number(isOpen(other)) - Number(isOpen(o
   // The time of an unfinished batch changes while it is being uploaded, and its row must not move.
   || (isOpen(one) ? 0 : (other.enqueuedAt ?? "").localeCompare(one.enqueuedAt ?? ""));
 
+/** The sort keys of a table of batches. @type {Record<string, (batch: Batch) => string | number>} */
+export const batchColumns = {
+  name: batch => batch.name,
+  client: batch => ownersOf(batch).join(),
+  state: batchStateOf,
+  progress: progressOf,
+  time: batch => isUnfinished(batch) ? expectedEndOf(batch) : Date.parse(batch.enqueuedAt ?? "") || 0,
+  size: batch => -sizeOf(batch), // in links from before 0.16
+};
+
 /** Whether the caller may change any of its unfinished jobs. @param {Batch} batch */
 export const isChangeable = batch => batch.pending > 0 && mayChange(batch.part ? { client: batch.part } : batch);
 
 /** The client whose jobs an action on this batch selects; empty if it is shared. @param {Batch} batch */
 export const clientOf = ({ part, owners }) => part || (owners?.length === 1 ? owners[0] : "");
 
+/** Whether the action would change any of its jobs. @param {Action} action @param {{ pending: number, paused?: number }} batch */
+export const applies = (action, { pending, paused = 0 }) =>
+  action === "pause" ? paused < pending : action === "resume" ? paused > 0 : pending > 0;
+
+/** @param {Action} action @param {Batch} batch */
+export const isOffered = (action, batch) =>
+  applies(action, batch) && (isChangeable(batch) || (action === "cancel" && mayOnlyCancel(batch)));
+
 /** @param {Action} action @param {Batch[]} batches */
 export const changeBatches = (action, batches) => confirmBulk(
   action,
   // Resuming also lifts a pause on the batch's future jobs, unless it names a narrower selection than the pause did.
   batches.map(batch => action === "resume" ? { batch: batch.name, client: batch.part }
+    : mayOnlyCancel(batch) ? { batch: batch.name, allClients: "true" } // the node allows this with no other filter
     : { state: "pending", batch: batch.name, client: clientOf(batch) }),
   warnOfOthers(batches.map(clientOf)));
 
-/** @param {HTMLElement} parent @param {Batch} batch @param {string} view the list that the links open */
-export const showOwners = (parent, batch, view) => {
-  const owners = ownersOf(batch);
-  parent.title = owners.length > maxOwnerLinks ? plural(owners.length, "client") : owners.join(", ");
-  reconcile(parent, owners.slice(0, maxOwnerLinks), String, client => el("a", { href: hrefOf({ view, client }) }, client));
+/** @param {HTMLElement} parent @param {string[]} clients */
+export const showClientLinks = (parent, clients) => {
+  parent.title = clients.length > maxClientLinks ? plural(clients.length, "client") : isolatePlain(clients.join(", "));
+  reconcile(parent, clients.slice(0, maxClientLinks), String, client =>
+    el("a", { href: hrefOf({ view: "batches", client }) }, client));
 };
 
-/** Makes the button save all results of the batch in one file. @param {HTMLButtonElement} button @param {Batch} batch */
-export const showResults = (button, batch) => {
-  const results = resultsOf(batch), label = plural(results, "result", "results", compact);
-  button.hidden = results === 0;
-  button.ariaLabel = `Download the results: ${batch.name}`;
+/**
+ * Makes the button save all results of the batch in one file. Meanwhile, it shows the progress instead of its label.
+ * @param {HTMLButtonElement} button
+ * @param {Batch} batch
+ * @param {string} format see `saveBatch`
+ * @param {string} label
+ */
+export const offerResults = (button, batch, format, label) => {
   if (!button.ariaBusy) setText(button, label);
   button.onclick = async () => {
     if (button.ariaBusy) return;
     button.ariaBusy = "true";
-    await saveBatch({ batch: batch.name, client: batch.part }, text => setText(button, text));
+    await saveBatch({ batch: batch.name, client: batch.part }, format, text => setText(button, text));
     button.ariaBusy = null;
     setText(button, label);
   };
@@ -127,25 +159,29 @@ export const showResults = (button, batch) => {
 /** @param {Batch} first */
 export const makeBatchRow = ({ name, part }) => {
   const bar = el("progress", { max: 1, ariaLabel: "Progress" }), count = el("span"), badge = el("span");
-  const owners = cell("owner"), time = cell("time"), results = el("button", { type: "button", className: "download" });
+  const clients = cell("client"), time = cell("time");
+  const results = el("button", { type: "button", className: "download" });
   const pause = rowButton("Pause", name), cancel = rowButton("Cancel", name);
   return bind(el("tr", {},
-    el("th", { scope: "row" }, linkTo(name, hrefOf({ batch: name, client: part }))), owners, cell("state", badge),
+    el("th", { scope: "row" }, linkTo(name, hrefOf({ batch: name, client: part }))), clients, cell("state", badge),
     cell("progress", bar, count), time, cell("actions", pause, cancel, results)), (/** @type {Batch} */ batch) => {
     const state = batchStateOf(batch);
-    showOwners(owners, batch, "batches");
+    showClientLinks(clients, ownersOf(batch));
     showState(badge, state);
     bar.className = state;
     bar.value = progressOf(batch);
-    bar.title = batch.pending > 0 && !batch.senders?.length ? `${percentOf(batch)} of its iterations` : "";
     setText(count, completedOf(batch));
     setText(time, timeOf(batch));
-    time.title = badge.title = describeSenders(batch.senders ?? []);
-    pause.hidden = cancel.hidden = !isChangeable(batch);
+    time.title = badge.title = isolatePlain(describeSenders(batch.senders ?? []));
+    pause.hidden = !isChangeable(batch);
+    cancel.hidden = !isOffered("cancel", batch);
     setText(pause, isPaused(batch) ? "Resume" : "Pause");
     pause.ariaLabel = `${pause.textContent}: ${name}`;
     pause.onclick = () => changeBatches(isPaused(batch) ? "resume" : "pause", [batch]);
     cancel.onclick = () => changeBatches("cancel", [batch]);
-    showResults(results, batch);
+    const label = plural(resultsOf(batch), "result", "results", compact);
+    results.hidden = resultsOf(batch) === 0;
+    results.ariaLabel = `Download ${label}: ${name}`;
+    offerResults(results, batch, "csv", label);
   });
 };

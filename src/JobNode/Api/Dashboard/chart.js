@@ -1,13 +1,15 @@
-// The throughput chart: iterations per second over the last 15 minutes, annotated with events.
-import { withoutControls } from "./bidi.js";
-import { byId, compact, formatTime, setText } from "./common.js";
+// The throughput chart: iterations per second over the last 15 minutes or 24 hours, annotated with events.
+import { isolatePlain } from "./bidi.js";
+import { announce, byId, compact, formatTime, plural, setText } from "./common.js";
 
 /**
- * @typedef {{ at: number, rate: number | null, isMinute?: boolean }} Sample the rate is null while it is unknown
+ * @typedef {{ at: number, rate: number | null, jobs?: number, nodes?: number }} Sample the rate is null while it is unknown.
+ *   Only the node's minutes have jobs and nodes.
  * @typedef {{ at: number, text: string, tone: string, label: string }} Event
  */
 
-const minuteMs = 60000, windowMs = 15 * minuteMs;
+const minuteMs = 60000, windowMs = 15 * minuteMs, dayMs = 24 * 60 * minuteMs;
+const top = 20, axisWidth = 52; // pixels for the labels of events and of values
 const storageKey = "jobnode-history";
 const stored = JSON.parse(sessionStorage.getItem(storageKey) ?? "{}");
 /** @param {Sample[]} [list] */
@@ -19,6 +21,12 @@ let minutes = [];
 /** @type {Event[]} */
 export const events = stored.events ?? [];
 addEventListener("pagehide", () => sessionStorage.setItem(storageKey, JSON.stringify({ samples, events })));
+
+let isDay = false;
+/** @type {Event | undefined} */
+let highlighted;
+/** Where the pointer or the arrow keys are, from 0 at the left to 1. @type {number | null} */
+let cursor = null;
 
 /** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
 export const addEvent = (text, tone = "", label = "") => {
@@ -32,95 +40,144 @@ export const sample = rate => {
   draw();
 };
 
-/** @param {{ at: number, rate: number }[]} history `at` is the start of the minute */
+/** @param {Sample[]} history `at` is the start of the minute */
 export const setMinutes = history => {
-  minutes = history.map(({ at, rate }) => ({ at: at + minuteMs / 2, rate, isMinute: true }));
+  minutes = history.map(minute => ({ ...minute, at: minute.at + minuteMs / 2 }));
   draw();
 };
 
 /** The page's own samples, and the minutes in which it took none, in order. */
-const points = () => [
+const recentPoints = () => [
   ...samples,
   ...recent(minutes).filter(({ at }) => at < Date.now() && !samples.some(each => Math.abs(each.at - at) < minuteMs / 2)),
 ].sort((one, other) => one.at - other.at);
 
 /**
- * Whether the rate between two neighbours is unknown. The node reports a minute only once it is over, so up to two may be
- * missing before the page's first sample.
- * @param {Sample} before
- * @param {Sample} after
+ * Splits the line at unknown rates and at gaps. The node reports a minute only once it is over, so up to two may be missing
+ * before the page's first sample.
+ * @param {Sample[]} points
  */
-const isGap = (before, after) => after.at - before.at
-  > (before.isMinute && after.isMinute ? minuteMs : before.isMinute || after.isMinute ? 2.5 * minuteMs : 10000);
-
-/** @type {number | null} */
-let pointer = null; // x coordinate of the pointer over the chart
-const svg = byId("chart", SVGSVGElement), drawing = /** @type {SVGGElement} */ (svg.querySelector("g"));
-svg.onpointermove = (/** @type {PointerEvent} */ event) => { pointer = event.offsetX; draw(); };
-svg.onpointerleave = () => { pointer = null; draw(); };
-new ResizeObserver(() => draw()).observe(svg);
-
-/** Returns a function that appends SVG shapes to a group. @param {SVGGElement} group */
-export const shapeAppender = group =>
-  /**
-   * @template {"line" | "path" | "text"} T
-   * @param {T} tag
-   * @param {Record<string, string | number>} attributes
-   */
-  (tag, attributes, text = "") => {
-    const shape = document.createElementNS("http://www.w3.org/2000/svg", tag);
-    for (const [name, value] of Object.entries(attributes)) shape.setAttribute(name, String(value));
-    shape.textContent = withoutControls(text);
-    group.append(shape);
-    return shape;
-  };
-const add = shapeAppender(drawing);
-
-const draw = () => {
-  const width = svg.clientWidth, bottom = svg.clientHeight - 1, now = Date.now(), shown = points();
-  if (width === 0 || shown.length === 0) return;
-  const span = Math.max(minuteMs, now - shown[0].at), peak = Math.max(...shown.map(each => each.rate ?? 0));
-  /** @param {number} time */
-  const x = time => Math.round(10 * width * (1 - (now - time) / span)) / 10;
-  /** @param {number | null} rate */
-  const y = rate => (bottom - (bottom - 20) * (rate ?? 0) / Math.max(1, peak)).toFixed(1);
-  drawing.replaceChildren();
-  add("line", { x1: 0, x2: width, y1: bottom, y2: bottom });
-
-  // Break the line at unknown rates and at gaps.
+const runsOf = points => {
   const runs = [/** @type {Sample[]} */ ([])];
-  shown.forEach((each, index) => {
-    if (each.rate === null || isGap(shown[Math.max(0, index - 1)], each)) runs.push([]);
+  points.forEach((each, index) => {
+    const before = points[Math.max(0, index - 1)], minutesAmong = Number("jobs" in before) + Number("jobs" in each);
+    if (each.rate === null || each.at - before.at > [10000, 2.5 * minuteMs, minuteMs][minutesAmong]) runs.push([]);
     if (each.rate !== null) runs[runs.length - 1].push(each);
   });
-  for (const run of runs.filter(each => each.length > 1)) {
-    const line = run.map(each => `${x(each.at)} ${y(each.rate)}`).join("L");
-    add("path", { fill: "url(#fade)", d: `M${x(run[0].at)} ${bottom}L${line}L${x(run[run.length - 1].at)} ${bottom}Z` });
-    add("path", { class: "rate", d: `M${line}` });
-  }
+  return runs.filter(run => run.length > 1);
+};
 
-  // Labels sit above their markers. Where they would overlap, the newest wins.
-  let freeUntil = width;
-  for (const event of events.filter(each => each.label && now - each.at < span).reverse()) {
-    const left = x(event.at);
-    add("line", { class: event.tone, x1: left, x2: left, y1: 14, y2: bottom });
-    const label = add("text", { class: event.tone, y: 10 }, event.label), length = label.getComputedTextLength();
+/** The top of an axis: a round number whose half is round too. @param {number} peak */
+const roundUp = peak => {
+  const power = 10 ** Math.floor(Math.log10(Math.max(1, peak)));
+  return power * ([2, 3, 4, 6, 8].find(step => step * power >= peak) ?? 10);
+};
+
+const svg = byId("chart", SVGSVGElement), drawing = /** @type {SVGGElement} */ (svg.querySelector("g"));
+const rightEdge = () => svg.clientWidth - (isDay ? axisWidth : 0);
+
+/**
+ * @template {"line" | "path" | "text"} T
+ * @param {T} tag
+ * @param {Record<string, string | number>} attributes
+ */
+const add = (tag, attributes, text = "") => {
+  const shape = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) shape.setAttribute(name, String(value));
+  shape.textContent = isolatePlain(text);
+  drawing.append(shape);
+  return shape;
+};
+
+/**
+ * Labels sit above their markers. Where they would overlap, the newest wins. A day has room only for the highlighted one.
+ * @param {(time: number) => number} x
+ * @param {number} bottom
+ */
+const drawEvents = (x, bottom) => {
+  let freeUntil = svg.clientWidth;
+  for (const event of events.filter(each => x(each.at) >= axisWidth).reverse()) {
+    const left = x(event.at), text = !isDay ? event.label : event === highlighted ? `${formatTime(event.at)} ${event.text}` : "";
+    if (text || isDay) add("line", { class: event.tone, x1: left, x2: left, y1: text ? 14 : bottom - 8, y2: bottom });
+    if (!text) continue;
+    const label = add("text", { class: event.tone, y: 10 }, text), length = label.getComputedTextLength();
     const start = Math.min(left, freeUntil - length);
-    label.setAttribute("x", String(start));
-    if (start < left - length || start < 0) label.remove();
+    label.setAttribute("x", String(Math.max(0, start)));
+    if (!isDay && (start < left - length || start < 0)) label.remove();
     else freeUntil = start - 8;
   }
+};
 
-  setText(byId("chart-start"), `${Math.round(span / minuteMs)} min ago`);
-  if (pointer === null) {
-    setText(byId("chart-caption"), peak > 0 ? `peak ${compact(peak)}/s` : "");
+/** @param {Sample | undefined} point */
+const describe = point => !point || point.rate === null ? "unknown"
+  : isDay ? `${compact(point.rate)}/s, ${plural(point.jobs ?? 0, "job")} remaining, ${plural(point.nodes ?? 0, "node")}`
+  : `${compact(point.rate)}/s`;
+
+const draw = () => {
+  if (svg.clientWidth === 0) return;
+  const now = Date.now(), points = isDay ? minutes : recentPoints(), right = rightEdge(), bottom = svg.clientHeight - 6;
+  const span = isDay ? dayMs : Math.max(minuteMs, now - (points[0]?.at ?? now));
+  const peak = Math.max(0, ...points.map(each => each.rate ?? 0)), maxRate = roundUp(peak);
+  const maxJobs = roundUp(Math.max(0, ...points.map(each => each.jobs ?? 0)));
+  /** @param {number} time */
+  const x = time => Math.round(10 * (right - (right - axisWidth) * (now - time) / span)) / 10;
+  /** @param {number} share of the axis */
+  const y = share => Math.round(10 * (bottom - (bottom - top) * share)) / 10;
+
+  drawing.replaceChildren();
+  for (const share of [0, 0.5, 1]) {
+    add("line", { x1: axisWidth, x2: right, y1: y(share), y2: y(share) });
+    const label = share === 0 ? "0" : peak > 0 ? `${compact(share * maxRate)}/s` : "";
+    add("text", { x: axisWidth - 6, y: y(share) + 4, "text-anchor": "end" }, label);
+    if (isDay) add("text", { x: right + 6, y: y(share) + 4 }, compact(share * maxJobs));
+  }
+  for (const run of runsOf(points)) {
+    /** @param {(point: Sample) => number} share */
+    const line = share => run.map(each => `${x(each.at)} ${y(share(each))}`).join("L");
+    const rates = line(each => (each.rate ?? 0) / maxRate);
+    add("path", { fill: "url(#fade)", d: `M${x(run[0].at)} ${bottom}L${rates}L${x(run[run.length - 1].at)} ${bottom}Z` });
+    add("path", { class: "rate", d: `M${rates}` });
+    if (isDay) add("path", { class: "jobs", d: `M${line(each => (each.jobs ?? 0) / maxJobs)}` });
+  }
+  drawEvents(x, bottom);
+
+  setText(byId("chart-start"), isDay ? "24 h ago" : `${Math.round(span / minuteMs)} min ago`);
+  setText(byId("chart-range"), isDay ? "Show 15 min" : "Show 24 h");
+  const time = cursor !== null ? now - span * (1 - cursor) : isDay ? highlighted?.at : undefined;
+  if (time === undefined) {
+    setText(byId("chart-caption"), isDay ? "Grey line, right axis: jobs remaining" : peak > 0 ? `peak ${compact(peak)}/s` : "");
     return;
   }
-  const pointedAt = pointer;
-  /** @param {Sample} each */
-  const distance = each => Math.abs(x(each.at) - pointedAt);
-  const pointed = shown.reduce((best, each) => distance(each) < distance(best) ? each : best);
-  add("line", { class: "", x1: x(pointed.at), x2: x(pointed.at), y1: 14, y2: bottom });
-  setText(byId("chart-caption"),
-    `${formatTime(pointed.at)}: ${pointed.rate === null ? "unknown" : `${compact(pointed.rate)}/s`}`);
+  /** @param {Sample} point */
+  const distance = point => Math.abs(point.at - time);
+  const nearest = points.filter(point => distance(point) <= minuteMs).reverse().sort((a, b) => distance(a) - distance(b))[0];
+  if (cursor !== null) add("line", { class: "", x1: x(time), x2: x(time), y1: 14, y2: bottom });
+  setText(byId("chart-caption"), `${formatTime(time)}: ${describe(nearest)}`);
+};
+
+/** @param {number | null} share */
+const moveCursor = share => {
+  cursor = share === null ? null : Math.min(1, Math.max(0, share));
+  draw();
+};
+svg.onpointermove = (/** @type {PointerEvent} */ event) => moveCursor((event.offsetX - axisWidth) / (rightEdge() - axisWidth));
+svg.onpointerleave = svg.onblur = () => moveCursor(null);
+svg.onkeydown = (/** @type {KeyboardEvent} */ event) => {
+  const step = { ArrowLeft: -1 / 48, ArrowRight: 1 / 48 }[event.key];
+  if (!step) return;
+  moveCursor((cursor ?? 1) + step);
+  announce(byId("chart-caption").textContent ?? "");
+};
+byId("chart-range").onclick = () => {
+  [isDay, highlighted] = [!isDay, undefined];
+  draw();
+};
+new ResizeObserver(draw).observe(svg);
+
+/** Shows an event in the 24-hour chart. @param {Event} event */
+export const highlight = event => {
+  [isDay, highlighted] = [true, event];
+  draw();
+  svg.scrollIntoView({ block: "nearest" });
+  announce(byId("chart-caption").textContent ?? "");
 };

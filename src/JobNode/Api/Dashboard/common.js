@@ -1,5 +1,5 @@
 // Shared DOM helpers and formatters.
-import { isolate, withoutControls } from "./bidi.js";
+import { isolate, isolatePlain, withoutControls } from "./bidi.js";
 
 /**
  * A job, as returned by GET /jobs.
@@ -45,7 +45,8 @@ export const byId = (id, type = /** @type {any} */ (HTMLElement)) => {
 export const el = (tag, properties = {}, ...children) => {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
-    if (name in element) Object.assign(element, { [name]: value });
+    if (name === "title") element.title = isolatePlain(String(value));
+    else if (name in element) Object.assign(element, { [name]: value });
     else element.setAttribute(name, String(value));
   }
   element.append(...children.map(child => typeof child === "string" ? isolate(child) : child));
@@ -76,7 +77,7 @@ export const bind = (element, update) => {
 };
 
 /**
- * Keyed list rendering: one child per item, in order. Children already in position are not moved, so they keep the focus.
+ * Keyed list rendering: one child per item, in order. A child keeps the focus, even if it moves.
  * @template T
  * @param {Element} parent
  * @param {T[]} items
@@ -87,6 +88,7 @@ export const reconcile = (parent, items, keyOf, create) => {
   const children = /** @type {HTMLElement[]} */ ([...parent.children]), wanted = new Set(items.map(keyOf));
   for (const child of children) if (!wanted.has(child.dataset.key ?? "")) child.remove();
   const known = new Map(children.map(child => [child.dataset.key, child]));
+  const focused = document.activeElement;
   let next = parent.firstElementChild;
   for (const item of items) {
     const key = keyOf(item), child = known.get(key) ?? create(item);
@@ -95,7 +97,30 @@ export const reconcile = (parent, items, keyOf, create) => {
     else parent.insertBefore(child, next);
     updates.get(child)?.(item);
   }
+  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 };
+
+/**
+ * Fills a description list, and leaves out the facts that have no value.
+ * @param {HTMLElement} list
+ * @param {{ label: string, text: string | null | false, href?: string, isCode?: boolean }[]} facts
+ */
+export const showFacts = (list, facts) =>
+  reconcile(list, facts.filter(fact => fact.text), fact => fact.label, ({ label, href, isCode }) => {
+    const value = el(href ? "a" : isCode ? "code" : "span");
+    return bind(el("div", {}, el("dt", {}, label), el("dd", {}, value)), fact => {
+      setText(value, fact.text);
+      if (value instanceof HTMLAnchorElement) value.href = fact.href;
+    });
+  });
+
+/** @param {ParentNode} parent @param {string} selector */
+export const buttonsOf = (parent, selector) => /** @type {HTMLButtonElement[]} */ ([...parent.querySelectorAll(selector)]);
+
+for (const button of buttonsOf(document, "dialog [value=close]")) button.onclick = () => button.closest("dialog")?.close();
+
+/** Names the browser's tab. @param {...string} parts */
+export const setTitle = (...parts) => { document.title = [...parts.map(isolatePlain), "jobnode"].join(" · "); };
 
 /** SI prefixes as in `jobnode status`, except that values below 10,000 are written in full. @param {number} number */
 export const compact = number => {

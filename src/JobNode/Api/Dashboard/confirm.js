@@ -1,11 +1,11 @@
 // The confirmation dialog. A bulk action shows the result of a dry run, and then changes only the jobs that it counted.
-import { ApiError, caller, exchange, mayChangeOthers, ownersOf, request } from "./api.js";
+import { ApiError, caller, exchange, mayChangeOthers, ownersOf, ownNames, request } from "./api.js";
 import { byId, el, newKey, plural, setText, toast } from "./common.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
  * @typedef {"pause" | "resume" | "priority" | "cancel"} Action
- * @typedef {{ state?: string, batch?: string, client?: string, search?: string, id?: string }} Filter as for GET /jobs
+ * @typedef {{ state?: string, batch?: string, client?: string, search?: string, id?: string, allClients?: string }} Filter
  * @typedef {object} DryRun
  * @property {Filter} filter
  * @property {string} path the request that applies it
@@ -50,23 +50,34 @@ const open = (title, button, act) => {
       if (!(error instanceof ApiError)) throw error;
       setText(byId("confirm-error"), error.message);
       confirmButton.disabled = false;
+      confirmButton.focus();
     }
   };
   dialog.showModal();
 };
 
+/**
+ * Confirms and sends one request.
+ * @param {{ title: string, lines: string[], button: string, isHarmless?: boolean, method: string, path: string }} change
+ */
+export const confirmRequest = ({ title, lines, button, isHarmless, method, path }) => {
+  showMessage(...lines);
+  open(title, button, async () => JSON.parse(await request(method, path)).detail ?? "");
+  if (isHarmless) confirmButton.className = "primary";
+};
+
 /** Warns before an action on other clients' jobs. @param {string[]} owners */
 export const warnOfOthers = owners => {
-  const names = [...new Set(owners)].filter(name => name && name !== caller.name);
+  const names = [...new Set(owners)].filter(name => name && !ownNames().includes(name));
   return names.length === 0 || !caller.name ? ""
     : `This affects the work of ${names.length > 3 ? plural(names.length, "other client") : names.join(" and ")}.`;
 };
 
 /** @param {Job} job */
-export const cancelJob = job => {
-  showMessage(`The progress of ${job.name ?? job.id} will be lost.`, warnOfOthers(ownersOf(job)));
-  open("Cancel this job?", "Cancel job", async () => JSON.parse(await request("DELETE", `jobs/${job.id}`)).detail ?? "");
-};
+export const cancelJob = job => confirmRequest({
+  title: "Cancel this job?", button: "Cancel job", method: "DELETE", path: `jobs/${job.id}`,
+  lines: [`The progress of ${job.name ?? job.id} will be lost.`, warnOfOthers(ownersOf(job))],
+});
 
 /**
  * Stops a batch from waiting for senders.

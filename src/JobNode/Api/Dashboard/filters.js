@@ -1,11 +1,10 @@
-// The filters of a list: the client menu, the summary of the open batch, and the actions on all jobs that match.
+// The filters of a list: the client menu, the batches that a search finds, and the actions on all jobs that match.
 import { ApiError, caller, mayChange, ownersOf, request } from "./api.js";
-import { batchStateOf, clientOf, completedOf, isChangeable, progressOf, showOwners, showResults, timeOf } from "./batches.js";
-import { byId, el, plural, reconcile, setText } from "./common.js";
+import { clientOf } from "./batches.js";
+import { buttonsOf, byId, el, plural, reconcile, setText } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { hrefOf, navigate } from "./route.js";
-import { isOpen, showState } from "./rows.js";
-import { describeSenders, isSending } from "./senders.js";
+import { isOpen } from "./rows.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -14,8 +13,8 @@ import { describeSenders, isSending } from "./senders.js";
  */
 
 const maxBatchLinks = 5, clientsMaxAgeMs = 10000;
-const menu = byId("client", HTMLSelectElement), bar = byId("batch-progress", HTMLProgressElement);
-const buttons = /** @type {HTMLButtonElement[]} */ ([...byId("changes").querySelectorAll("[data-action]")]);
+const menu = byId("client", HTMLSelectElement);
+const buttons = buttonsOf(byId("changes"), "[data-action]");
 
 /** The clients with unfinished jobs or unpulled results. @type {string[]} */
 let clients = [];
@@ -33,31 +32,19 @@ export const readClients = async () => {
   }
 };
 
-/** @param {Route} now @param {(Job | Batch)[]} shown their owners may have only pulled results, which GET /clients omits */
-export const showClients = (now, shown) => {
-  menu.hidden = now.view === "events" || caller.ownJobsOnly === true;
-  const names = [...new Set([...clients, ...shown.flatMap(ownersOf), now.client])].sort();
-  reconcile(menu, [...new Set(["", caller.name, ...names])], String, name =>
+/**
+ * @param {Route} now
+ * @param {(Job | Batch)[]} shown their clients may have only pulled results, which GET /clients omits
+ * @param {Batch | undefined} batch on its page, the menu offers only its own clients
+ */
+export const showClients = (now, shown, batch) => {
+  const names = [...new Set([...batch ? ownersOf(batch) : [...clients, ...shown.flatMap(ownersOf)], now.client])].sort();
+  menu.hidden = now.view === "events" || caller.ownJobsOnly === true || (batch !== undefined && ownersOf(batch).length < 2);
+  reconcile(menu, [...new Set(["", batch ? "" : caller.name, ...names])], String, name =>
     el("option", { value: name }, name === "" ? "All clients" : name === caller.name ? `${name} (you)` : name));
   if (menu.value !== now.client) menu.value = now.client;
 };
 menu.onchange = () => navigate({ client: menu.value });
-
-/** @param {Route} now @param {Batch | undefined} batch */
-export const showBatch = (now, batch) => {
-  byId("of-batch").hidden = !now.batch;
-  setText(byId("batch-name"), now.batch);
-  byId("batch-facts").hidden = !batch;
-  if (!batch) return;
-  showState(byId("batch-state"), bar.className = batchStateOf(batch));
-  showOwners(byId("batch-owners"), batch, "batches");
-  bar.hidden = batch.pending === 0 && !batch.senders?.length;
-  bar.value = progressOf(batch);
-  const outlook = isSending(batch) ? describeSenders(batch.senders?.filter(sender => !sender.stopped) ?? []) : timeOf(batch);
-  setText(byId("batch-message"), [completedOf(batch, " completed"), outlook].filter(Boolean).join(" · "));
-  showResults(byId("batch-results", HTMLButtonElement), batch);
-};
-byId("all-batches").onclick = () => navigate({ batch: "" });
 
 /** Links to the batches whose names match the search. @param {Route} now @param {Batch[]} found */
 export const showFoundBatches = ({ search, client }, found) => {
@@ -69,26 +56,24 @@ export const showFoundBatches = ({ search, client }, found) => {
 };
 
 /**
- * Offers the bulk actions, but only on a filtered list, and only if they could change something.
+ * Offers the bulk actions, but only on a filtered list, and only if they could change something. A whole batch has its own.
  * @param {Route} now
  * @param {Job[]} jobs the rows on display
  * @param {boolean} hasMore whether more jobs match
  * @param {Batch | undefined} batch
  */
 export const showChanges = ({ view, batch: name, client, search }, jobs, hasMore, batch) => {
-  const isFiltered = name || client || search || view === "paused", open = jobs.filter(job => isOpen(job) && mayChange(job));
-  const isWholeBatch = batch !== undefined && !search && ["all", "active"].includes(view) && isChangeable(batch);
-  byId("changes").hidden = !isFiltered || !(open.length > 0 || isWholeBatch);
-  const canPause = isWholeBatch ? batch.paused !== batch.pending
-    : view !== "paused" && (hasMore || open.some(job => !job.paused));
-  const canResume = isWholeBatch ? batch.paused !== 0 : hasMore || open.some(job => job.paused);
-  const owner = client || (batch ? clientOf(batch) : "");
+  const isFiltered = (client && !name) || search || view === "paused", open = jobs.filter(job => isOpen(job) && mayChange(job));
+  byId("changes").hidden = !isFiltered || open.length === 0;
+  const canPause = view !== "paused" && (hasMore || open.some(job => !job.paused));
+  const canResume = hasMore || open.some(job => job.paused);
+  const whose = client || (batch ? clientOf(batch) : "");
   for (const button of buttons) {
     const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
     // Resuming also lifts a pause on future jobs, unless it names a narrower selection than the pause did.
     const filter = action === "resume" && (name || client) ? { batch: name, client, search }
-      : { state: view === "paused" ? "paused" : "pending", batch: name, client: owner, search };
+      : { state: view === "paused" ? "paused" : "pending", batch: name, client: whose, search };
     button.hidden = (action === "pause" && !canPause) || (action === "resume" && !canResume);
-    button.onclick = () => confirmBulk(action, [filter], warnOfOthers([owner]));
+    button.onclick = () => confirmBulk(action, [filter], warnOfOthers([whose]));
   }
 };

@@ -1,7 +1,6 @@
 // The job detail view: fields, history, and actions.
-import { withoutControls } from "./bidi.js";
 import { cancelJob, confirmBulk, warnOfOthers } from "./confirm.js";
-import { bind, byId, copy, duration, el, formatTime, reconcile, setText } from "./common.js";
+import { bind, byId, copy, duration, el, formatTime, reconcile, setText, setTitle, showFacts } from "./common.js";
 import { hashTitleOf } from "./functions.js";
 import { ApiError, mayChange, ownersOf, request } from "./api.js";
 import { about, steady, timeLeft } from "./estimate.js";
@@ -25,7 +24,8 @@ let shownId = "";
 export const showJob = async id => {
   if (id !== shownId) {
     shownId = id;
-    for (const part of ["job-name", "job-state", "job-outlook", "job-error"]) setText(byId(part), "");
+    setText(byId("job-name"), `Job ${id.slice(-12)}`);
+    for (const part of ["job-state", "job-outlook", "job-error"]) setText(byId(part), "");
     byId("job-facts").replaceChildren();
     byId("job-history").replaceChildren();
     byId("job-bar").hidden = byId("job-actions").hidden = true;
@@ -40,7 +40,6 @@ export const showJob = async id => {
     if (route().id !== id) return;
     const isUnknown = error.status === 404;
     setText(byId("job-error"), isUnknown ? "Job not found. Results expire some time after they are pulled." : error.message);
-    if (!byId("job-name").textContent) setText(byId("job-name"), id);
   }
 };
 
@@ -68,11 +67,11 @@ const showHistory = async id => {
 
 /** @param {Job} job */
 const render = job => {
-  const name = job.name ?? `Job ${job.id.slice(-12)}`, isNew = !byId("job-facts").firstChild;
+  const name = job.name ?? `Job ${job.id.slice(-12)}`;
   const started = Date.parse(job.enqueuedAt);
   setText(byId("job-error"), "");
   setText(byId("job-name"), name);
-  document.title = `${isOpen(job) && !job.paused ? percentOf(job) : stateOf(job)} · ${withoutControls(name)} · jobnode`;
+  setTitle(isOpen(job) && !job.paused ? percentOf(job) : stateOf(job), name);
   const start = job.startsInSeconds && !job.paused ? `starts in ${about(steady(`start ${job.id}`, job.startsInSeconds))}` : "";
   showState(byId("job-state"), stateOf(job));
   setText(byId("job-outlook"),
@@ -82,30 +81,26 @@ const render = job => {
   bar.ariaValueText = byId("job-outlook").textContent;
 
   const finished = job.completedAt === null ? null : Date.parse(job.completedAt);
-  reconcile(byId("job-facts"), /** @type {[string, string | null, string?][]} */ ([
-    ["Result", job.result],
-    ["Function", hashTitleOf(job)],
-    ["Iterations", iterationsOf(job)],
-    ["Batch", job.batch, hrefOf({ batch: job.batch ?? "" })],
-    ["Owner", job.client, hrefOf({ client: ownersOf(job)[0] })],
-    ["Enqueued", formatTime(started)],
-    ["Priority", job.priority > 0 ? `${job.priority} of 9` : null],
-    ["Computed by", job.node],
-    [job.state === "cancelled" ? "Cancelled" : "Completed",
-      finished && `${formatTime(finished)}, after ${duration(Math.max(1, (finished - started) / 1000))}`],
-    ["ID", job.id],
-  ]).filter(([, value]) => value), ([label]) => label, ([label, , href]) => {
-    const value = el(href ? "a" : ["Result", "ID"].includes(label) ? "code" : "span");
-    return bind(el("div", {}, el("dt", {}, label), el("dd", {}, value)), ([, text, address]) => {
-      setText(value, text);
-      if (value instanceof HTMLAnchorElement) value.href = address;
-    });
-  });
+  showFacts(byId("job-facts"), [
+    { label: "Result", text: job.result, isCode: true },
+    { label: "Function", text: hashTitleOf(job) },
+    { label: "Iterations", text: iterationsOf(job) },
+    { label: "Batch", text: job.batch, href: hrefOf({ batch: job.batch ?? "" }) },
+    { label: "Client", text: job.client, href: hrefOf({ client: ownersOf(job)[0] }) },
+    { label: "Enqueued", text: formatTime(started) },
+    { label: "Priority", text: job.priority > 0 && `${job.priority} of 9` },
+    { label: "Computed by", text: job.node },
+    {
+      label: job.state === "cancelled" ? "Cancelled" : "Completed",
+      text: finished !== null && `${formatTime(finished)}, after ${duration(Math.max(1, (finished - started) / 1000))}`,
+    },
+    { label: "ID", text: job.id, isCode: true },
+  ]);
   byId("job-actions").hidden = false;
   copyResult.hidden = !job.result;
   copyResult.onclick = () => copy(job.result ?? "", copyResult);
   byId("copy-link").onclick = event => copy(location.href, /** @type {HTMLButtonElement} */ (event.currentTarget));
-  byId("cancel-job").hidden = !isOpen(job);
+  byId("cancel-job").hidden = byId("job-sign-in").hidden = !isOpen(job);
   byId("cancel-job").onclick = () => cancelJob(job);
   byId("pause-job").hidden = !isOpen(job) || job.paused === undefined || !mayChange(job);
   setText(byId("pause-job"), job.paused ? "Resume" : "Pause");
@@ -114,5 +109,4 @@ const render = job => {
   byId("check-result").hidden = byId("show-proof").hidden = !job.result;
   byId("check-result").onclick = () => openVerify(job);
   byId("show-proof").onclick = () => showText(`Proof of ${name}`, `jobs/${job.id}/proof`, `${job.id}.proof`);
-  if (isNew) byId("job-name").focus();
 };

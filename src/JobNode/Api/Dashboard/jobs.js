@@ -1,15 +1,15 @@
 // The job, batch and event lists. The URL fragment selects the list and its filters.
-import { byId, compact, el, formatTime, reconcile, setText } from "./common.js";
+import { buttonsOf, byId, compact, el, formatTime, reconcile, setText } from "./common.js";
 import { ApiError, caller, curlExample } from "./api.js";
-import { byUrgency, keyOf, makeBatchRow, readBatches, sizeOf } from "./batches.js";
-import { events } from "./chart.js";
-import { readClients, showBatch, showChanges, showClients, showFoundBatches } from "./filters.js";
-import { highlight } from "./history.js";
+import { readExpired, showBatch, showBatchName } from "./batch.js";
+import { batchColumns, byUrgency, keyOf, makeBatchRow, readBatches, sizeOf } from "./batches.js";
+import { events, highlight } from "./chart.js";
+import { readClients, showChanges, showClients, showFoundBatches } from "./filters.js";
 import { showJob } from "./job.js";
-import { byName, readSorted } from "./sort.js";
+import { maxSorted, readSorted, sorted } from "./sort.js";
 import { maxPageSize, statesOf } from "./paging.js";
-import { openResults } from "./results.js";
-import { isDefaultList, navigate, onRoute, route, setDefaultView } from "./route.js";
+import { isWholeBatch, openResults } from "./results.js";
+import { isDefaultList, navigate, onRoute, route, sectionOf, setDefaultView } from "./route.js";
 import { makeRow } from "./rows.js";
 import { selectable, showSelection } from "./selection.js";
 import { showIncomplete } from "./senders.js";
@@ -21,15 +21,19 @@ import { showIncomplete } from "./senders.js";
  */
 
 const initialRows = 25, maxRows = 10000;
-const tabs = /** @type {HTMLButtonElement[]} */ ([...document.querySelectorAll("#lists nav button")]);
-const search = byId("search", HTMLInputElement), sort = byId("sort", HTMLSelectElement);
+const tabs = buttonsOf(document, "#lists nav button");
+const search = byId("search", HTMLInputElement);
 const jobRows = byId("jobs", HTMLTableElement).tBodies[0], batchRows = byId("batches", HTMLTableElement).tBodies[0];
 
-let limit = initialRows, generation = 0, shown = "";
+let limit = initialRows, generation = 0;
+/** The list that the tables hold. @type {Route | undefined} */
+let shown;
 /** @type {Batch[]} */
 let batches = [];
 /** Job count per list, where known. @type {Record<string, number>} */
 let counts = {};
+/** @type {Counts | undefined} */
+let queue;
 
 const show = () => {
   const now = route(), isList = tabs.some(tab => tab.dataset.view === now.view);
@@ -38,8 +42,9 @@ const show = () => {
     return;
   }
   if (isList) {
-    if (shown !== now.view) for (const rows of [jobRows, batchRows]) rows.replaceChildren();
-    shown = now.view;
+    if (shown?.view !== now.view || shown.batch !== now.batch) for (const rows of [jobRows, batchRows]) rows.replaceChildren();
+    if (sectionOf(now) === "batch" && (shown?.batch !== now.batch || !findBatch(now))) showBatchName(now.batch);
+    shown = now;
     limit = initialRows;
     byId("changes").hidden = true; // they would act on the previous filter
     showControls(now);
@@ -53,28 +58,14 @@ const showControls = now => {
     const isShown = tab.dataset.view === now.view;
     tab.ariaPressed = String(isShown);
     if (!isShown) continue;
-    tab.hidden = false;
     /** @type {HTMLElement} */ (tab.parentElement).scrollLeft = tab.offsetLeft - 50; // the tabs overflow on phones
   }
   if (document.activeElement !== search) search.value = now.search;
-  const isBatchList = now.view === "batches", [first, , , size] = sort.options;
-  setText(first, isBatchList ? "Unfinished first" : now.view === "active" ? "Running first" : "Newest first");
-  setText(size, isBatchList ? "Most jobs" : "Most iterations");
-  showSortOptions(now, false);
-  byId("download").hidden = !(now.view in statesOf);
+  byId("download").hidden = !(now.view in statesOf) || isWholeBatch(now);
   byId("events").hidden = now.view !== "events";
+  showCounts();
 };
 onRoute(show);
-
-/** Hides the sort orders that could only be applied to part of the list. @param {Route} now @param {boolean} isComplete */
-const showSortOptions = (now, isComplete) => {
-  const isBatchList = now.view === "batches", canSort = isComplete || isBatchList || counts[now.view] <= maxPageSize;
-  const [, oldest, name, size] = sort.options;
-  name.hidden = name.disabled = size.hidden = size.disabled = !canSort;
-  oldest.hidden = oldest.disabled = isBatchList || now.view === "active";
-  sort.value = [...sort.options].some(option => option.value === now.sort && !option.disabled) ? now.sort : "";
-  sort.hidden = !(isBatchList || now.view in statesOf);
-};
 
 for (const tab of tabs) {
   tab.onclick = () => {
@@ -93,7 +84,6 @@ search.oninput = () => {
     navigate({ search: text, view: stays ? now.view : text ? "all" : viewBeforeSearch }, true);
   }, 200);
 };
-sort.onchange = () => navigate({ sort: sort.value }, true);
 byId("more").onclick = () => {
   limit = Math.min(4 * limit, limit + maxPageSize);
   refresh();
@@ -109,16 +99,19 @@ addEventListener("keydown", event => {
   }
 });
 
+/** The batch whose page this is. @param {Route} now */
+const findBatch = now => batches.find(each => each.name === now.batch.normalize() && each.part === now.client);
+
 /**
  * A negative count means unknown.
  * @typedef {{ pending: number, running: number, completed: number, pulled: number, cancelled: number, paused?: number }} Counts
- * @param {Counts} queue
+ * @param {Counts} [latest] the whole queue's
  */
-export const showCounts = queue => {
-  const now = route(), batch = batches.find(each => each.name === now.batch && each.part === now.client);
-  const isFiltered = now.client || now.search || now.batch || caller.ownJobsOnly;
+export const showCounts = (latest = queue) => {
+  queue = latest;
+  const now = route(), batch = findBatch(now), isFiltered = now.client || now.search || now.batch || caller.ownJobsOnly;
   const known = batch && !now.search ? batch
-    : isFiltered || queue.completed < 0 ? null : { ...queue, pending: queue.pending + queue.running };
+    : isFiltered || !queue || queue.completed < 0 ? null : { ...queue, pending: queue.pending + queue.running };
   counts = known === null ? {} : {
     all: sizeOf(known), active: known.pending, paused: known.paused ?? 0, completed: known.completed, pulled: known.pulled,
     cancelled: known.cancelled,
@@ -126,7 +119,7 @@ export const showCounts = queue => {
   for (const tab of tabs) {
     const name = tab.dataset.view ?? "", number = counts[name];
     if (tab.lastElementChild) setText(tab.lastElementChild, number > 0 ? compact(number) : "");
-    if (name === "cancelled") tab.hidden = number <= 0 && now.view !== name;
+    tab.hidden = number === 0 && now.view !== name && (name === "cancelled" || (batch !== undefined && name !== "all"));
   }
 };
 
@@ -134,14 +127,14 @@ export const showCounts = queue => {
 const fold = text => text.normalize("NFD").replace(/\p{Mn}/gu, "").toLowerCase();
 
 /** @param {Route} now */
-const findBatches = now => batches
-  .filter(batch => fold(batch.name).includes(fold(now.search)))
-  .sort((one, other) => (now.sort === "name" ? 0 : now.sort === "size" ? sizeOf(other) - sizeOf(one) : byUrgency(one, other))
-    || byName(one, other));
+const findBatches = now => {
+  const found = sorted(batches.filter(batch => fold(batch.name).includes(fold(now.search))), batchColumns, "name");
+  return sorted(found.sort(byUrgency), batchColumns, now.sort);
+};
 
 /** @type {Record<string, string>} */
 const emptyMessages = {
-  paused: "No jobs are paused.", completed: "No results are waiting.", pulled: "No results have been pulled recently.",
+  paused: "No jobs are paused.", completed: "There are no results to pull.", pulled: "No results have been pulled recently.",
   batches: "No batches. Jobs that you send together can have a batch name.",
   events: "No recent events.",
 };
@@ -152,9 +145,11 @@ export const refresh = async () => {
   if (now.view === "job" || now.view === "work") return;
   try {
     const isJobList = now.view in statesOf, isBatchList = now.view === "batches";
-    const [latest, page] = await Promise.all([
+    const isBatchPage = sectionOf(now) === "batch";
+    const [latest, page, expired] = await Promise.all([
       isBatchList || now.batch || now.search ? readBatches(now.client) : batches,
-      isJobList ? readSorted(now, limit, () => current === generation) : null,
+      isJobList ? readSorted(now, limit, counts[now.view], () => current === generation) : null,
+      isBatchPage ? readExpired(now) : 0,
       readClients(),
     ]);
     if (current !== generation) return;
@@ -164,21 +159,22 @@ export const refresh = async () => {
       return;
     }
     const found = isBatchList || (now.search && !now.batch) ? findBatches(now) : [];
-    const { jobs, hasMore, isComplete } = page ?? { jobs: [], hasMore: isBatchList && found.length > limit, isComplete: true };
-    const shownBatches = isBatchList ? found.slice(0, limit) : [], batch = batches.find(each => each.name === now.batch);
+    const { jobs, hasMore, isUnsorted } = page ?? { jobs: [], hasMore: isBatchList && found.length > limit };
+    const shownBatches = isBatchList ? found.slice(0, limit) : [], batch = findBatch(now);
     const eventRows = now.view === "events" ? [...events].reverse() : [];
     reconcile(jobRows, jobs, job => job.id, job => selectable(makeRow(job), job.id, job.name ?? job.id));
     reconcile(batchRows, shownBatches, keyOf, each => selectable(makeBatchRow(each), keyOf(each), each.name));
     reconcile(byId("events"), eventRows, event => `${event.at} ${event.text}`, event => {
-      const time = el("button", { type: "button", title: "Show in the chart", onclick: () => highlight(event) },
-        formatTime(event.at));
+      const time = el("button", { type: "button", className: "link", title: "Show in the chart" }, formatTime(event.at));
+      time.onclick = () => highlight(event);
       return el("li", { className: event.tone }, el("time", {}, time), event.text);
     });
-    showSortOptions(now, isComplete);
+    showCounts();
     showSelection(jobs, shownBatches);
-    showClients(now, [...jobs, ...batches]);
-    showBatch(now, batch);
-    showIncomplete(byId("incomplete"), batch ? [batch] : shownBatches);
+    showClients(now, [...jobs, ...batches], batch);
+    if (isBatchPage) showBatch(now, batch, expired);
+    byId("jobs").classList.toggle("one-client", isBatchPage && (now.client !== "" || (batch?.owners?.length ?? 0) < 2));
+    showIncomplete(byId("incomplete"), shownBatches);
     showFoundBatches(now, isBatchList ? [] : found);
     showChanges(now, jobs, hasMore, batch);
     const isEmpty = jobs.length + shownBatches.length + eventRows.length === 0;
@@ -187,8 +183,10 @@ export const refresh = async () => {
       : now.view === "active" ? `Drop files on this page to send them as jobs, or use: ${curlExample()}`
       : emptyMessages[now.view] ?? "No jobs.");
     byId("more").hidden = !hasMore || limit >= maxRows;
-    setText(byId("note"), hasMore && limit >= maxRows ? "More rows are not shown. Narrow the search, or download the list."
-      : isJobList && now.sort !== sort.value ? "Too many jobs to sort. Narrow the search, or open a batch." : "");
+    setText(byId("note"), hasMore && limit >= maxRows
+      ? "More rows are not shown. Narrow the search, or download the list." : "");
+    setText(byId("unsorted"), !isUnsorted ? ""
+      : `More than ${maxSorted.toLocaleString("en")} jobs can be sorted only by time. Narrow the search, or download the list.`);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (current === generation && jobRows.rows.length + batchRows.rows.length === 0) setText(byId("empty"), error.message);

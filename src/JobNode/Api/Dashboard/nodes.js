@@ -1,24 +1,34 @@
-// The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens.
-import { bind, byId, compact, el, plural, reconcile, setText } from "./common.js";
+// The node list: a card per node, or compact rows, collapsed to the first few, in large clusters and on narrow screens. A
+// card opens the node's details and actions.
+import { bind, buttonsOf, byId, compact, el, plural, reconcile, setText, showFacts } from "./common.js";
+import { confirmRequest } from "./confirm.js";
 
 /**
  * @typedef {object} Node
+ * @property {string} id empty for a voter that has never contacted this leader
  * @property {string} address
  * @property {string | null} apiAddress
  * @property {string} role
  * @property {boolean} alive
  * @property {boolean} draining
  * @property {string} zone
+ * @property {string} version
+ * @property {string} isa
+ * @property {number} hashThreads
+ * @property {number} jobsHeld
+ * @property {number} iterationsPerSecond
  * @property {number} lanes
  * @property {number} lanesBusy
  * @property {number} iterationsPerSecondNow
  * @property {number | null} entriesBehind
  * @property {string | null} quarantine
  * @property {string | null} failure
+ * @property {string | null} [refusal]
  * @property {string[]} warnings
  */
 
 const maxCards = 6;
+const dialog = byId("node-dialog", HTMLDialogElement);
 const isNarrow = matchMedia("(max-width: 58rem)");
 let showsAll = false;
 byId("all-nodes").onclick = () => {
@@ -36,9 +46,19 @@ export const downLabel = node => node.draining ? "stopped" : "unreachable";
 const toneOf = node => node.quarantine || !node.alive ? "bad"
   : node.failure || node.draining || node.warnings.length > 0 || isUnknown ? "wait" : "good";
 
+/** Empty if there is nothing to say. @param {Node} node */
+const stateOf = node => node.quarantine ? "quarantined" : !node.alive ? downLabel(node) : node.failure ? "failing"
+  : node.draining ? "draining" : isUnknown ? "no quorum" : "";
+
+/** @param {Node} node */
+const lanesOf = node => node.lanes > 0 ? `${node.lanesBusy} of ${plural(node.lanes, "lane")} busy` : "does not compute";
+
+/** @param {Node} node */
+const lagOf = node => node.entriesBehind ? `${plural(node.entriesBehind, "log entry", "log entries")} behind` : "";
+
 /** @type {Node[]} */
 let nodes = [];
-let localAddress = "", isUnknown = false;
+let localAddress = "", openedAddress = "", isUnknown = false;
 
 /**
  * @param {Node[]} all
@@ -48,6 +68,7 @@ let localAddress = "", isUnknown = false;
 export const showNodes = (all, ownAddress, isDown) => {
   [nodes, localAddress, isUnknown] = [all, ownAddress, isDown];
   draw();
+  if (dialog.open) showDetails();
 };
 
 const draw = () => {
@@ -62,18 +83,22 @@ const draw = () => {
   reconcile(byId("nodes"), showsAll ? sorted : sorted.slice(0, maxShown), node => node.address, makeNode);
 };
 
-const makeNode = () => {
-  const name = el("a"), tag = el("span", { className: "tag" }), rate = el("b");
+/** @param {Node} first */
+const makeNode = ({ address }) => {
+  const onclick = () => {
+    openedAddress = address;
+    showDetails();
+    dialog.showModal();
+  };
+  const name = el("button", { type: "button", ariaHasPopup: "dialog", onclick });
+  const tag = el("span", { className: "tag" }), rate = el("b");
   const lanes = el("div", { className: "lanes", ariaHidden: "true" }), detail = el("p", { className: "soft" });
   return bind(el("li", {}, el("div", {}, el("i", { className: "dot" }), name, tag, rate), lanes, detail), (
     /** @type {Node} */ node) => {
-    const isKnown = node.alive && !isUnknown;
-    const state = node.quarantine ? "quarantined" : !node.alive ? downLabel(node) : node.failure ? "failing"
-      : node.draining ? "leaving" : isKnown ? "" : "waiting for quorum";
+    const isKnown = node.alive && !isUnknown, state = stateOf(node);
     const item = /** @type {HTMLElement} */ (lanes.parentElement);
     item.className = toneOf(node);
     setText(name, nameOf(node));
-    if (node.apiAddress && node.address !== localAddress) name.href = `${location.protocol}//${node.apiAddress}/`;
     // In a large cluster, only the leader is tagged.
     setText(tag, node.role === "voter" || (node.role === "worker" && nodes.length > maxCards) ? "" : node.role);
     setText(rate, isKnown ? `${compact(node.iterationsPerSecondNow)}/s` : state);
@@ -82,12 +107,79 @@ const makeNode = () => {
     const busy = isKnown ? bars * node.lanesBusy / node.lanes : 0;
     reconcile(lanes, [...Array(bars).keys()], String, () => el("i"));
     [...lanes.children].forEach((bar, index) => bar.classList.toggle("busy", index < busy));
-    setText(detail, [
-      isKnown && state,
-      isKnown && (node.lanes > 0 ? `${node.lanesBusy} of ${plural(node.lanes, "lane")} busy` : "does not compute"),
-      isKnown && node.entriesBehind && `${plural(node.entriesBehind, "log entry", "log entries")} behind`,
-      node.zone,
-    ].filter(Boolean).join(" · "));
-    item.title = detail.textContent ?? "";
+    setText(detail, [...isKnown ? [state, lanesOf(node), lagOf(node)] : [], node.zone].filter(Boolean).join(" · "));
   });
+};
+
+/** POST /drain stops the node that answers, and behind a load balancer that could be any. @param {Node} node */
+const isSureToAnswer = node => node.address === localAddress && (nodes.length === 1 || node.apiAddress === location.host);
+
+/**
+ * What an operator can do with a node in its present state, by the buttons' `data-action`.
+ * @param {Node} node
+ * @returns {Record<string, false | Parameters<typeof confirmRequest>[0]>}
+ */
+const actionsOf = node => {
+  const name = nameOf(node), member = encodeURIComponent(node.id || node.address);
+  return {
+    transfer: node.role === "voter" && stateOf(node) === "" && {
+      title: `Make ${name} the leader?`, button: "Make leader", isHarmless: true, method: "POST", path: `transfer?to=${member}`,
+      lines: ["Requests are delayed for a moment. Running jobs continue."],
+    },
+    release: node.quarantine !== null && {
+      title: `Release ${name} from quarantine?`, button: "Release", method: "POST", path: `members/${member}/release`,
+      lines: ["It has computed wrong results, and will get jobs again. Test its memory first."],
+    },
+    drain: node.alive && !node.draining && isSureToAnswer(node) && {
+      title: `Drain ${name}?`, button: "Drain", method: "POST", path: "drain",
+      lines: ["It hands over its work and stops, and so does this page. Only its machine can start it again.", lossOf(node)],
+    },
+    remove: !node.alive && {
+      title: `Remove ${name} from the cluster?`, button: "Remove", method: "DELETE", path: `members/${member}`,
+      lines: ["Do this only if it is gone for good. If it comes back, it joins as a new node."],
+    },
+  };
+};
+
+/** Warns if the cluster cannot spare the node. @param {Node} node */
+const lossOf = node => {
+  const voters = nodes.filter(each => each.role !== "worker"), others = voters.filter(each => each.alive && each !== node);
+  return others.length > voters.length / 2 ? "" : "Without this node there is no quorum, so the cluster stops.";
+};
+
+const showDetails = () => {
+  const node = nodes.find(each => each.address === openedAddress);
+  if (!node) return dialog.close();
+  const isKnown = node.alive && !isUnknown, actions = actionsOf(node), link = byId("node-page", HTMLAnchorElement);
+  setText(byId("node-title"), nameOf(node));
+  byId("node-problems").className = `warnings ${toneOf(node)}`;
+  const problems = [node.quarantine, node.failure, node.refusal, ...node.alive ? node.warnings : []].filter(Boolean).map(String);
+  reconcile(byId("node-problems"), problems, String, text => el("li", {}, text));
+  showFacts(byId("node-facts"), [
+    { label: "State", text: stateOf(node) || "alive" },
+    { label: "Role", text: node.role },
+    { label: "Log", text: isKnown && lagOf(node) },
+    { label: "Load", text: isKnown && `${lanesOf(node)}, ${plural(node.jobsHeld, "job")} assigned` },
+    {
+      label: "Iterations",
+      text: isKnown && `${compact(node.iterationsPerSecondNow)}/s now, ${compact(node.iterationsPerSecond)}/s at full load`,
+    },
+    { label: "Kernel", text: node.hashThreads > 0 && `${node.isa} on ${plural(node.hashThreads, "thread")}` },
+    { label: "Zone", text: node.zone },
+    { label: "Version", text: node.version },
+    { label: "Cluster port", text: node.address },
+    { label: "ID", text: node.id, isCode: true },
+  ]);
+  link.hidden = !node.alive || !node.apiAddress || isSureToAnswer(node);
+  link.href = `${location.protocol}//${node.apiAddress}/`;
+  byId("node-drain-hint").hidden = link.hidden;
+  setText(byId("node-command"), `jobnode drain --node ${location.protocol === "https:" ? "https://" : ""}${node.apiAddress}`);
+  for (const button of buttonsOf(dialog, "[data-action]")) {
+    const action = actions[button.dataset.action ?? ""];
+    button.hidden = !action;
+    button.onclick = () => {
+      dialog.close();
+      if (action) confirmRequest(action);
+    };
+  }
 };

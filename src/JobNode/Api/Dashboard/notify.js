@@ -1,5 +1,5 @@
 // Opt-in desktop notifications when a batch ends, or the last unbatched job completes. The page must be open in some tab.
-import { withoutControls } from "./bidi.js";
+import { isolatePlain } from "./bidi.js";
 import { byId, plural, setText } from "./common.js";
 
 const enabledKey = "jobnode-notify";
@@ -20,8 +20,8 @@ export const notify = work => {
   const before = open, unbatched = work.filter(each => each.job);
   open = new Set(work.filter(each => each.isOpen).map(each => each.key));
   if (!isNotifying()) return;
-  const done = work.filter(each => before.has(each.key) && !each.isOpen && each.outcome);
-  const batches = done.filter(each => !each.job), jobs = done.filter(each => each.job);
+  const ended = work.filter(each => before.has(each.key) && !each.isOpen && each.outcome);
+  const batches = ended.filter(each => !each.job), jobs = ended.filter(each => each.job);
   for (const { name, outcome } of batches) showNotification(name, outcome);
   if (jobs.length > 0 && !unbatched.some(each => each.isOpen)) {
     showNotification(jobs.length === 1 ? jobs[0].name : plural(jobs.length, "job"), "Completed");
@@ -31,7 +31,8 @@ export const notify = work => {
 /** @param {string} title @param {string} body */
 const showNotification = (title, body) => {
   try {
-    const notification = new Notification(withoutControls(title), { body, tag: `jobnode ${title}` }); // one tag across tabs
+    const tag = `jobnode ${title}`; // the same in all tabs
+    const notification = new Notification(isolatePlain(title), { body: isolatePlain(body), tag });
     notification.onclick = () => {
       focus();
       notification.close();

@@ -1,23 +1,30 @@
 // Entry point and cluster overview: health summary, four figures, and the nodes. Polls GET /status and derives events from the
 // differences between consecutive responses.
-import { announce, byId, compact, duration, el, formatTime, reconcile, setText } from "./common.js";
-import { ApiError, readCaller, request } from "./api.js";
+import { announce, byId, compact, duration, el, formatTime, reconcile, setText, setTitle } from "./common.js";
+import { ApiError, curlExample, mayEnqueue, readCaller, request } from "./api.js";
 import { addEvent, sample } from "./chart.js";
 import { steady } from "./estimate.js";
+import "./focus.js";
 import { pollHistory } from "./history.js";
 import { pollJobs, showCounts } from "./jobs.js";
 import { downLabel, nameOf, showNodes } from "./nodes.js";
 import "./sections.js";
-import { route, setDefaultView } from "./route.js";
+import { isDefaultList, onRoute, route, sectionOf, setDefaultView } from "./route.js";
 import { isSender } from "./send.js";
+import "./signin.js";
 import "./viewer.js";
 import "./work.js";
 
 /**
  * @typedef {import("./nodes.js").Node} Node
- * @typedef {{ health: "well" | "concern" | "down", headline: string, detail: string, findings: string[] }} Verdict
+ * @typedef {object} Verdict
+ * @property {"well" | "concern" | "down"} health
+ * @property {string} headline
+ * @property {string} detail
+ * @property {string[]} findings
+ * @property {boolean} [urgent] one more failure stops the cluster
  * @typedef {object} Status
- * @property {{ address: string, apiAddress: string }} node
+ * @property {{ address: string, apiAddress: string, refusal: string | null }} node
  * @property {string | null} leader
  * @property {Node[]} nodes
  * @property {import("./jobs.js").Counts & { lastKnown: boolean }} queue
@@ -46,9 +53,9 @@ const isUnreachable = () => hasFailed && staleMs() > graceMs;
 
 /** The node's verdict, unless the node itself is unreachable or slow. @returns {Verdict} */
 const currentVerdict = () => isUnreachable() ? {
-  health: "down", headline: "Node unreachable", findings: [],
-  detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}. `
-    + "Try another node below.",
+  health: "down", headline: "Node unreachable",
+  findings: status.nodes.length > 1 ? ["The other nodes serve this page too: select one below."] : [],
+  detail: `${location.host} is unreachable from this browser. Showing the state as of ${formatTime(respondedAt)}.`,
 } : isSlow() ? {
   health: "concern", headline: "Slow to respond", findings: [],
   detail: `The last response arrived ${duration(staleMs() / 1000)} ago. The data below may be stale.`,
@@ -63,39 +70,55 @@ const steadyHeadline = latest => {
 };
 
 const show = () => {
-  const { health, headline: latest, detail, findings } = currentVerdict();
+  const verdict = currentVerdict(), { health, headline: latest, detail, findings, urgent } = verdict;
   const rate = isAvailable ? status.iterationsPerSecondNow : null;
-  byId("verdict").className = byId("health").className = tones[health];
+  byId("verdict").className = urgent ? "bad" : tones[health];
   // To fit one line on a phone, a remark after the estimate, such as ", 3 jobs paused", moves to the line below.
   const [, summary, work = "", remark] = steadyHeadline(latest).match(/^(.*?)(?:\.( .*?)(?:, (.*))?)?$/s) ?? [];
   setText(byId("verdict-health"), `${summary}.`);
   setText(byId("verdict-work"), work && `${work}.`);
-  // Outside the overview, the link to it doubles as a health indicator.
-  const isElsewhere = ["job", "work"].includes(route().view);
-  setText(byId("health"), isElsewhere && health !== "well" ? summary : "Cluster");
   setText(byId("reason"), remark ? `${remark}. ${detail}` : detail);
-  if (!isElsewhere) {
-    document.title = `${health === "well" ? "" : `${summary} · `}jobnode ${status.node.apiAddress}`;
-  }
-  for (const part of ["figures", "jobs", "batches"]) byId(part).classList.toggle("stale", !isAvailable || status.queue.lastKnown);
+  if (sectionOf(route()) === "cluster") setTitle(...health === "well" ? [] : [summary], status.node.apiAddress);
+  showOutage(verdict);
+  const isStale = !isAvailable || status.queue.lastKnown;
+  for (const part of ["figures", "jobs", "batches", "batch-card"]) byId(part).classList.toggle("stale", isStale);
   byId("nodes").classList.toggle("stale", isUnreachable());
   setText(byId("node"), status.node.apiAddress);
   setText(byId("rate"), rate === null ? "–" : `${compact(rate)}/s`);
   const { running, pending, completed, lastKnown } = status.queue;
   setText(byId("running"), lastKnown ? "–" : compact(running));
-  setText(byId("waiting"), pending < 0 ? "–" : compact(lastKnown ? pending + running : pending));
+  setText(byId("pending"), pending < 0 ? "–" : compact(lastKnown ? pending + running : pending));
   setText(byId("completed"), completed < 0 ? "–" : compact(completed));
   sample(rate);
   showCounts(status.queue);
   reconcile(byId("findings"), findings, text => text, text => el("li", {}, text));
-  byId("findings").className = tones[health];
+  byId("findings").className = health === "down" || urgent ? "bad" : "wait";
   showNodes(status.nodes, status.node.address, status.verdict.health === "down");
+  showWelcome();
+};
+
+/** A cluster without any job invites the first one, instead of showing zeros and empty lists. */
+const showWelcome = () => {
+  if (!status) return;
+  const { pending, running, completed, pulled, cancelled, lastKnown } = status.queue;
+  const isEmpty = !lastKnown && pending + running + completed + pulled + cancelled === 0;
+  document.body.classList.toggle("no-jobs", isEmpty && isAvailable && isDefaultList() && mayEnqueue());
+  setText(byId("curl"), curlExample());
+};
+onRoute(showWelcome);
+
+/** Outside the overview, shows only what stops the user's own work. @param {Verdict} verdict */
+const showOutage = verdict => {
+  const isOutage = verdict.health === "down" || verdict !== status.verdict, { refusal } = status.node;
+  byId("outage").className = tones[verdict.health];
+  setText(byId("outage"), isOutage ? `${verdict.headline}. ${verdict.detail}`
+    : refusal ? `New jobs are refused. ${refusal}` : "");
 };
 
 /** @param {string} text @param {string} [tone] @param {string} [label] shown in the chart */
 const report = (text, tone, label) => {
   addEvent(text, tone, label);
-  announce(text);
+  if (sectionOf(route()) === "cluster") announce(text);
 };
 
 const diffNodes = () => {
@@ -135,7 +158,7 @@ const update = () => {
     diffAvailability();
     show();
   } else if (staleMs() > graceMs && !byId("reason").textContent) {
-    setText(byId("reason"), "Still waiting. The connection is slow, or the node is busy.");
+    setText(byId("reason"), "No response yet. The connection is slow, or the node is busy.");
   }
 };
 

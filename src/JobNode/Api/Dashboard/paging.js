@@ -33,7 +33,8 @@ const readPage = async filter => {
 export const readJobs = async ({ view = "all", sort, ...filters }, wanted, onPage) => {
   /** @type {Map<string, Job>} */
   const jobs = new Map(); // deduplicates jobs that change state between pages
-  const isOldestFirst = sort === "oldest" || view === "active";
+  const isOldestFirst = sort === "oldest" || sort === "time"
+    || (sort !== "-time" && (view === "active" || Boolean(filters.batch)));
   const order = view !== "all" ? isOldestFirst ? "oldest" : "newest" : isOldestFirst ? "first-sent" : "last-sent";
   for (const state of statesOf[view]) {
     const { batch = "", client = "", search = "" } = filters, id = filters.ids?.join() ?? "";

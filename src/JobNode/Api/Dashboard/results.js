@@ -1,5 +1,5 @@
 // Exports results to a file, which leaves them in the queue, and pulls them, which removes them.
-import { announce, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
+import { announce, buttonsOf, byId, el, nameList, newKey, plural, save, setText, toast } from "./common.js";
 import { hashNames, hashOf } from "./functions.js";
 import { ApiError, caller, request } from "./api.js";
 import { isShortened, sumLine } from "./names.js";
@@ -48,11 +48,14 @@ export const openResults = wanted => {
   dialog.showModal();
 };
 
-// Prevents CSV injection: spreadsheets evaluate a cell that starts like a formula.
-/** @param {unknown} value */
+/**
+ * Prevents CSV injection: spreadsheets evaluate a cell that starts like a formula. Where Excel splits on semicolons or tabs, it
+ * ignores the quotes of a field in mid-line, so a cell may start after any of those.
+ * @param {unknown} value
+ */
 const cell = value => {
-  const text = String(value ?? "").replace(/^[=+\-@]/, "'$&");
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  const text = String(value ?? "").replace(/(?<=^|[;\t\r\n])(?=[\s"]*[=+\-@＝＋－＠])/g, "'");
+  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 };
 
 /** @type {(keyof Job)[]} */
@@ -87,7 +90,7 @@ for (const hash of hashNames) {
 const parse = page => JSON.parse(page.replace(/"iterations":(\d{16,})/g, '"iterations":"$1"'));
 
 /** @param {List} wanted */
-const isWholeBatch = ({ view = "all", batch, search, ids }) => Boolean(batch) && view === "all" && !search && !ids;
+export const isWholeBatch = ({ view = "all", batch, search, ids }) => Boolean(batch) && view === "all" && !search && !ids;
 
 /** @param {List} wanted @param {(found: number) => boolean} onPage false aborts @returns {Promise<Listing>} */
 const readList = async (wanted, onPage) => {
@@ -133,6 +136,9 @@ const readBatch = async ({ batch = "", client }, onPage) => {
 /** @param {Job[]} jobs */
 const namesOf = jobs => jobs.map(job => job.name ?? job.id);
 
+/** @param {number} jobs */
+export const describeExpired = jobs => `${plural(jobs, "job has", "jobs have")} expired, and can no longer be listed.`;
+
 /** Says what a batch's listing lacks. @param {Listing} listing */
 const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
   const unfinished = jobs.filter(job => !job.result && job.state !== "cancelled");
@@ -142,7 +148,7 @@ const gapsOf = ({ jobs, expired = 0, senders = [] }) => {
     ...senders.length > 0 ? [el("p", {}, `${describeSenders(senders)}. ${advice}`)] : [],
     ...nameList(`${plural(unfinished.length, "job is", "jobs are")} unfinished`, namesOf(unfinished)),
     ...nameList(`${plural(cancelled.length, "job was", "jobs were")} cancelled`, namesOf(cancelled)),
-    ...expired > 0 ? [el("p", {}, `${plural(expired, "job has", "jobs have")} expired, and can no longer be listed.`)] : [],
+    ...expired > 0 ? [el("p", {}, describeExpired(expired))] : [],
   ];
 };
 
@@ -161,20 +167,22 @@ const doubtsOf = jobs => {
 /**
  * Exports a job list to a file.
  * @param {List} wanted
- * @param {string} type a key of `formats`
+ * @param {string} choice a key of `formats`, or "sums" for the function of the first result
  * @param {(message: string) => void} onProgress
  * @param {() => boolean} [isWanted] returns false to abort
  * @returns {Promise<{ message: string, warnings: HTMLElement[] }>}
  */
-const saveList = async (wanted, type, onProgress, isWanted = () => true) => {
-  const format = formats[type], isBatch = isWholeBatch(wanted), isSums = hashNames.includes(type);
+const saveList = async (wanted, choice, onProgress, isWanted = () => true) => {
+  const isBatch = isWholeBatch(wanted);
   try {
     const listing = await (isBatch ? readBatch : readList)(wanted, found => {
       onProgress(`${plural(found, "job")} …`);
       return isWanted();
     });
     if (!isWanted()) return { message: "", warnings: [] };
-    const { jobs, hasMore } = listing, saved = isSums ? jobs.filter(job => job.result && hashOf(job) === type) : jobs;
+    const { jobs, hasMore } = listing, first = jobs.find(job => job.result && hashNames.includes(hashOf(job)));
+    const type = choice === "sums" ? hashOf(first ?? {}) : choice, format = formats[type], isSums = hashNames.includes(type);
+    const saved = isSums ? jobs.filter(job => job.result && hashOf(job) === type) : jobs;
     const gaps = isBatch ? gapsOf(listing) : [], others = jobs.filter(job => isSums && job.result && hashOf(job) !== type);
     const warnings = [
       ...gaps.length > 0 ? [el("b", {}, "The results are incomplete."), ...gaps] : [],
@@ -200,24 +208,26 @@ const showOutcome = ({ message, warnings = [] }) => {
 };
 
 /**
- * Saves a batch as CSV. The dialog opens only if there are warnings.
+ * Saves a batch. The dialog opens only if there are warnings.
  * @param {List} batch
+ * @param {string} format "csv" or "sums"
  * @param {(message: string) => void} onProgress
  */
-export const saveBatch = async (batch, onProgress) => {
-  const outcome = await saveList(batch, "csv", onProgress);
+export const saveBatch = async (batch, format, onProgress) => {
+  const outcome = await saveList(batch, format, onProgress);
   if (outcome.warnings.length === 0) return toast(outcome.message);
   openResults(batch);
   showOutcome(outcome);
 };
 
 let isStopped = false;
-for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (dialog.querySelectorAll("[data-format]"))) {
+for (const button of buttonsOf(dialog, "[data-format]")) {
   button.onclick = async () => {
     isStopped = false;
     byId("downloads").inert = true;
     showOutcome(await saveList(list, button.dataset.format ?? "", message => showOutcome({ message }), () => !isStopped));
     byId("downloads").inert = false;
+    button.focus();
   };
 }
 
@@ -252,6 +262,7 @@ byId("pull").onsubmit = async event => {
     setText(byId("pull-error"), error.message + (pendingPull ? " Try again: retrying is safe." : ""));
   }
   button.disabled = false;
+  button.focus();
   dispatchEvent(new Event("changed"));
 };
 byId("save").onclick = () => {

@@ -7,13 +7,15 @@
  * @property {string} batch filters: empty for all
  * @property {string} client
  * @property {string} search
- * @property {string} sort
+ * @property {string} sort a column, after "-" if descending; or "oldest"
  */
 
 const filters = /** @type {const} */ (["batch", "client", "search", "sort"]);
 
 /** The views that a URL without one, and #cluster, stand for. */
 const defaults = { home: "cluster", cluster: "batches" };
+
+export const homeView = () => defaults.home;
 
 const viewInUrl = () => location.hash.slice(1).split(/[/?]/)[0] || defaults.home;
 
@@ -26,6 +28,10 @@ export const route = () => {
   const given = new URLSearchParams(query), [batch, client, search, sort] = filters.map(name => given.get(name) ?? "");
   return { view: isDefaultList() ? defaults.cluster : viewInUrl(), id, batch, client, search, sort };
 };
+
+/** A list of a batch's jobs is that batch's page. @param {Route} at */
+export const sectionOf = ({ view, batch }) => view === "work" || view === "job" ? view
+  : batch && view !== "batches" && view !== "events" ? "batch" : "cluster";
 
 /** @param {Partial<Route>} to */
 export const hrefOf = ({ view = "all", id, ...rest }) => {

@@ -1,5 +1,5 @@
 // Table rows for jobs, and the cells that batch rows share with them.
-import { mayChange, ownersOf } from "./api.js";
+import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
 import { bind, compact, copy, el, formatTime, setText } from "./common.js";
 import { defaultHash, hashOf, hashTitleOf } from "./functions.js";
 import { cancelJob } from "./confirm.js";
@@ -15,7 +15,22 @@ export const isOpen = job => job.state === "pending" || job.state === "running";
 export const percentOf = work => `${Math.floor(100 * work.progress)}%`;
 
 /** @param {Job} job */
-export const stateOf = job => isOpen(job) && job.paused ? "paused" : job.state === "pending" ? "waiting" : job.state;
+export const stateOf = job => isOpen(job) && job.paused ? "paused" : job.state;
+
+/** When unfinished work is expected to end, in milliseconds. @param {{ etaSeconds?: number | null }} work */
+export const expectedEndOf = work => Date.now() + 1000 * (work.etaSeconds ?? Infinity);
+
+/** The sort keys of a table of jobs. @type {Record<string, (job: Job) => string | number>} */
+export const jobColumns = {
+  name: job => job.name ?? job.id,
+  batch: job => job.batch ?? "",
+  client: job => job.client ?? "",
+  state: stateOf,
+  progress: job => job.progress + Number.parseInt(job.result?.slice(0, 12) ?? "0", 16) / 2 ** 48, // then by the result
+  iterations: job => job.iterations,
+  time: job => isOpen(job) ? expectedEndOf(job) : Date.parse(job.completedAt ?? job.enqueuedAt),
+  size: job => -job.iterations, // in links from before 0.16
+};
 
 /** @param {HTMLElement} badge @param {string} state */
 export const showState = (badge, state) => {
@@ -41,19 +56,21 @@ export const makeRow = first => {
   const { id, name, batch, client } = first;
   const bar = el("progress", { max: 1, ariaLabel: "Progress" }), percent = el("span"), badge = el("span"), time = cell("time");
   const cancel = rowButton("Cancel", name ?? id), result = rowButton("Copy result", name ?? id);
+  const digest = el("code");
   const hash = hashOf(first) === defaultHash ? "" : el("small", { className: "soft hash" }, hashTitleOf(first));
   return bind(el("tr", {},
     el("th", { scope: "row" }, linkTo(name, `#job/${id}`, id)),
     cell("batch", batch ? el("a", { href: hrefOf({ batch }), title: batch }, batch) : ""),
-    cell("owner", client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : ""),
-    cell("state", badge), cell("progress", bar, percent), cell("iterations", compact(first.iterations), hash), time,
+    cell("client", client ? el("a", { href: hrefOf({ client: ownersOf(first)[0] }), title: client }, client) : ""),
+    cell("state", badge), cell("progress", bar, percent, digest), cell("iterations", compact(first.iterations), hash), time,
     cell("actions", cancel, result)), (/** @type {Job} */ job) => {
     showState(badge, stateOf(job));
     bar.hidden = !isOpen(job);
     bar.value = job.progress;
     setText(percent, isOpen(job) ? percentOf(job) : "");
+    setText(digest, job.result ?? "");
     setText(time, isOpen(job) ? timeLeft(id, job.etaSeconds) : formatTime(job.completedAt ?? job.enqueuedAt));
-    cancel.hidden = !isOpen(job) || !mayChange(job);
+    cancel.hidden = !isOpen(job) || !(mayChange(job) || mayOnlyCancel(job));
     cancel.onclick = () => cancelJob(job);
     result.hidden = !job.result;
     result.onclick = () => copy(job.result ?? "", result);

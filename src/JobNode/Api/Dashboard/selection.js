@@ -1,7 +1,7 @@
 // Row selection, and the bar of actions on the selected jobs or batches. Only rows that are on display stay selected.
-import { mayChange, ownersOf } from "./api.js";
-import { changeBatches, isChangeable, keyOf } from "./batches.js";
-import { byId, el, plural, setText, toast } from "./common.js";
+import { mayChange, mayOnlyCancel, ownersOf } from "./api.js";
+import { applies, changeBatches, isChangeable, keyOf } from "./batches.js";
+import { buttonsOf, byId, el, plural, setText, toast } from "./common.js";
 import { confirmBulk, warnOfOthers } from "./confirm.js";
 import { openResults } from "./results.js";
 import { onRoute } from "./route.js";
@@ -15,7 +15,7 @@ import { cell, isOpen } from "./rows.js";
 
 const maxSelected = 100; // the limit of id=
 const bar = byId("selection");
-const buttons = /** @type {HTMLButtonElement[]} */ ([...bar.querySelectorAll("[data-action]")]);
+const buttons = buttonsOf(bar, "[data-action]");
 const headerBoxes = /** @type {HTMLInputElement[]} */ ([...document.querySelectorAll("#lists thead input")]);
 
 /** Keys of the selected rows. @type {Set<string>} */
@@ -74,10 +74,9 @@ const draw = () => {
     `${chosenBatches.length > 0 ? plural(selected.size, "batch", "batches") : plural(selected.size, "job")} selected`);
   for (const button of buttons) {
     const action = /** @type {Action} */ (button.dataset.action);
-    /** @param {number} pending @param {number} paused */
-    const applies = (pending, paused) => action === "pause" ? paused < pending : action === "resume" ? paused > 0 : pending > 0;
-    const open = chosenJobs.filter(job => isOpen(job) && applies(1, Number(job.paused))), allowed = open.filter(mayChange);
-    const openBatches = chosenBatches.filter(batch => applies(batch.pending, batch.paused ?? 0));
+    const open = chosenJobs.filter(job => isOpen(job) && applies(action, { pending: 1, paused: Number(job.paused) }));
+    const allowed = open.filter(job => mayChange(job) || (action === "cancel" && mayOnlyCancel(job)));
+    const openBatches = chosenBatches.filter(batch => applies(action, batch));
     const remark = allowed.length < open.length ? "Other clients' jobs are left unchanged."
       : warnOfOthers(open.flatMap(ownersOf));
     button.hidden = allowed.length + openBatches.length === 0;
@@ -88,11 +87,19 @@ const draw = () => {
 };
 
 const clear = () => {
+  // The bar is about to disappear, so the focus returns to the rows.
+  const first = /** @type {HTMLElement | null} */ (document.querySelector("#lists tbody input:checked"));
+  if (bar.contains(document.activeElement)) first?.focus({ preventScroll: true });
   selected.clear();
   draw();
 };
 for (const box of headerBoxes) box.onclick = () => select(keys(), box.checked);
 byId("download-selection").onclick = () => openResults({ view: "all", ids: [...selected] });
 byId("clear-selection").onclick = clear;
+byId("lists").addEventListener("keydown", event => {
+  if (event.key !== "Enter" || !(event.target instanceof HTMLInputElement && event.target.type === "checkbox")) return;
+  event.preventDefault(); // or the same key would press the button
+  buttonsOf(bar, "button").find(button => button.checkVisibility())?.focus();
+});
 addEventListener("confirmed", clear);
 onRoute(clear);

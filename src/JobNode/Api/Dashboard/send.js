@@ -1,136 +1,160 @@
-// The form for new jobs, which also handles files and folders dropped on the page.
-import { announce, byId, newKey, plural, setText, toast } from "./common.js";
+// The form for new jobs. The node reads the iteration count, so that one rule applies everywhere, and estimates the time.
+import { ApiError, caller, exchange, isAnonymous } from "./api.js";
+import { onChosen } from "./choose.js";
+import { byId, newKey, plural, setText } from "./common.js";
+import { about } from "./estimate.js";
 import { defaultHash, hashOf } from "./functions.js";
-import { caller, readToken } from "./api.js";
 import { sortByBytes, sourceOf } from "./names.js";
 import { navigate } from "./route.js";
-import { bytes, totalOf, upload } from "./upload.js";
+import { readToken } from "./token.js";
+import { bytes, settingsOfInterrupted, totalOf, upload } from "./upload.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
  * @typedef {import("./run.js").Item} Item
+ * @typedef {{ iterations: string, seconds: number | null, isBusy: boolean }} Estimate see WorkEstimate.cs
  */
 
 /** localStorage key, set once this browser has sent a job. The page then opens on "My work". */
 const hasSentKey = "jobnode-sends";
+const estimateTimeoutMs = 5000, typingDelayMs = 300;
+const longSeconds = 3600; // work that takes longer gets a warning
 
 // An admin token opens the cluster view. Without tokens everyone is an admin, so go by whether this browser has sent jobs.
 export const isSender = () => caller.name !== ""
   && (!caller.may.includes("admin") || (!readToken() && localStorage.getItem(hasSentKey) !== null));
 
 const dialog = byId("send-dialog", HTMLDialogElement), form = byId("send", HTMLFormElement);
-const fileInput = byId("files", HTMLInputElement), textInput = byId("text", HTMLTextAreaElement);
+const textInput = byId("text", HTMLTextAreaElement), proof = byId("proof", HTMLInputElement);
 const batch = byId("batch", HTMLInputElement), hash = byId("hash", HTMLSelectElement);
 const iterations = byId("iterations", HTMLInputElement), priority = byId("priority", HTMLInputElement);
 
-/** Dropped files, held until the form is submitted. @type {Item[]} */
-let dropped = [];
-let folder = ""; // the dropped folder's name is the default batch name
-let listed = 0; // files of the latest drop that were found so far
+/** The files, held until the form is submitted. @type {Item[]} */
+let chosen = [];
+let folder = ""; // the chosen folder's name is the default batch name
 let isAgain = false; // the files get new jobs, even if the cluster has theirs
+let isPrefilled = false; // the settings are not the user's own, so the next job does not inherit them
+let generation = 0, typing = 0;
+
+/** @param {Estimate} estimate @param {number} jobs */
+const describe = ({ iterations: count, seconds, isBusy }, jobs) => {
+  const work = `${plural(jobs, "job")} of ${BigInt(count).toLocaleString("en")} iteration${count === "1" ? "" : "s"}`;
+  if (seconds === null) return `${work}. No node is computing now, so the time is unknown.`;
+  return `${work} will take ${seconds < 4 ? "a few seconds" : about(seconds)}`
+    + (isBusy ? ", or longer while the cluster has other jobs." : ".")
+    + (seconds > longSeconds && isAnonymous() ? " Cancelling requires a token." : "");
+};
+
+/** @returns {Promise<string | null>} the iterations to send, or null if they are invalid or have changed meanwhile */
+const estimate = async () => {
+  clearTimeout(typing);
+  const current = ++generation, jobs = Math.max(1, chosen.length), line = byId("estimate");
+  let count = /** @type {string | null} */ (iterations.value.trim()), text = "", tone = "";
+  try {
+    const query = new URLSearchParams({ iterations: iterations.value, hash: hash.value, jobs: String(jobs) });
+    /** @type {Estimate} */
+    const answer = JSON.parse((await exchange("GET", `dashboard/estimate?${query}`, {}, estimateTimeoutMs)).text);
+    [count, text, tone] = [answer.iterations, describe(answer, jobs), (answer.seconds ?? Infinity) > longSeconds ? "wait" : ""];
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    // Any other failure leaves the count to the run, which retries and reports.
+    if (error.status === 400) [count, text, tone] = [null, error.message, "bad"];
+    else text = "The cluster cannot estimate the time right now.";
+  }
+  if (current !== generation) return null;
+  setText(line, text);
+  line.className = tone;
+  iterations.ariaInvalid = String(count === null);
+  return count;
+};
+iterations.oninput = hash.onchange = () => {
+  generation++;
+  clearTimeout(typing);
+  typing = setTimeout(estimate, typingDelayMs);
+};
 
 const open = (message = "") => {
   setText(byId("send-error"), "");
   setText(byId("send-message"), message);
-  byId("send-choice").hidden = dropped.length > 0;
+  setText(byId("send-title"), chosen.length > 1 ? "New jobs" : "New job");
+  setText(byId("estimate"), "Estimating the time …");
+  byId("estimate").className = "";
+  byId("send-choice").hidden = chosen.length > 0;
   if (!dialog.open) dialog.showModal();
-  if (dropped.length > 0) iterations.select();
+  if (chosen.length > 0) iterations.select();
+  estimate();
 };
 byId("open-send").onclick = () => open();
-dialog.onclose = () => {
-  dropped = [];
-  isAgain = false;
+
+const reset = () => {
+  if (isPrefilled) form.reset();
   if (batch.value === folder) batch.value = "";
+  chosen = [];
+  isAgain = isPrefilled = false;
+  generation++;
 };
+dialog.onclose = () => { if (!dialog.open) reset(); };
+
+/** @param {Record<string, string>} fields as in a request */
+const prefill = fields => {
+  iterations.value = fields.iterations;
+  hash.value = fields.hash ?? defaultHash;
+  priority.value = fields.priority ?? "0";
+  batch.value = fields.batch ?? "";
+  proof.checked = fields.proof === "true";
+  isPrefilled = true;
+};
+
+/** @param {Item[]} files */
+const sourceOfFiles = files => sourceOf(files.map(file => file.path.split("/")[0]));
+
+onChosen((items, name) => {
+  chosen = [...chosen, ...items];
+  if (chosen.length === 0) return open(`There are no files in ${name || "this folder"}.`);
+  if (name && !isAgain) batch.value = folder = name;
+  const interrupted = !isAgain && settingsOfInterrupted(sourceOfFiles(chosen));
+  if (interrupted) prefill(interrupted);
+  const roots = new Set(chosen.map(file => file.path.split("/")[0]));
+  open(`${roots.size === 1 ? `${[...roots][0]}: ` : ""}${plural(chosen.length, "file")}, ${bytes(totalOf(chosen))}.`
+    + (interrupted ? " With the settings of the interrupted run, below, only the missing files get jobs." : ""));
+});
 
 /** @param {Job} job */
 export const sendAgain = job => {
-  iterations.value = String(job.iterations);
-  hash.value = hashOf(job);
-  priority.value = String(job.priority);
-  batch.value = job.batch ?? "";
+  prefill({ iterations: String(job.iterations), hash: hashOf(job), priority: String(job.priority), batch: job.batch ?? "" });
   isAgain = true;
   open(`The cluster does not keep files: choose ${job.name ?? "it"} again.`);
 };
 
-form.onsubmit = event => {
+byId("sample").onclick = () => {
+  prefill({ iterations: "20M" });
+  textInput.value = "Hello, jobnode";
+  open();
+  byId("send-yes").focus();
+};
+
+form.onsubmit = async event => {
   event.preventDefault();
-  const text = dropped.length > 0 ? "" : textInput.value;
+  const text = chosen.length > 0 ? "" : textInput.value;
+  setText(byId("send-error"), chosen.length === 0 && text === "" ? "Choose a folder or files, or enter some text." : "");
+  if (chosen.length === 0 && text === "") return;
+  const count = await estimate();
+  if (count === null) return iterations.focus();
+
+  const name = `“${text.replace(/\s+/g, " ").replace(/^(.{24}).+/su, "$1…")}”`;
   /** @type {Item[]} */
-  const files = dropped.length > 0 ? dropped : Array.from(fileInput.files ?? [], body => ({ path: body.name, body }));
-  const items = sortByBytes(files, file => file.path);
-  if (isAgain) for (const item of items) item.key = newKey();
-  if (text !== "") {
-    const name = text.replace(/\s+/g, " ").replace(/^(.{24}).+/su, "$1…");
-    items.push({ path: `“${name}”`, body: new Blob([text]), key: newKey() });
-  }
-  if (items.length === 0) {
-    setText(byId("send-error"), "Choose a file, or enter some text.");
-    return;
-  }
-  upload(items, {
-    iterations: iterations.value.trim(), priority: priority.value, batch: batch.value.trim(),
-    ...byId("proof", HTMLInputElement).checked && { proof: "true" },
+  const items = text === "" ? sortByBytes(chosen, file => file.path) : [{ path: name, body: new Blob([text]) }];
+  if (isAgain || text !== "") for (const item of items) item.key = newKey();
+  const fields = {
+    iterations: count, priority: priority.value, batch: batch.value.trim().normalize(),
+    ...proof.checked && { proof: "true" },
     ...hash.value !== defaultHash && { hash: hash.value }, // nodes before 0.13 reject the parameter
-  }, sourceOf(files.length > 0 ? files.map(file => file.path.split("/")[0]) : [items[0].path]));
+  };
+  upload(items, fields, text === "" ? sourceOfFiles(items) : sourceOf([name]));
   localStorage.setItem(hasSentKey, "1");
-  fileInput.value = textInput.value = "";
+  textInput.value = "";
+  reset();
   dialog.close();
-  navigate({ view: caller.name ? "work" : "active", id: "", batch: "", client: "", search: "", sort: "" });
+  const place = fields.batch ? { view: "all", client: caller.name } : { view: caller.name ? "work" : "active", client: "" };
+  navigate({ ...place, batch: fields.batch, id: "", search: "", sort: "" });
 };
-for (const button of /** @type {NodeListOf<HTMLButtonElement>} */ (document.querySelectorAll("dialog [value=close]"))) {
-  button.onclick = () => button.closest("dialog")?.close();
-}
-
-/**
- * Lists files recursively. What cannot be listed is kept without a body, so that the run names it and stays incomplete.
- * @param {FileSystemEntry} entry
- * @returns {Promise<Item[]>}
- */
-const readEntry = async entry => {
-  const path = entry.fullPath.slice(1), found = [];
-  // Chromium gives an entry an empty name if its real one is not UTF-8. Such a directory would list its parent, without end.
-  if (entry.name === "") return [{ path, body: null }];
-  try {
-    if (entry.isFile) {
-      if (++listed % 500 === 0) toast(`Listing: ${plural(listed, "file")} so far …`);
-      const file = /** @type {FileSystemFileEntry} */ (entry);
-      return [{ path, body: await new Promise((resolve, reject) => file.file(resolve, reject)) }];
-    }
-    const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
-    while (true) { // readEntries returns at most 100 entries at a time
-      /** @type {FileSystemEntry[]} */
-      const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-      if (entries.length === 0) return found.flat();
-      found.push(...await Promise.all(entries.map(readEntry)));
-    }
-  } catch (error) {
-    if (!(error instanceof DOMException)) throw error;
-    return [...found.flat(), { path, body: null }];
-  }
-};
-
-/** @param {DragEvent} event */
-const accepts = event => {
-  if (!event.dataTransfer?.types.includes("Files")) return false;
-  event.preventDefault(); // the browser would otherwise navigate to the file
-  return !document.body.matches("[data-may]:not([data-may~=enqueue])");
-};
-
-addEventListener("dragover", event => { if (accepts(event)) document.body.classList.add("dropping"); });
-addEventListener("dragleave", event => { if (!event.relatedTarget) document.body.classList.remove("dropping"); });
-addEventListener("drop", async event => {
-  document.body.classList.remove("dropping");
-  if (!accepts(event)) return;
-  const entries = [...event.dataTransfer?.items ?? []].map(item => item.webkitGetAsEntry() ?? item.getAsFile());
-  listed = 0;
-  const found = await Promise.all(entries.map(entry =>
-    entry instanceof File ? [{ path: entry.name, body: entry }] : entry ? readEntry(entry) : []));
-  toast("");
-  dropped = [...dropped, ...found.flat()];
-  const first = entries.find(entry => entry && "isDirectory" in entry && entry.isDirectory);
-  if (first) batch.value = folder = first.name;
-  const message = `${plural(dropped.length, "file")}, ${bytes(totalOf(dropped))}`;
-  open(message);
-  announce(message);
-});

@@ -2,6 +2,7 @@
 import { caller, mayChangeOthers } from "./api.js";
 import { bind, el, plural, reconcile, setText } from "./common.js";
 import { acceptBatch } from "./confirm.js";
+import { howToResume, settingsOfInterrupted } from "./upload.js";
 
 /**
  * @typedef {{ client: string | null, source: string, files: number, stopped: boolean }} Sender `files` is 0 if unknown
@@ -18,6 +19,9 @@ export const stoppedOf = batch => batch.senders?.filter(sender => sender.stopped
 /** @param {Batch} batch */
 export const isSending = batch => batch.senders?.some(sender => !sender.stopped) === true;
 
+/** How many files its senders said that they have, those sent included. @param {Batch} batch */
+export const announcedOf = batch => batch.senders?.reduce((sum, sender) => sum + sender.files, 0) ?? 0;
+
 /** Such as "ana stopped sending photos (25 files)". @param {Sender[]} senders */
 export const describeSenders = senders => [
   ...senders.slice(0, maxDescribed).map(({ client, source, files, stopped }) =>
@@ -30,9 +34,12 @@ export const showIncomplete = (list, batches) =>
   reconcile(list, batches.filter(batch => stoppedOf(batch).length > 0), batch => batch.name, ({ name }) => {
     const text = el("span"), accept = el("button", { type: "button", ariaLabel: `Accept as it is: ${name}` }, "Accept as it is");
     accept.dataset.needs = "enqueue";
-    return bind(el("li", {}, el("p", {}, el("b", {}, `Batch ${name} is incomplete: `), text), accept), batch => {
+    const choose = el("button", { type: "button", className: "primary", "data-choose": "folder" }, "Choose folder again");
+    const message = el("p", {}, el("b", {}, `Batch ${name} is incomplete: `), text);
+    return bind(el("li", {}, message, el("p", { className: "row" }, choose, accept)), batch => {
       const stopped = stoppedOf(batch), allowed = stopped.filter(sender => mayChangeOthers() || sender.client === caller.name);
-      setText(text, `${describeSenders(stopped)}. ${howToFinish}`);
+      choose.hidden = !stopped.some(each => each.client === caller.name && settingsOfInterrupted(each.source)?.batch === name);
+      setText(text, `${describeSenders(stopped)}. ${choose.hidden ? howToFinish : howToResume}`);
       accept.hidden = allowed.length === 0;
       accept.onclick = () => acceptBatch(name, `${describeSenders(allowed)}.`, allowed.map(sender => sender.source));
     });

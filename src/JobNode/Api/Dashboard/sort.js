@@ -1,37 +1,70 @@
-// Fetches a job list and sorts it. Client-side sort orders apply only if the whole list was fetched.
+// Sorts tables by the column in the URL. The node orders jobs only by age, so any other order needs the whole list.
 import { ApiError, request } from "./api.js";
-import { maxPageSize, readJobs } from "./paging.js";
+import { el } from "./common.js";
+import { readJobs } from "./paging.js";
+import { navigate, onRoute, route } from "./route.js";
+import { jobColumns } from "./rows.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
  * @typedef {import("./route.js").Route} Route
  */
 
-/** @param {{ name: string | null, id?: string }} one @param {{ name: string | null, id?: string }} other */
-export const byName = (one, other) =>
-  (one.name ?? one.id ?? "").localeCompare(other.name ?? other.id ?? "", "en", { numeric: true });
+export const maxSorted = 10000;
+const collator = new Intl.Collator("en", { numeric: true });
 
-/** Client-side orders; the server sorts by time. @type {Record<string, ((one: Job, other: Job) => number) | undefined>} */
-const orders = { name: byName, size: (one, other) => other.iterations - one.iterations };
+/** @param {string | number} one @param {string | number} other */
+const compare = (one, other) => typeof one === "string" ? collator.compare(one, String(other))
+  : Number(one > Number(other)) - Number(one < Number(other));
+
+/** @param {string} sort */
+const columnOf = sort => sort.replace(/^-/, "");
+
+/**
+ * Keeps the order of equal rows, and of all rows if the table has no such column.
+ * @template T
+ * @param {T[]} rows
+ * @param {Record<string, (row: T) => string | number>} columns their sort keys
+ * @param {string} sort
+ */
+export const sorted = (rows, columns, sort) => {
+  if (!Object.hasOwn(columns, columnOf(sort))) return rows;
+  const keyOf = columns[columnOf(sort)], sign = sort.startsWith("-") ? -1 : 1;
+  return rows.map(row => ({ row, key: keyOf(row) }))
+    .sort((one, other) => sign * compare(one.key, other.key)).map(({ row }) => row);
+};
 
 /**
  * @param {Route} list
  * @param {number} limit how many jobs to return
+ * @param {number | undefined} count the length of the list, if known
  * @param {() => boolean} isCurrent returns false to abort
- * @returns {Promise<{ jobs: Job[], hasMore: boolean, isComplete: boolean }>} isComplete: the entire list was fetched
+ * @returns {Promise<{ jobs: Job[], hasMore: boolean, isUnsorted?: boolean }>}
  */
-export const readSorted = async (list, limit, isCurrent) => {
+export const readSorted = async (list, limit, count, isCurrent) => {
   if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(list.search)) {
     try {
-      return { jobs: [JSON.parse(await request("GET", `jobs/${list.search}`))], hasMore: false, isComplete: true };
+      return { jobs: [JSON.parse(await request("GET", `jobs/${list.search}`))], hasMore: false };
     } catch (error) {
       if (!(error instanceof ApiError) || error.status !== 404) throw error;
-      return { jobs: [], hasMore: false, isComplete: true };
+      return { jobs: [], hasMore: false };
     }
   }
-  // Filtered lists have no count, so fetch a full page to find out whether the list is small enough to sort.
-  const order = orders[list.sort], wanted = order || list.client || list.search ? Math.max(limit, maxPageSize) : limit;
-  const { jobs, hasMore } = await readJobs(list, wanted, isCurrent);
-  if (order && !hasMore) jobs.sort(order);
-  return { jobs: jobs.slice(0, limit), hasMore: hasMore || jobs.length > limit, isComplete: !hasMore };
+  const isByColumn = Object.hasOwn(jobColumns, columnOf(list.sort));
+  const { jobs, hasMore } = await readJobs(list, isByColumn && (count ?? 0) <= maxSorted ? maxSorted : limit, isCurrent);
+  return {
+    jobs: (hasMore ? jobs : sorted(jobs, jobColumns, list.sort)).slice(0, limit),
+    hasMore: hasMore || jobs.length > limit,
+    isUnsorted: isByColumn && hasMore && columnOf(list.sort) !== "time",
+  };
 };
+
+// A click sorts in ascending order, the next in descending order, and a third restores the list's own.
+for (const header of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("th[data-sort]"))) {
+  const column = header.dataset.sort ?? "", orders = [column, `-${column}`];
+  const onclick = () => navigate({ sort: orders[orders.indexOf(route().sort) + 1] ?? "" }, true);
+  header.replaceChildren(el("button", { type: "button", onclick }, header.textContent ?? ""));
+  const show = () => { header.ariaSort = ["ascending", "descending"][orders.indexOf(route().sort)] ?? null; };
+  onRoute(show);
+  show();
+}

@@ -8,12 +8,25 @@ import { Run, sizeOf } from "./run.js";
 
 const drawIntervalMs = 200;
 const bytesPerFile = 100_000; // opening a file takes about as long as hashing this much
+export const howToResume = "To finish, choose or drop the same files again: only the missing ones get jobs.";
 const uploadNotes = {
   "": "",
   insecure: "Files are uploaded, because the browser can hash them only on a page from HTTPS or localhost.",
   large: "Files that do not fit in the browser's memory are uploaded. The jobnode command hashes any size locally.",
   outdated: "Files are uploaded, because not all nodes are upgraded. Until they are, sending a file twice creates two jobs.",
 };
+
+/** @type {Set<Run>} */
+const running = new Set();
+
+/** @param {string} batch */
+export const isUploadingTo = batch => [...running].some(run => run.fields.batch === batch);
+
+/** A run's settings stay in localStorage until it is complete: others would send every file again. @param {string} source */
+const settingsKey = source => `jobnode-run ${source}`;
+
+/** @param {string} source @returns {Record<string, string> | null} */
+export const settingsOfInterrupted = source => JSON.parse(localStorage.getItem(settingsKey(source)) ?? "null");
 
 /** @param {number} number */
 export const bytes = number => number < 9999.5 ? plural(Math.round(number), "byte") : `${compact(number)}B`;
@@ -39,13 +52,12 @@ const outcomeOf = items => {
 const notesOf = ({ items, fields, uploadReason }, isComplete) => {
   const failed = items.filter(item => item.problem);
   const shortened = items.filter(item => item.outcome).map(item => shorten(escapePath(item.path))).filter(isShortened);
-  const canResume = !isComplete && uploadReason !== "outdated" && items.every(item => !item.key);
+  const canResume = !isComplete && !fields.batch && uploadReason !== "outdated" && items.every(item => !item.key);
   return [
     ...nameList(`${plural(failed.length, "file")} could not be sent`,
       [...new Set(failed.map(item => `${item.path}: ${item.problem}`))]),
     ...nameList(`${plural(shortened.length, "name")} had more than 255 bytes, and only the end was kept`, shortened),
-    ...canResume ? [el("p", {}, `${fields.batch ? `Batch ${fields.batch} is incomplete. ` : ""}`
-      + "To finish, drop the same files again with the same settings: only the missing jobs are created.")] : [],
+    ...canResume ? [el("p", {}, howToResume)] : [], // a batch says so itself
   ];
 };
 
@@ -77,19 +89,22 @@ export const upload = async (items, fields, source) => {
   };
   draw();
   const timer = setInterval(draw, drawIntervalMs);
+  if (items.every(item => !item.key)) localStorage.setItem(settingsKey(source), JSON.stringify(fields));
+  running.add(run);
   await run.send();
+  running.delete(run);
   clearInterval(timer);
   draw();
 
   const isComplete = !run.isStopped && items.every(item => item.outcome), notes = notesOf(run, isComplete);
-  const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`, hadFocus = document.activeElement === stop;
+  if (isComplete) localStorage.removeItem(settingsKey(source));
+  const outcome = `${run.isStopped ? "Stopped: " : ""}${outcomeOf(items)}`;
   const dismiss = el("button", { type: "button", ariaLabel: `Dismiss: ${source}`, onclick: () => row.remove() }, "Dismiss");
   const again = el("button", { type: "button", onclick: () => upload(items, fields, source) }, "Try again");
   bar.remove();
   setText(label, outcome);
   label.className = "";
   actions.replaceChildren(...run.isStopped || items.some(item => item.body && !item.outcome) ? [again] : [], dismiss);
-  if (hadFocus) dismiss.focus();
   row.append(...notes);
   row.className = isComplete ? "" : "wait";
   row.dataset.ended = isComplete && notes.length === 0 ? "" : identity;
@@ -98,4 +113,4 @@ export const upload = async (items, fields, source) => {
   dispatchEvent(new Event("changed"));
 };
 
-addEventListener("beforeunload", event => { if (byId("uploads").querySelector("progress")) event.preventDefault(); });
+addEventListener("beforeunload", event => { if (running.size > 0) event.preventDefault(); });

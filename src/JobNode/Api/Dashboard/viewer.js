@@ -1,6 +1,7 @@
 // Shows an API response in a dialog, because a plain link cannot send the token.
 import { byId, save, setText } from "./common.js";
-import { ApiError, readToken, request } from "./api.js";
+import { ApiError, request } from "./api.js";
+import { readToken } from "./token.js";
 
 const dialog = byId("text-dialog", HTMLDialogElement);
 

@@ -1,15 +1,16 @@
 // The "My work" view: this client's part of each batch, and its unbatched jobs.
-import { ApiError, caller, curlExample } from "./api.js";
+import { ApiError, caller, mayEnqueue, ownNames } from "./api.js";
 import {
-  batchStateOf, byUrgency, completedOf, isPaused, isUnfinished, keyOf, makeBatchRow, readBatches, resultsOf,
+  batchColumns, batchStateOf, byUrgency, completedOf, isPaused, isUnfinished, keyOf, makeBatchRow, readBatches, resultsOf,
 } from "./batches.js";
-import { byId, plural, reconcile, setText } from "./common.js";
+import { byId, plural, reconcile, setText, setTitle } from "./common.js";
 import { about, steady } from "./estimate.js";
 import { isNotifying, notify } from "./notify.js";
 import { readJobs } from "./paging.js";
 import { hrefOf, onRoute, route } from "./route.js";
-import { isOpen, makeRow } from "./rows.js";
+import { isOpen, jobColumns, makeRow } from "./rows.js";
 import { describeSenders, isSending, showIncomplete, stoppedOf } from "./senders.js";
+import { sorted } from "./sort.js";
 
 /**
  * @typedef {import("./common.js").Job} Job
@@ -48,13 +49,13 @@ const ofJob = job => ({
 /** Unfinished items first, then the newest. */
 const readWork = async () => {
   // The API cannot select jobs without a batch, and a large batch may fill a page. "all" finds the latest ones regardless.
-  const states = ["all", "active", "completed", "pulled"].map(view =>
-    readJobs({ view, client: caller.name }, jobsPerState, () => true));
-  const [batches, ...lists] = await Promise.all([readBatches(caller.name), ...states]);
+  const states = ownNames().flatMap(client => ["all", "active", "completed", "pulled"].map(view =>
+    readJobs({ view, client }, jobsPerState, () => true)));
+  const [batches, ...lists] = await Promise.all([Promise.all(ownNames().map(client => readBatches(client))), ...states]);
   // A job that changes state between two requests is in both lists.
   const jobs = new Map(lists.flatMap(list => list.jobs).filter(job => !job.batch).map(job => [job.id, job]));
   return {
-    batches: batches.sort(byUrgency),
+    batches: batches.flat().sort(byUrgency),
     jobs: [...jobs.values()].sort((one, other) =>
       Number(isOpen(other)) - Number(isOpen(one)) || other.enqueuedAt.localeCompare(one.enqueuedAt)),
   };
@@ -97,14 +98,17 @@ const show = (work, batches, jobs) => {
   setText(byId("work-headline"), `${headline}.`);
   byId("work-headline").className = warning || headline === "Paused" ? "wait" : work.length === 0 || isBusy ? "" : "good";
   showIncomplete(byId("own-incomplete"), incomplete.slice(0, limit));
-  setText(byId("work-message"), work.length > 0 ? `The batches and jobs of ${caller.name}`
-    : `Drop files on this page, or use: ${curlExample()}`);
-  if (route().view === "work") document.title = `${headline} · jobnode`;
-  reconcile(byId("own-batches"), batches.slice(0, limit), keyOf, makeBatchRow);
-  reconcile(byId("own-jobs"), jobs.slice(0, limit), job => job.id, makeRow);
+  const clients = new Set([caller.name, ...batches.map(batch => batch.part), ...jobs.map(job => job.client)]);
+  setText(byId("work-message"), work.length > 0 ? `The work of ${ownNames().filter(name => clients.has(name)).join(" and ")}.`
+    : mayEnqueue() ? "Your batches and jobs will appear here." : "You can follow the cluster's jobs, but may not send any.");
+  byId("work-sign-in").hidden = !isBusy;
+  document.body.classList.toggle("no-work", work.length === 0);
+  const { view, sort } = route();
+  if (view === "work") setTitle(headline);
+  reconcile(byId("own-batches"), sorted(batches, batchColumns, sort).slice(0, limit), keyOf, makeBatchRow);
+  reconcile(byId("own-jobs"), sorted(jobs, jobColumns, sort).slice(0, limit), job => job.id, makeRow);
   byId("more-work").hidden = Math.max(batches.length, jobs.length) <= limit;
   byId("all-own", HTMLAnchorElement).href = hrefOf({ client: caller.name });
-  byId("all-own").hidden = work.length === 0;
 };
 
 byId("more-work").onclick = () => {

@@ -1,0 +1,104 @@
+// The head of a batch's page: its progress, what is missing, its downloads and actions. The list of its jobs follows (jobs.js).
+import { ApiError, ownersOf, request } from "./api.js";
+import {
+  batchStateOf, changeBatches, completedOf, expectedOf, isOffered, isUnfinished, offerResults, progressOf, resultsOf,
+  showClientLinks, sizeOf, timeOf,
+} from "./batches.js";
+import { buttonsOf, byId, compact, el, formatTime, plural, reconcile, setText, setTitle } from "./common.js";
+import { describeExpired, openResults } from "./results.js";
+import { hrefOf } from "./route.js";
+import { percentOf, showState } from "./rows.js";
+import { describeSenders, showIncomplete } from "./senders.js";
+import { isUploadingTo } from "./upload.js";
+
+/**
+ * @typedef {import("./batches.js").Batch} Batch
+ * @typedef {import("./route.js").Route} Route
+ */
+
+const bar = byId("batch-progress", HTMLProgressElement);
+const actions = buttonsOf(byId("batch-actions"), "[data-action]");
+const [sums, csv] = buttonsOf(byId("batch-downloads"), "[data-format]");
+
+/**
+ * How many of the batch's jobs can no longer be listed. Its totals tell only of those that were never pulled.
+ * @param {Route} page
+ */
+export const readExpired = async ({ batch, client }) => {
+  try {
+    const query = new URLSearchParams({ batch, ...client && { client }, limit: "1" });
+    return /** @type {number} */ (JSON.parse(await request("GET", `results?${query}`)).expired);
+  } catch (error) {
+    if (!(error instanceof ApiError) || !(error.isOutdated || error.status === 404)) throw error;
+    return 0;
+  }
+};
+
+/** Shows only the name. @param {string} name @param {string} [message] */
+export const showBatchName = (name, message = "") => {
+  setText(byId("batch-name"), name);
+  setText(byId("batch-origin"), message);
+  byId("batch-page").className = "bare";
+  setTitle(name);
+};
+
+/** @param {Batch} batch */
+const detailOf = batch => {
+  const paused = batch.paused ?? 0, unsent = expectedOf(batch) - sizeOf(batch);
+  return [
+    batch.pending > paused && `${compact(batch.pending - paused)} pending or running`,
+    paused > 0 && `${compact(paused)} paused`,
+    batch.cancelled > 0 && `${compact(batch.cancelled)} cancelled`,
+    unsent > 0 && `${compact(unsent)} not sent`,
+    batch.pending > 0 && !batch.senders?.length && `${percentOf(batch)} of all iterations computed`,
+    describeSenders(batch.senders?.filter(sender => !sender.stopped) ?? []),
+  ].filter(Boolean).join(" · ") || "The downloads list the files in the order sent.";
+};
+
+/** @param {Batch} batch @param {number} expired */
+const showGaps = ({ name, part, cancelled }, expired) => {
+  const gaps = [
+    ...cancelled > 0 ? [{
+      text: `${plural(cancelled, "job was cancelled and has", "jobs were cancelled and have")} no result.`,
+      href: hrefOf({ view: "cancelled", batch: name, client: part }),
+    }] : [],
+    ...expired > 0 ? [{ text: describeExpired(expired), href: "" }] : [],
+  ];
+  reconcile(byId("batch-gaps"), gaps, gap => gap.text + gap.href, ({ text, href }) =>
+    el("li", {}, el("p", {}, text), href && el("a", { href }, "Show cancelled jobs")));
+};
+
+/** @param {Route} page @param {Batch | undefined} batch @param {number} expired see `readExpired` */
+export const showBatch = (page, batch, expired) => {
+  if (!batch) {
+    const absence = page.client ? `${page.client} has no jobs in this batch.` : "There is no such batch.";
+    showBatchName(page.batch, isUploadingTo(page.batch) ? "Sending …"
+      : `${absence} Jobs expire some time after they are pulled.`);
+    return;
+  }
+  const state = batchStateOf(batch), count = completedOf(batch, " completed");
+  byId("batch-page").className = "";
+  setTitle(isUnfinished(batch) ? completedOf(batch) : state, batch.name);
+  showState(byId("batch-state"), state);
+  setText(byId("batch-origin"), batch.enqueuedAt ? `Enqueued ${formatTime(batch.enqueuedAt, false)} by` : "Sent by");
+  showClientLinks(byId("batch-clients"), batch.part ? [batch.part] : ownersOf(batch));
+  setText(byId("batch-count"), count);
+  setText(byId("batch-outlook"), isUnfinished(batch) ? timeOf(batch) : "");
+  bar.className = state;
+  bar.value = progressOf(batch);
+  setText(byId("batch-detail"), detailOf(batch));
+  showIncomplete(byId("batch-incomplete"), [batch]);
+  showGaps(batch, Math.max(expired, batch.expired ?? 0));
+
+  sums.disabled = resultsOf(batch) === 0;
+  sums.classList.toggle("primary", !isUnfinished(batch));
+  offerResults(sums, batch, "sums", "Download sums");
+  offerResults(csv, batch, "csv", "CSV");
+  byId("batch-more").onclick = () => openResults({ batch: batch.name, client: batch.part });
+  for (const button of actions) {
+    const action = /** @type {import("./confirm.js").Action} */ (button.dataset.action);
+    button.hidden = !isOffered(action, batch);
+    button.onclick = () => changeBatches(action, [batch]);
+  }
+  byId("batch-sign-in").hidden = batch.pending === 0;
+};
