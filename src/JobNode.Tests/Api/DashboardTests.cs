@@ -281,9 +281,11 @@ public sealed class DashboardTests(Browser browser) : IClassFixture<Browser>
     {
         await using FakeCluster node = await FakeCluster.StartAsync();
         node.Authorization = "Bearer the-right-token";
-        await using OpenPage open = await browser.OpenAsync(node.Url);
+        await using OpenPage open = await browser.OpenAsync(
+            node.Url, script: "Object.defineProperty(window, 'isSecureContext', { value: false })");
         ILocator field = open.Field("Token");
         await Expect(field).ToBeFocusedAsync();
+        await Expect(open.Dialog.GetByText("does not use HTTPS")).ToBeVisibleAsync();
         foreach ((string text, string error) in new[] { ("a-wrong-token", "does not know this"), ("tökén", "is not a token") })
         {
             await field.FillAsync(text);

@@ -12,6 +12,8 @@ const signOut = () => {
 byId("sign-out").hidden = !readToken();
 byId("sign-out").onclick = signOut;
 
+byId("login-insecure").hidden = isSecureContext;
+
 const open = () => {
   if (dialog.open) return;
   setText(byId("login-message"), readToken() ? "The cluster no longer accepts your token. Enter another one."
