@@ -28,6 +28,15 @@ public sealed class LoggingSetupTests
         Assert.Equal("b is back", line.RootElement.GetProperty("State").GetProperty("Message").GetString());
     }
 
+    [Fact]
+    public void A_message_cannot_steer_the_log()
+    {
+        using var log = new RecordedLog();
+        using ILoggerFactory factory = LoggerFactory.Create(logging => logging.AddProvider(log));
+        new PinnedLogger<LoggingSetupTests>(factory).Log(LogLevel.Warning, 1, "a\u202Eb\nc\e[2J", null, (text, _) => text);
+        Assert.Equal(["a\uFFFDb c\uFFFD[2J"], log.Lines);
+    }
+
     private static string WriteLine(bool isJson)
     {
         using ServiceProvider services = new ServiceCollection()

@@ -337,7 +337,7 @@ public sealed class MembershipTests
         await cluster.StopAsync(1);
 
         string directory = cluster.OptionsOf(0).DataDirectory;
-        Assert.Contains("is intact: 1 jobs", await OfflineData.CheckAsync(directory, default), StringComparison.Ordinal);
+        Assert.Contains("is intact: 1 job (", await OfflineData.CheckAsync(directory, default), StringComparison.Ordinal);
         await OfflineData.RecoverAsync(directory, apply: true, default);
         cluster.Wipe(1);
         await cluster.StartAsync();

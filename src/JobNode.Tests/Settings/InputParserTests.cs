@@ -15,6 +15,8 @@ public sealed class InputParserTests
     [InlineData("1e9", 1_000_000_000)]
     [InlineData("1.234e+09", 1_234_000_000)]
     [InlineData("3.0", 3)]
+    [InlineData("2^32", 4_294_967_296)]
+    [InlineData(" 10 ** 6 ", 1_000_000)]
     [InlineData("5_000_000", 5_000_000)]
     [InlineData("5,000,000", 5_000_000)]
     [InlineData("5.000.000", 5_000_000)]
@@ -41,6 +43,10 @@ public sealed class InputParserTests
     [InlineData("1 2", null)]
     [InlineData("1:30", null)]
     [InlineData("0x10", null)]
+    [InlineData("2^64", null)]
+    [InlineData("2^-1", null)]
+    [InlineData("2^3^2", null)]
+    [InlineData("1k^2", null)]
     [InlineData("99999999999999999999", null)]
     public void An_invalid_or_ambiguous_count_is_rejected(string text, string? expected)
     {

@@ -267,7 +267,7 @@ internal static class DiskWorkloads
             new DataDirectory(node).Dispose();
             bool isOld = await File.ReadAllTextAsync(Path.Combine(node, "node-id")) == _oldId;
             Assert.False(isOld && _isDone, "the old node is back");
-            Assert.Equal(isOld || KeepsJobs ? _oldJobs : "0 jobs (0 to do, 0 to pull", await DescribeAsync(root));
+            Assert.Equal(isOld || KeepsJobs ? _oldJobs : "0 jobs (0 pending, 0 to pull", await DescribeAsync(root));
             string old = isOld ? node : Assert.Single(Directory.GetDirectories(node, "set-aside-*"));
             Assert.Equal(_oldId, await File.ReadAllTextAsync(Path.Combine(old, "node-id")));
             foreach (string part in (string[])["journal", "log", "voters"])

@@ -4,6 +4,7 @@ using System.Text.Json;
 using JobNode.Jobs.Legacy;
 using JobNode.Jobs.Sharing;
 using JobNode.Protocol;
+using JobNode.Settings;
 
 namespace JobNode.Api;
 
@@ -37,7 +38,7 @@ internal sealed class Problem(string name, int status, string title, string deta
     /// <summary>Serializes the problem as a single line.</summary>
     public string ToJson(HttpResponse response) => JsonSerializer.Serialize(
         new ProblemView(
-            $"/problems/{name}", title, status, detail, response.Headers[ClusterHeaders.Node].ToString()),
+            $"/problems/{name}", title, status, Printable.Of(detail), response.Headers[ClusterHeaders.Node].ToString()),
         Json.ProblemView);
 
     public async Task ExecuteAsync(HttpContext httpContext)

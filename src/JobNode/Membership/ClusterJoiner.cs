@@ -212,7 +212,7 @@ internal sealed partial class ClusterJoiner(
             NotReadyReason = !isLost ? null
                 : $"{empty} of {voters.Count} voters came back without their data, so the cluster has lost its quorum. This "
                     + "node still has the jobs. To continue with them, stop it, run 'jobnode recover --data-dir "
-                    + $"{directory.Root}', and start it again. The others will then join it.";
+                    + $"{InputParser.ShellQuote(directory.Root)}', and start it again. The others will then join it.";
         }
     }
 

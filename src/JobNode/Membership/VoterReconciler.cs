@@ -99,7 +99,7 @@ internal sealed partial class VoterReconciler(
                 : node is { IsUnreachable: false, Member.IsLeaving: true } ? "it is leaving"
                 : node.Member.Draining && isScalingDown ? "it has shut down, and the cluster is safer without it"
                 : node.SinceHeartbeat > replaceAfter && (candidate is not null || isSaferWithoutDead)
-                    ? $"it was unreachable for {node.SinceHeartbeat.TotalSeconds:0} seconds"
+                    ? $"it was unreachable for {HumanFormat.Count((long)node.SinceHeartbeat.TotalSeconds, "second")}"
                 : null;
             if (reason is not null)
             {

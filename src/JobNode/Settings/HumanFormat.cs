@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Numerics;
 
 namespace JobNode.Settings;
 
@@ -53,8 +54,8 @@ internal static class HumanFormat
         (Math.Floor(fraction * 1000) / 10).ToString("0.0", CultureInfo.InvariantCulture) + "%";
 
     /// <summary>Formats a count with its noun, such as 1 job or 2 jobs.</summary>
-    public static string Count(long count, string singular, string? plural = null) =>
-        $"{count} {(count == 1 ? singular : plural ?? singular + "s")}";
+    public static string Count<T>(T count, string singular, string? plural = null)
+        where T : IBinaryInteger<T> => $"{count} {(count == T.One ? singular : plural ?? singular + "s")}";
 
     private static string Coarse(double value, double finestStep)
     {

@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Numerics;
+using System.Text;
 using System.Text.RegularExpressions;
 
 namespace JobNode.Settings;
@@ -43,13 +45,18 @@ internal static partial class InputParser
         (1L << 30, "g gi gib"),
         (1L << 40, "t ti tib"));
 
-    /// <summary>Parses a non-negative integer, such as 5000000, 5_000_000, 5M or 5e6.</summary>
+    /// <summary>Parses a non-negative integer, such as 5000000, 5_000_000, 5M, 5e6 or 2^32.</summary>
     public static bool TryParseCount(string text, out ulong count, out string? hint)
     {
         hint = null;
         if (ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out count))
         {
             return true;
+        }
+
+        if (text.Split(["^", "**"], StringSplitOptions.TrimEntries) is [var radix, var exponent])
+        {
+            return TryParsePower(radix, exponent, out count);
         }
 
         (string number, string unit) = Split(text);
@@ -178,9 +185,11 @@ internal static partial class InputParser
         return path.Length > 0 && hint is null;
     }
 
-    /// <summary>Quotes a word for a POSIX shell, if necessary.</summary>
+    /// <summary>Quotes a word for a POSIX shell, if necessary. What is not printable is spelled as bytes.</summary>
     public static string ShellQuote(string word) =>
-        ShellSafeRegex().IsMatch(word) ? word : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+        Printable.Of(word) != word ? $"$'{string.Concat(Encoding.UTF8.GetBytes(word).Select(EscapeByte))}'"
+            : ShellSafeRegex().IsMatch(word) ? word
+            : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
 
     /// <summary>
     /// Strips what env files and token files leave around a value: whitespace, CRLF, a byte order mark, quotes and a trailing
@@ -190,6 +199,16 @@ internal static partial class InputParser
     {
         text = text.Trim().Trim('\uFEFF').Trim();
         return WrappedRegex().Match(text) is { Success: true } wrapped ? wrapped.Groups["value"].Value : text;
+    }
+
+    private static bool TryParsePower(string radix, string exponent, out ulong count)
+    {
+        BigInteger value = uint.TryParse(radix, NumberStyles.None, CultureInfo.InvariantCulture, out uint number)
+            && byte.TryParse(exponent, NumberStyles.None, CultureInfo.InvariantCulture, out byte power)
+                ? BigInteger.Pow(number, power)
+                : BigInteger.MinusOne;
+        count = ulong.CreateSaturating(value);
+        return count == value;
     }
 
     private static Dictionary<string, double> UnitTable(params (double Unit, string Names)[] units) => units
@@ -250,6 +269,9 @@ internal static partial class InputParser
             CultureInfo.InvariantCulture,
             out number) && number >= 0;
     }
+
+    private static string EscapeByte(byte value) =>
+        (char)value is >= ' ' and <= '~' and not ('\'' or '\\') ? $"{(char)value}" : $@"\x{value:x2}";
 
     private static string CommaHint(string number, string unit) =>
         $"it has a comma, so write {number.Replace(',', '.')}{unit}";

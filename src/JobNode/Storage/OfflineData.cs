@@ -30,7 +30,8 @@ internal static class OfflineData
 
         using DataDirectory data = Open(directory);
         (JobTables tables, long lastIndex, _) = await ReadAsync(data, salvage: false, token);
-        return $"{directory} is intact: {Describe(tables)}, {lastIndex} log entries.{(warning is null ? "" : "\n")}{warning}";
+        return $"{directory} is intact: {Describe(tables)}, {HumanFormat.Count(lastIndex, "log entry", "log entries")}."
+            + (warning is null ? "" : $"\n{warning}");
     }
 
     /// <summary>Creates the data directory of a new single-node cluster from a backup, or a directory's newest.</summary>
@@ -74,8 +75,8 @@ internal static class OfflineData
         DurableFile.CreateDirectory(data.Snapshots);
         SnapshotFile.Write(data.Snapshots, FirstIndex, term: 0, new JobSnapshot(tables).Write);
         return (choice.Length > 0 ? choice + "\n" : "")
-            + $"{directory} now holds {tables.Jobs.Count} jobs. Its node bootstraps a new cluster, which nodes with empty data "
-            + "directories can join. Start it with its usual flags: "
+            + $"{directory} now holds {HumanFormat.Count(tables.Jobs.Count, "job")}. Its node bootstraps a new cluster, which "
+            + "nodes with empty data directories can join. Start it with its usual flags: "
             + $"jobnode serve --data-dir {InputParser.ShellQuote(directory)}";
     }
 
@@ -120,7 +121,8 @@ internal static class OfflineData
         : throw new IOException($"{directory} is not a jobnode data directory. Use the node's --data-dir.");
 
     private static string Describe(JobTables tables) =>
-        $"{tables.Jobs.Count} jobs ({tables.Queues.Pending.Count} to do, {tables.Queues.Completed.Count} to pull)";
+        $"{HumanFormat.Count(tables.Jobs.Count, "job")} ({tables.Queues.Pending.Count} pending, "
+        + $"{tables.Queues.Completed.Count} to pull)";
 
     /// <summary>
     /// Rebuilds the state from the snapshot and all log entries, committed or not, without modifying the data. With

@@ -24,7 +24,7 @@ internal static class SenderEndpoints
         group.MapPost("/senders", BeginAsync)
             .WithName("BeginSending")
             .WithSummary("Announce more jobs for a batch")
-            .WithDescription("The batch is not done until the sender finishes, and is incomplete if its lease runs out.")
+            .WithDescription("The batch is not completed until the sender finishes, and is incomplete if its lease runs out.")
             .Produces<Done>();
         group.MapPut("/senders", Renew)
             .WithName("RenewSender")

@@ -9,6 +9,7 @@ using JobNode.Runtime;
 using JobNode.Scheduler;
 using JobNode.Scheduler.Eta;
 using JobNode.Security;
+using JobNode.Settings;
 using JobNode.Transport;
 using JobNode.Worker;
 
@@ -49,7 +50,10 @@ internal static class LogCategories
     }.ToFrozenDictionary();
 }
 
-/// <summary>Replaces the framework's <see cref="Logger{T}"/>, taking the category from <see cref="LogCategories"/>.</summary>
+/// <summary>
+/// Replaces the framework's <see cref="Logger{T}"/>, taking the category from <see cref="LogCategories"/>. Messages quote users
+/// and peers, so they are made printable.
+/// </summary>
 internal sealed class PinnedLogger<T>(ILoggerFactory factory) : ILogger<T>
 {
     private readonly ILogger _inner = LogCategories.ByType.TryGetValue(typeof(T), out string? category)
@@ -63,5 +67,5 @@ internal sealed class PinnedLogger<T>(ILoggerFactory factory) : ILogger<T>
 
     public void Log<TState>(
         LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-        _inner.Log(logLevel, eventId, state, exception, formatter);
+        _inner.Log(logLevel, eventId, state, exception, (values, error) => Printable.Of(formatter(values, error)));
 }

@@ -21,6 +21,9 @@ internal static class LoggingSetup
             {
                 text.SingleLine = true;
                 text.TimestampFormat = "yyyy-MM-dd HH:mm:sszzz ";
+
+                // By default, a variable that CI systems set for their own .NET tools would color a file.
+                text.ColorBehavior = Console.IsOutputRedirected ? LoggerColorBehavior.Disabled : LoggerColorBehavior.Default;
             });
         }
 

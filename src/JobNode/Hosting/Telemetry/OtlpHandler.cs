@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Net;
+using JobNode.Settings;
 using OpenTelemetry.Exporter;
 
 namespace JobNode.Hosting.Telemetry;
@@ -74,7 +75,8 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
         catch (HttpRequestException error)
         {
             _usesGrpc = false;
-            RecordResult(request, error.Message);
+            RecordResult(request, error.HttpRequestError != HttpRequestError.SecureConnectionError ? error.Message
+                : "the TLS handshake failed. Set OTEL_EXPORTER_OTLP_CERTIFICATE to its CA, or use http:// if it has no TLS");
             throw;
         }
     }
@@ -125,7 +127,7 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
             Dropped.AddOrUpdate(SignalOf(request), 1, (_, count) => count + 1);
             if (!_isFailing)
             {
-                LogFailure(logger, request.RequestUri, failure);
+                LogFailure(logger, Printable.WithoutPassword($"{request.RequestUri}"), failure);
             }
         }
 
@@ -134,5 +136,5 @@ internal sealed partial class OtlpHandler(ILogger<OtlpHandler> logger, bool mayU
 
     [LoggerMessage(1, LogLevel.Warning, "The telemetry collector at {Address} does not accept metrics or traces: {Failure}. Is "
         + $"{Protocol} right? It can be grpc or http/protobuf.", EventName = "LogFailure")]
-    private static partial void LogFailure(ILogger logger, Uri? address, string failure);
+    private static partial void LogFailure(ILogger logger, string address, string failure);
 }

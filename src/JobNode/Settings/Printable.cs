@@ -1,0 +1,25 @@
+using System.Text.RegularExpressions;
+
+namespace JobNode.Settings;
+
+/// <summary>Makes text from users and peers safe to show on a terminal or to write to a log.</summary>
+internal static partial class Printable
+{
+    /// <summary>
+    /// Returns one line that cannot move the cursor or reorder the text around it: control characters and Unicode's Bidi_Control
+    /// characters become U+FFFD. The client libraries do the same.
+    /// </summary>
+    public static string Of(string text) => ControlRegex().Replace(text.ReplaceLineEndings(" "), "\uFFFD");
+
+    /// <summary>Hides the user and password of an address. It may be malformed, so they extend to the last @.</summary>
+    public static string WithoutPassword(string address) => UserInfoRegex().Replace(address, "${scheme}***@");
+
+    [GeneratedRegex(@"[\p{Cc}\u061C\u200E\u200F\u202A-\u202E\u2066-\u2069]", RegexOptions.None, InputParser.RegexTimeoutMs)]
+    private static partial Regex ControlRegex();
+
+    [GeneratedRegex(
+        @"^(?:(?<scheme>\s*\w+://)|[^:]*:).*@",
+        RegexOptions.ExplicitCapture | RegexOptions.Singleline,
+        InputParser.RegexTimeoutMs)]
+    private static partial Regex UserInfoRegex();
+}
