@@ -11,7 +11,7 @@
 /** The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do. */
 export class Refused extends Error {
   constructor(status, kind, detail) {
-    super(detail);
+    super(printable(detail));
     this.name = "Refused";
     this.status = status;
     this.kind = kind;
@@ -28,8 +28,8 @@ export class EnqueueError extends Error {
   constructor(cause, ids, unreadable = []) {
     const accepted = ids.filter(id => id).length;
     const reasons = () => enumerate(unreadable.map(error => `${error.path} (${error.code})`));
-    super(unreadable.includes(cause) ? `Could not read ${reasons()}. Enqueued ${count(accepted, "other file")}.`
-      : `Stopped after ${count(accepted, "job")}: ${cause.message}`, { cause });
+    super(printable(unreadable.includes(cause) ? `Could not read ${reasons()}. Enqueued ${count(accepted, "other file")}.`
+      : `Stopped after ${count(accepted, "job")}: ${cause.message}`), { cause });
     this.name = "EnqueueError";
     this.ids = ids;
     this.unreadable = unreadable;
@@ -43,7 +43,7 @@ export class EnqueueError extends Error {
 export class IncompleteBatch extends Error {
   /** @param {string} message @param {import("./jobnode.mjs").BatchResult[]} results @param {string[]} missing */
   constructor(message, results = [], missing = []) {
-    super(message);
+    super(printable(message));
     this.name = "IncompleteBatch";
     this.results = results;
     this.missing = missing;
@@ -59,6 +59,12 @@ export function sumLine({ id, name, result }) {
   const quoted = raw.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll("\r", "\\r");
   return Uint8Array.from(`${quoted === raw ? "" : "\\"}${result}  ${raw === "-" ? "./-" : quoted}\n`, byte => byte.charCodeAt(0));
 }
+
+/** Keeps a message that quotes names from moving the cursor, or reordering a line of a log. @param {string} text */
+const printable = text => `${text}`.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, "\uFFFD");
+
+/** @param {string} message */
+const warn = message => console.warn(`jobnode: ${printable(message)}`);
 
 /** @param {number} status @param {{ type?: string, detail?: string }} [problem] */
 const toRefused = (status, problem) =>
@@ -83,14 +89,25 @@ const MAX_SLOW_FILES = 4;
 const MAX_NAME_BYTES = 255;
 const SHORTENED = "␛…";
 
-const CA_HINT = " If the cluster has a private CA, pass caFile or set JOBNODE_CA.";
+/** What to do about a TLS error, by its code. @type {[RegExp, string][]} */
+const TLS_HINTS = [
+  [/UNABLE_TO_|SELF_SIGNED|CERT_SIGNATURE/, " If the cluster has a private CA, pass its ca.pem as caFile or set JOBNODE_CA."],
+  [/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/, " Check this machine's clock, or replace the node's --api-cert."],
+  [/CERT_ALTNAME/, " Use a name that is in the node's certificate, or issue one for this name."],
+  [/^ERR_SSL_|^EPROTO$/, " If the node has no --api-cert, use http://."],
+];
 
 /** A request selects at most this many jobs by ID. */
 const MAX_IDS = 100;
 
+/** A number above 2^53 is printed with its last digits rounded, which is another count. @param {number | string} number */
+const exact = number => Number.isInteger(number) && !Number.isSafeInteger(number) ? `${BigInt(number)}` : number;
+
 /** The default function is left out, because nodes before 0.13 reject the parameter. */
-const settingsOf = (iterations, { batch, priority = 0, proof, hash }) =>
-  ({ iterations, batch: batch ?? "", priority, ...proof && { proof }, ...(hash ?? "sha512") !== "sha512" && { hash } });
+const settingsOf = (iterations, { batch, priority = 0, proof, hash }) => ({
+  iterations: exact(iterations), batch: batch ?? "", priority, ...proof && { proof },
+  ...(hash ?? "sha512") !== "sha512" && { hash },
+});
 
 const JOB_SETTINGS = ["batch", "priority", "proof", "hash"];
 const OWNER_FILTERS = ["client", "allClients"];
@@ -127,7 +144,7 @@ function checked(method, options, known) {
   const error = findOptionError(method, options, known);
   if (error && !reportedOptionErrors.has(error)) {
     reportedOptionErrors.add(error);
-    console.warn(`jobnode: ${error}`);
+    warn(error);
   }
   return options;
 }
@@ -191,25 +208,25 @@ function warnOfNames(results) {
   const last = new Map(results.map(({ name, result }) => [name, result]));
   const changed = [...new Set(results.filter(({ name, result }) => name && last.get(name) !== result).map(({ name }) => name))];
   if (changed.length > 0) {
-    console.warn(`jobnode: different results have the same name, as if a file had changed: ${enumerate(changed)}.`);
+    warn(`different results have the same name, as if a file had changed: ${enumerate(changed)}.`);
   }
   const shortened = [...last.keys()].filter(name => name?.startsWith(SHORTENED));
   if (shortened.length > 0) {
-    console.warn(`jobnode: ${count(shortened.length, "name")} had to be shortened: ${enumerate(shortened)}.`);
+    warn(`${count(shortened.length, "name")} had to be shortened: ${enumerate(shortened)}.`);
   }
 }
 
 /** @param {string} subject */
-const warnOfPause = subject => console.warn(`jobnode: ${subject} is paused. Waiting until it is resumed.`);
+const warnOfPause = subject => warn(`${subject} is paused. Waiting until it is resumed.`);
 
 /** host[:port][/path] */
 const ADDRESS = /^(\[.+\]|[^:/]+|[\da-f:.]*::[\da-f:.]*(?=:\d{4})|[\da-f]*:[\da-f]*:[^/]*)(?::(\d+))?(\/.*)?$/i;
 
+/** A user or password, in an address without its scheme. A password may contain a slash, unless it looks like a port. */
+const CREDENTIALS = /^(?:[^/]*|[^/[]*:(?!\d+\/).*)@/;
+
 /** Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional. */
 function urlOf(node, scheme) {
-  if (node.split("://").at(-1).split("/")[0].includes("@")) {
-    throw new TypeError("A node's address cannot have a user or password: remove them, and pass a token.");
-  }
   let url = node;
   if (!node.includes("://")) {
     const [, host, port = 5000, path = ""] = ADDRESS.exec(node) ?? [];
@@ -545,7 +562,7 @@ function shorten(escaped) {
 function toName(raw) {
   const escaped = escapeName(raw), stored = shorten(escaped);
   if (stored !== escaped) {
-    console.warn(`jobnode: a name has more than ${MAX_NAME_BYTES} bytes, so only its end is stored: ${escaped}`);
+    warn(`a name has more than ${MAX_NAME_BYTES} bytes, so only its end is stored: ${escaped}`);
   }
   return stored;
 }
@@ -589,7 +606,7 @@ async function listFiles(paths) {
       else if (entry.isDirectory()) await walk(path + sep, found);
       else if (!entry.isFile()) errors.push(withPath(Object.assign(new Error("Not a regular file"), { code: "EINVAL" }), path));
       else if (outputs.length === 0 || !await isOutput(path)) found.push(path);
-      else console.warn(`jobnode: skipped ${escapeName(path)}, which is this program's output.`);
+      else warn(`skipped ${escapeName(path)}, which is this program's output.`);
     }
     return found;
   }
@@ -606,7 +623,7 @@ async function listFiles(paths) {
     for (const file of (await walk(prefix, [])).sort()) files.push([file, asPrefix(root) + file.slice(prefix.length)]);
   }
   if (links.length > 0) {
-    console.warn(`jobnode: skipped ${count(links.length, "symbolic link")}: ${enumerate(links.sort().map(escapeName))}.`);
+    warn(`skipped ${count(links.length, "symbolic link")}: ${enumerate(links.sort().map(escapeName))}.`);
   }
   return { files, errors, source: await toSource(roots) };
 }
@@ -935,7 +952,7 @@ export class Cluster {
     /** After an older node has rejected digests, data is uploaded until this time. */
     noDigestsUntil: 0,
     warnOfUploads: reason => {
-      if (!this.#hasWarnedOfUploads) console.warn(`jobnode: ${reason}, so the data is uploaded instead of its digests.`);
+      if (!this.#hasWarnedOfUploads) warn(`${reason}, so the data is uploaded instead of its digests.`);
       this.#hasWarnedOfUploads = true;
     },
   };
@@ -951,11 +968,15 @@ export class Cluster {
     const { token, caFile = variable("JOBNODE_CA"), patience, retryTimeout = patience ?? 60 } =
       checked("Cluster", options, ["token", "caFile", "retryTimeout", "patience"]);
     if (patience !== undefined && variable("NODE_PENDING_DEPRECATION") === "1") {
-      console.warn("jobnode: the option patience is now called retryTimeout.");
+      warn("the option patience is now called retryTimeout.");
     }
     if (caFile && !isNode) throw new TypeError("caFile needs Node.js: add the CA to the browser's trusted certificates instead.");
     const names = [nodes].flat().flatMap(node => node.split(/[\s,]+/)).filter(node => node);
     if (names.length === 0) throw new TypeError("The node address is empty: specify one, such as 127.0.0.1:5000.");
+    // Before any other check, whose error would quote a part of the password.
+    if (names.some(node => CREDENTIALS.test(node.replace(/^\w+:\/\//, "")))) {
+      throw new TypeError("A node's address cannot have a user or password: remove them, and pass a token.");
+    }
     const urls = names.map(node => urlOf(node, caFile ? "https:" : "http:"));
     // Node.js 18 tries only the first address of a host name, which for localhost may be ::1.
     this.#nodes = this.#seeds = [...new Set(urls.flatMap(url => [url.replace("http://localhost:", "http://127.0.0.1:"), url]))];
@@ -966,6 +987,8 @@ export class Cluster {
   /** Reads the token and the CA before the first request, since a constructor cannot await files. */
   async #configure() {
     const { caFile } = this.#credentials, token = this.#credentials.token ?? await findToken();
+    // The error for an invalid header would quote it.
+    if (token && /[^ -~]/.test(token.trim())) throw new TypeError("The token has a character that no token has: copy it again.");
     if (token) this.#headers.set("Authorization", `Bearer ${token.trim()}`);
     if (!caFile) return;
     this.#ca = await readText(caFile);
@@ -1461,8 +1484,8 @@ export class Cluster {
       if (error && this.#advertised.length === 0 && !this.#hasWarned) {
         this.#hasWarned = true;
         const { message, code = "" } = error.cause ?? error;
-        const hint = /UNABLE_TO_|SELF_SIGNED/.test(code) && !this.#ca ? CA_HINT : "";
-        console.warn(`jobnode: ${node} is unreachable (${message}).${hint} Retrying.`);
+        const hint = TLS_HINTS.find(([codes]) => codes.test(code))?.[1] ?? "";
+        warn(`${node} is unreachable (${message.trim()}).${hint} Retrying.`);
       }
       if (performance.now() > end) {
         throw end === limit ? new DOMException(`Timed out: ${failure.message}`, "TimeoutError") : failure;
@@ -1551,7 +1574,7 @@ class LeasedResults {
   async #warnIfStalled() {
     // The batch may have no jobs yet.
     const warning = await this.#findStall().catch(() => this.#warning);
-    if (warning && warning !== this.#warning) console.warn(`jobnode: ${warning}`);
+    if (warning && warning !== this.#warning) warn(warning);
     this.#warning = warning;
   }
 
@@ -1591,7 +1614,7 @@ class LeasedResults {
       if (ids.length > 0) await this.#cluster.ack(ids);
     } catch (error) {
       this.#suspendLeases(error);
-      console.warn(`jobnode: ${ids.length} finished results may be delivered again. ${error.message}`);
+      warn(`${count(ids.length, "finished result")} may be delivered again. ${error.message}`);
     }
     this.#acknowledgedAt = performance.now();
   }
@@ -1634,7 +1657,7 @@ class LeasedResults {
       // If the lease had already expired, another consumer may hold some of the results now.
       if (key === this.#key) this.#ready = held.filter(result => !this.#started.has(result.id));
     } catch (error) {
-      console.warn(`jobnode: could not renew the lease: ${error.message}`);
+      warn(`could not renew the lease: ${error.message}`);
     }
   }
 }

@@ -77,6 +77,9 @@ _UNSET: Any = ...
 
 _log = logging.getLogger("jobnode")
 
+# Control characters, line separators and Unicode's Bidi_Control characters.
+_UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+
 # The node is down, or the connection broke.
 _TRANSPORT_ERRORS = (OSError, http.client.HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 
@@ -86,7 +89,8 @@ _WRAPPED = re.compile(r"""(["'])(.*?)\1(?:\s+#(?:\s.*)?)?|(.+?)\s+#(?:\s.*)?""",
 # The token of a line, which may be a whole header or a line of the node's token file.
 _TOKEN = re.compile(r"""(?:(?:authorization:\s*)?bearer\s+)?["']?([\w.~+/=-]+)["']?(?!\S)""", re.IGNORECASE | re.ASCII)
 
-_CA_HINT = " If the cluster has a private CA, pass ca_file or set JOBNODE_CA."
+# A user or password, in an address without its scheme. A password may contain a slash, unless it looks like a port.
+_CREDENTIALS = re.compile(r"(?:[^/]*|[^/\[]*:(?!\d+/).*)@")
 
 # host[:port][/path]
 _ADDRESS = re.compile(
@@ -97,7 +101,7 @@ class Refused(Exception):
     """The cluster rejected a request. `kind` is the stable problem type ("iterations-invalid"); the message says what to do."""
 
     def __init__(self, status: int, kind: str, detail: str) -> None:
-        super().__init__(detail)
+        super().__init__(_printable(detail))
         self.status = status
         self.kind = kind
 
@@ -114,7 +118,7 @@ class EnqueueError(Exception):
     """
 
     def __init__(self, message: str, ids: list[str | None], unreadable: Iterable[OSError] = ()) -> None:
-        super().__init__(message)
+        super().__init__(_printable(message))
         self.ids = ids
         self.unreadable = list(unreadable)
 
@@ -129,7 +133,7 @@ class IncompleteBatch(Exception):
     """
 
     def __init__(self, message: str, results: Iterable[Result] = (), missing: Iterable[str] = ()) -> None:
-        super().__init__(message)
+        super().__init__(_printable(message))
         self.results = list(results)
         self.missing = list(missing)
 
@@ -159,7 +163,7 @@ class Result:
 class Job:
     """The current state of a job: pending, running, completed, pulled or cancelled. `progress` goes from 0 to 1.
 
-    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a waiting job starts."""
+    `eta_seconds` estimates the time to completion, and `starts_in_seconds` the time until a pending job starts."""
 
     id: str
     state: str
@@ -262,6 +266,9 @@ class Cluster:
         ca_file = _variable("JOBNODE_CA") if ca_file is None else ca_file
         scheme = "https" if ca_file else "http"
         names = re.split(r"[\s,\ufeff]+", node if isinstance(node, str) else " ".join(node))
+        # Before any other check, whose error would quote a part of the password.
+        if any(_CREDENTIALS.match(re.sub(r"^\w+://", "", name)) for name in names):
+            raise ValueError("A node's address cannot have a user or password: remove them, and pass a token.")
         # _seeds were passed in, _advertised come from the nodes, and _nodes is their union. Requests go to _nodes[0].
         self._seeds = [_url(name, scheme) for name in names if name]
         if not self._seeds:
@@ -269,6 +276,9 @@ class Cluster:
         self._advertised: list[str] = []
         self._nodes = self._seeds
         self._token = token and token.strip("\ufeff \t\r\n")
+        # The error for an invalid header would quote it.
+        if self._token and re.search("[^ -~]", self._token):
+            raise ValueError("The token has a character that no token has: copy it again.")
         # Keep the content rather than the path: a pickled client may run on another machine.
         self._ca = _read_text(ca_file).encode("ascii", "ignore").decode() if ca_file else None
         _opener(self._ca, True)
@@ -745,8 +755,7 @@ class Cluster:
                 if not self._advertised and not self._has_warned:
                     self._has_warned = True
                     reason = getattr(error, "reason", error)
-                    hint = _CA_HINT if isinstance(reason, ssl.SSLCertVerificationError) and not self._ca else ""
-                    _log.warning("jobnode: %s is unreachable (%s).%s Retrying.", node, reason, hint)
+                    _warn(f"{node} is unreachable ({reason}).{_tls_hint(reason)} Retrying.")
             if time.monotonic() > end:
                 raise TimeoutError(f"The cluster did not respond in time: {error}") if end == limit else error
             self._fail_over(node, responded)
@@ -918,7 +927,7 @@ class _Submission:
             if not is_unknown and not (self._source and rejection.kind == "node-outdated"):
                 raise
         if not cluster._no_digests_until:
-            _log.warning("jobnode: the cluster has a node older than 0.14, so the data is uploaded instead of its digests.")
+            _warn("the cluster has a node older than 0.14, so the data is uploaded instead of its digests.")
         cluster._no_digests_until = time.monotonic() + 60
         return False
 
@@ -1070,7 +1079,7 @@ class _InputFiles:
                 self.files.append((given, roots[-1]))
         self.source = _to_source(roots)
         if links := [_escape(link) for link in sorted(self._links)]:
-            _log.warning("jobnode: skipped %s: %s.", _count(len(links), "symbolic link"), _enumerate(links))
+            _warn(f"skipped {_count(len(links), 'symbolic link')}: {_enumerate(links)}.")
 
     def _walk(self, root: bytes) -> Iterator[bytes]:
         directories = [root]
@@ -1085,7 +1094,7 @@ class _InputFiles:
                         elif not entry.is_file():
                             self.errors.append(OSError(errno.EINVAL, "Not a regular file", os.fsdecode(entry.path)))
                         elif self._is_output(entry):
-                            _log.warning("jobnode: skipped %s, which is this program's output.", _escape(entry.path))
+                            _warn(f"skipped {_escape(entry.path)}, which is this program's output.")
                         else:
                             yield entry.path
             except OSError as error:
@@ -1165,7 +1174,7 @@ class _LeasedResults:
         with contextlib.suppress(Refused, *_TRANSPORT_ERRORS):
             warning = self._find_stall(time.monotonic() + 5)
             if warning and warning != self._warning:
-                _log.warning("jobnode: %s", warning)
+                _warn(warning)
             self._warning = warning
 
     def _find_stall(self, limit: float) -> str:
@@ -1194,7 +1203,7 @@ class _LeasedResults:
                 self._cluster.ack(ids)
         except Refused as rejection:
             self._suspend_leases(rejection)
-            _log.warning("jobnode: %d finished results may be delivered again. %s", len(ids), rejection)
+            _warn(f"{_count(len(ids), 'finished result')} may be delivered again. {rejection}")
         self._acknowledged_at = time.monotonic()
 
     def _pull(self, count: int, wait: float) -> None:
@@ -1232,7 +1241,7 @@ class _LeasedResults:
                 try:
                     held = self._cluster.pull(self._top, batch=self._batch, lease=self._lease, key=key, client=self._client)
                 except (Refused, *_TRANSPORT_ERRORS) as error:
-                    _log.warning("jobnode: could not renew the lease: %s", error)
+                    _warn(f"could not renew the lease: {error}")
                     continue
                 with self._lock:
                     # If the lease had already expired, another consumer may hold some of the results now.
@@ -1250,7 +1259,10 @@ def _to_query(**filters: object) -> dict[str, str]:
     return {name: _require(name, value) for name, value in filters.items() if value is not _UNSET}
 
 
-def _to_settings(iterations: int | str, batch: str | None, priority: int, proof: bool, function: str) -> dict[str, Any]:
+def _to_settings(iterations: float | str, batch: str | None, priority: int, proof: bool, function: str) -> dict[str, Any]:
+    if isinstance(iterations, float) and iterations.is_integer() and iterations > 2**53:
+        # Such a float is printed with its last digits rounded, which is another count.
+        iterations = int(iterations)
     settings = {"iterations": iterations, "batch": batch or "", "priority": priority}
     if proof:
         settings["proof"] = "true"
@@ -1306,17 +1318,37 @@ def _enumerate(names: list[str]) -> str:
     return ", ".join(names[:10]) + (f" and {len(names) - 10} more" if len(names) > 10 else "")
 
 
+def _printable(text: str) -> str:
+    """Keeps a message that quotes names from moving the cursor, or reordering a line of a log."""
+    return _UNPRINTABLE.sub("\ufffd", text)
+
+
+def _warn(message: str) -> None:
+    _log.warning("jobnode: %s", _printable(message))
+
+
+def _tls_hint(error: object) -> str:
+    """Says what to do about a TLS error; empty for any other. The numbers are OpenSSL's X509_V_ERR codes."""
+    if not isinstance(error, ssl.SSLCertVerificationError):
+        return " If the node has no --api-cert, use http://." if isinstance(error, ssl.SSLError) else ""
+    if error.verify_code in (9, 10):
+        return " Check this machine's clock, or replace the node's --api-cert."
+    if error.verify_code in (62, 64):
+        return " Use a name that is in the node's certificate, or issue one for this name."
+    return " If the cluster has a private CA, pass its ca.pem as ca_file or set JOBNODE_CA."
+
+
 def _warn_of_names(results: list[Result]) -> None:
     first: dict[str, str] = {}
     changed = {each.name: None for each in results if each.name and first.setdefault(each.name, each.result) != each.result}
     if changed:
-        _log.warning("jobnode: different results have the same name, as if a file had changed: %s.", _enumerate(list(changed)))
+        _warn(f"different results have the same name, as if a file had changed: {_enumerate(list(changed))}.")
     if shortened := [name for name in first if name.startswith(_SHORTENED)]:
-        _log.warning("jobnode: %s had to be shortened: %s.", _count(len(shortened), "name"), _enumerate(shortened))
+        _warn(f"{_count(len(shortened), 'name')} had to be shortened: {_enumerate(shortened)}.")
 
 
 def _warn_of_pause(subject: str) -> None:
-    _log.warning("jobnode: %s is paused. Waiting until it is resumed.", subject)
+    _warn(f"{subject} is paused. Waiting until it is resumed.")
 
 
 def _new_pull_key() -> str:
@@ -1355,8 +1387,6 @@ def _find_token() -> str | None:
 
 def _url(node: str, scheme: str) -> str:
     """Parses a URL, or a host with an optional port. Brackets around IPv6 addresses are optional."""
-    if "@" in node.split("://")[-1].split("/")[0]:
-        raise ValueError("A node's address cannot have a user or password: remove them, and pass a token.")
     if "://" not in node:
         parts = _ADDRESS.fullmatch(node)
         if not parts:
@@ -1448,7 +1478,7 @@ def _shorten(escaped: str) -> str:
 def _to_name(name: str | bytes) -> str:
     escaped = _escape(name)
     if (stored := _shorten(escaped)) != escaped:
-        _log.warning("jobnode: a name has more than %d bytes, so only its end is stored: %s", _MAX_NAME_BYTES, escaped)
+        _warn(f"a name has more than {_MAX_NAME_BYTES} bytes, so only its end is stored: {escaped}")
     return stored
 
 

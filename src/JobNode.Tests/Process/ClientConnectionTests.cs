@@ -71,10 +71,37 @@ public sealed class ClientConnectionTests : IAsyncLifetime, IDisposable
 
         // A stack trace quotes the source, so the password must come from elsewhere.
         string fromVariable = code.Replace("\"NODE\"", language == "py" ? "None" : "undefined");
-        string refused = await RunAsync(language, fromVariable, $"JOBNODE_NODE=http://ana:secret@{Node}");
-        Assert.Contains("cannot have a user or password", refused);
-        Assert.DoesNotContain("secret", refused);
+        foreach (string password in (string[])["secret", "secret/secret", "secret,secret"])
+        {
+            string refused = await RunAsync(language, fromVariable, $"JOBNODE_NODE=http://ana:{password}@{Node}");
+            Assert.Contains("cannot have a user or password", refused);
+            Assert.DoesNotContain("secret", refused);
+        }
     }
+
+    [Theory]
+    [InlineData("py", """
+        cluster = jobnode.Cluster()
+        for count in 2.0**60, "2^60":
+            print(cluster._call("GET", "/jobs/" + cluster.enqueue("x", count), {})["iterations"] == 2**60)
+        for call in lambda: cluster.batch("a\u202eb"), lambda: jobnode.Cluster(token="secret\nsecret"):
+            try:
+                call()
+            except (jobnode.Refused, ValueError) as error:
+                print(error)
+        """)]
+    [InlineData("js", """
+        const cluster = new Cluster();
+        for (const count of [2 ** 60, "2^60"]) {
+          const id = await cluster.enqueue("x", count, { key: `${count}` });
+          console.log(await cluster.enqueue("x", `${2n ** 60n}`, { key: `${count}` }) === id ? "True" : "False");
+        }
+        await cluster.batch("a\u202eb").catch(error => console.log(error.message));
+        await new Cluster(undefined, { token: "secret\nsecret" }).status().catch(error => console.log(error.message));
+        """)]
+    public async Task Counts_arrive_exactly_and_errors_are_safe_to_log(string language, string code) => Assert.Matches(
+        "^True\nTrue\n.*a\uFFFDb.*\nThe token has a character that no token has: copy it again.\n$",
+        await RunAsync(language, code, $"JOBNODE_NODE={Node} JOBNODE_CA=ca.pem"));
 
     /// <summary>With a CA, JavaScript cannot use fetch, so its requests take another path.</summary>
     [Fact]
